@@ -367,7 +367,7 @@ class Errors(WithPrograms):
             (table + "(flow f (sql \"FROM c, 'x.csv'\"))", "cannot read a file"),
             ("(flow f t (columns :n 'bigginteger))", "bigginteger"),
             ("(flow f t (group-by :n (aggregate :x (first :n))))", "first needs a window"),
-            ('(flow f (join (t :n) (t :n) :to "1 h"))', "does not accept :from or :to"),
+            ('(flow f (join (t :n) (t :n) :to "1 h"))', "t is a lookup"),
             ('(flow f t) (sink t (distributed-path "./a/b/"))', "overlaps"),
         ]:
             done = self.weir("check", self.program(clauses + ' (sink f (distributed-path "a"))', t=[]), code=2)

@@ -9,7 +9,10 @@ import Testing
     private static func graph(_ clauses: String) throws -> StreamGraph {
         let job = try JobText("(define-dataflow job (source in (kafka-topic \"in\") :time :ts) \(clauses))")
         let dataflow = try DataflowDefinition(form: job.form, values: job.values, range: job.range)
-        return StreamPlan(try StreamDefinition(dataflow), options: PlanOptions(parallelism: 1)).graph
+        let stream = try StreamDefinition(dataflow) { _ throws(JobDefinitionError) in
+            throw JobDefinitionError(problems: [])
+        }
+        return StreamPlan(stream, options: PlanOptions(parallelism: 1)).graph
     }
 
     @Test func `a processor becomes a chain that keeps its operator IDs`() throws {
@@ -36,10 +39,8 @@ import Testing
     @Test func `steps that a stream cannot run are refused by name`() {
         let late = "(window (tumbling-window 10) :allowed-lateness 5 (group-by :k (aggregate :n (count))))"
         let cases = [
-            ("(sort :k)", "sort is not supported"), ("(distinct)", "distinct is not supported"),
-            ("(group-by :k (aggregate :n (count)))", "group-by without a window"),
-            ("(top 3 :by :n :per :window-end)", "must rank the results of a window"),
-            ("\(Self.window) (top 3 :by :n :per :k)", "must include :window-end"),
+            ("(sort :k)", "sort is not supported"), ("(limit 3)", "limit is not supported"),
+            ("\(Self.window) (top 10001 :by :n :per :window-end)", "cannot keep 10001 records"),
             ("\(late) (key-by :k) \(Self.window)", "cannot follow a window with :trigger or :allowed-lateness"),
         ]
         for (steps, message) in cases {

@@ -27,7 +27,7 @@ struct PlannedExampleTests {
 
     @Test func `the streaming jobs of the reference keep aggregates and decode fields only`() throws {
         for block in try ReferenceDocument().blocks("fluent-job") {
-            for case .stream(let plan) in try Self.plans(of: block) where plan.stages.isEmpty {
+            for case .stream(let plan, _) in try Self.plans(of: block) where plan.stages.isEmpty {
                 let isAggregated = if case .aggregates = plan.reduce { true } else { false }
                 #expect(isAggregated, "in the block at \(block.place): \(plan.rewrites)")
                 // Enriching or forwarding a record needs the whole record.

@@ -87,6 +87,9 @@ package struct DataflowForm: Sendable {
 
     package static let countOption = "count"
     package static let queryOption = "query"
+
+    /// The type in a `columns` step of the column that holds the event time of each record.
+    package static let eventTimeType = "event-time"
     package static let functionOption = ProcessorForm.stageOption(0, ProcessorForm.Join.functionOption)
 
     static let sourceOptionNames = ["time", "watermark", "idle-after", "drift-limit", "future-limit", "format"]
@@ -104,14 +107,6 @@ package struct DataflowForm: Sendable {
     package static func isEndless(_ connector: String, follows: Bool) -> Bool {
         follows || ConnectorName(rawValue: connector)?.isTopic == true
             || StoreConnector(rawValue: connector)?.isSource == true
-    }
-}
-
-extension DataflowForm.Step {
-    /// Whether the step depends on event time, which makes the dataflow a stream.
-    var needsTime: Bool {
-        guard case .records(let form, _) = self else { return false }
-        return form.hasWindow || form.stages.contains { $0.kind != .keyBy }
     }
 }
 

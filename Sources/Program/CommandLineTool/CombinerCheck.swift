@@ -3,6 +3,7 @@ import Engine
 import FluentSyntax
 import JobPlan
 import ProgramRuntime
+import StreamingSQL
 
 /// A check that tests the combiners of a program's jobs with random values.
 struct CombinerCheck: Sendable {
@@ -32,7 +33,7 @@ struct CombinerCheck: Sendable {
         return findings
     }
 
-    /// Plans the dataflows of a valid program, and returns the errors in them, such as those of their queries.
+    /// Plans the dataflows of a valid program, and returns the problems in them, such as those of their queries.
     ///
     /// A program whose definitions need a parameter or a running cluster cannot be planned, so no errors are reported
     /// for it.
@@ -40,8 +41,12 @@ struct CombinerCheck: Sendable {
         let ranges = program.forms.compactMap { form -> SourceRange? in
             if case .defineJob(let job) = form.kind, job.kind == .dataflow { form.range } else { nil }
         }
-        guard !ranges.isEmpty, case .failure(.refused(let problems)) = self.plans(of: program, console: console) else {
-            return []
+        guard !ranges.isEmpty else { return [] }
+        var problems: [Diagnostic] = []
+        switch self.plans(of: program, console: console) {
+        case .success(let plans): for case .stream(_, let queries?) in plans { problems += queries.warnings }
+        case .failure(.refused(let errors)): problems = errors
+        case .failure(.failed): break
         }
         // The settings of a connector, like parameters, may still be supplied when the program runs.
         let deferred = [EvaluationError.Code.unsetParameter(name: "").name, "unknown-parameter", "input", "output"]

@@ -31,6 +31,22 @@ package struct StreamRoot: Sendable {
     }
 }
 
+/// What the planner knows about the result of a ``StreamRoot``.
+package struct RootProperties: Sendable {
+    /// The columns that the watermark of the result bounds, each with whether an outer join can make it NULL.
+    package let times: [(time: EventTime, isNullable: Bool)]
+
+    /// The operator that makes the result update and the way to avoid it, or nil if the result only appends.
+    package let updates: (cause: String, help: String)?
+
+    fileprivate init(_ node: Node) {
+        self.times = node.plan.columns.enumerated().compactMap { position, column in
+            node.facts.times[column.id].map { (EventTime(position, shift: $0.shift), $0.isNullable) }
+        }
+        self.updates = node.facts.cause.map { ($0.subject, $0.help) }
+    }
+}
+
 /// The planner that turns bound queries into the stages of one streaming job.
 package enum StreamPlanner {
     /// The settings that a stream is planned for.
@@ -71,6 +87,15 @@ package enum StreamPlanner {
         identifiers: PlanIdentifiers,
         options: Options = Options()
     ) throws(QueryError) -> StreamQuery {
+        try self.planWithProperties(roots, identifiers: identifiers, options: options).query
+    }
+
+    /// Plans queries, and also returns the properties of each result.
+    package static func planWithProperties(
+        _ roots: [StreamRoot],
+        identifiers: PlanIdentifiers,
+        options: Options = Options()
+    ) throws(QueryError) -> (query: StreamQuery, results: [RootProperties]) {
         guard let rewritten = RewrittenStream(roots.map(\.plan), identifiers: identifiers) else {
             throw .tooComplex
         }
@@ -85,7 +110,7 @@ package enum StreamPlanner {
         for index in roots.indices.sorted(by: { (keys[$0], $0) < (keys[$1], $1) }) {
             try lowering.addSink(index, roots[index], nodes[index])
         }
-        return try lowering.finish()
+        return (try lowering.finish(), nodes.map(RootProperties.init))
     }
 }
 

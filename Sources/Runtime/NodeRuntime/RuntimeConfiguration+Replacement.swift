@@ -97,7 +97,7 @@ extension RuntimeConfiguration {
         var limits = MachineLimits()
         limits.timeZones = ProgramTimeZones.load(for: program, parameters: options.parameters)
         var shapes: StateShapes = [:]
-        for case .stream(let plan) in (try? plans.get()) ?? [] {
+        for case .stream(let plan, _) in (try? plans.get()) ?? [] {
             // Shapes depend on neither parallelism nor memory.
             let stream = try? CompiledStream(
                 plan,

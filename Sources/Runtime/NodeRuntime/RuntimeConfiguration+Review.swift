@@ -104,7 +104,7 @@ extension RuntimeConfiguration {
     ) -> ProgramFiles {
         var definitions: [ProgramDefinition] = []
         if let only = SubmittedJob(submission.job, optionValues: submission.optionValues) {
-            definitions = (try? only.definition(in: program)).map { [$0] } ?? []
+            definitions = (try? only.definition(in: program, parameters: submission.runParameters)).map { [$0] } ?? []
         } else {
             let parameters = submission.runParameters
             var options = RunOptions()

@@ -101,7 +101,7 @@ package final class LocalProgram: RunnableProgram {
                 try self.context.actors.publish(try ActorProgram(job.optionValues), in: self.context)
                 return .finished
             }
-            let definition = try job.definition(in: self.program)
+            let definition = try job.definition(in: self.program, parameters: self.context.options.parameters)
             _ = try self.context.start(definition, at: definition.range)
             return .finished
         } catch let code as EvaluationError.Code {
@@ -137,7 +137,8 @@ package final class LocalProgram: RunnableProgram {
             let outputs = self.definitions.withLock { $0 }.flatMap(\.outputDirectories)
             for plan in plans {
                 switch plan {
-                case .stream(let stream): others.append("\(stream.definition.name) is a stream, so it is not simulated")
+                case .stream(let stream, _):
+                    others.append("\(stream.definition.name) is a stream, so it is not simulated")
                 case .dataflow(let job): others.append("\(job.name) is a dataflow, and dataflows are not simulated")
                 case .job(let job):
                     let input = FilePatterns(job.definition.input.settings(overwriting: false))

@@ -95,7 +95,7 @@ final class ProgramContext: Sendable {
     func plan(_ definition: ProgramDefinition) throws(DataflowRefusal) -> ProgramPlan {
         switch definition {
         case .job(let job): .job(self.plan(job))
-        case .stream(let stream): .stream(self.plan(stream))
+        case .stream(let stream, let queries): .stream(self.plan(stream), queries)
         case .dataflow(let dataflow):
             .dataflow(try self.plan(dataflow, limits: self.recordLimits(of: dataflow)).get().explained)
         }

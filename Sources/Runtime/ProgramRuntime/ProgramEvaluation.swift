@@ -184,7 +184,13 @@ struct ProgramEvaluation: ~Copyable {
             }
         }
         do {
-            let definition = try ProgramDefinition(form: form, values: values, range: range)
+            let definition = try ProgramDefinition(
+                form: form,
+                values: values,
+                range: range,
+                program: self.context.source,
+                parameters: self.context.options.parameters
+            )
             self.definitions.append(definition)
             let handle = self.machine.host.handles.add(.definition(definition))
             self.machine.setGlobal(form.name, to: handle)

@@ -29,6 +29,22 @@ struct DataflowDraft {
     func value(_ name: String, of part: DataflowForm.Part) -> Expression? {
         self.options.first { $0.name == part.option(name) }?.value
     }
+
+    /// Returns whether a flow depends on event time, which makes the dataflow a stream.
+    func needsTime(_ flow: DataflowForm.Flow) -> Bool {
+        if case .join(_, _, _, _, let part) = flow.head, self.value("to", of: part) != nil { return true }
+        return flow.steps.contains { step in
+            switch step {
+            case .records(let form, _): form.hasWindow || form.stages.contains { $0.kind != .keyBy }
+            case .columns(let names, let part):
+                names.indices.contains {
+                    self.value(DataflowForm.typeOption($0), of: part)?.constant?.optionText
+                        == DataflowForm.eventTimeType
+                }
+            default: false
+            }
+        }
+    }
 }
 
 extension Lowering {
@@ -53,7 +69,7 @@ extension Lowering {
         }
         for clause in parts.clauses { self.lowerDataflowClause(clause, &draft) }
         draft.form.isStream =
-            draft.form.flows.contains { $0.steps.contains(where: \.needsTime) }
+            draft.form.flows.contains(where: draft.needsTime)
             || draft.form.sources.contains { draft.value("source", of: $0.part).map { self.isEndless($0) } ?? false }
         self.checkEndpoints(draft)
         let kind: JobForm.Kind = draft.form.isStream ? .streamProcessor : .mapReduce
@@ -143,8 +159,19 @@ extension Lowering {
     /// Checks the connectors, whose roles depend on whether the dataflow is a stream.
     private mutating func checkEndpoints(_ draft: DataflowDraft) {
         let isStream = draft.form.isStream
+        let joins = draft.form.flows.contains { flow in
+            switch flow.head {
+            case .join, .sql: true
+            case .name, .union: false
+            }
+        }
         for source in draft.form.sources {
             guard let value = draft.value("source", of: source.part) else { continue }
+            // Files without an event time are a lookup table, which is read as in a batch job.
+            let isLookup =
+                joins && draft.value("time", of: source.part) == nil && !self.isEndless(value)
+                && self.connectorCalls.parts(of: value).map(\.name) == [ConnectorName.distributedFiles.rawValue]
+            let isStream = isStream && !isLookup
             let isRight: (ConnectorName) -> Bool = isStream ? \.isSource : \.isBatchSource
             let role = "the source \(source.name)"
             self.checkConnector(value, isAllowed: isRight, role: role, as: isStream ? .streamSource : .batchSource)

@@ -1,6 +1,6 @@
 package import FluentSyntax
 
-/// A field or a function of a record, whose value an operator of a batch dataflow needs.
+/// A field or a function of a record, whose value a query operator of a dataflow needs.
 package struct RecordValue: Sendable {
     let function: RecordFunction
 
@@ -136,9 +136,11 @@ extension DataflowDefinition.Join {
     ///
     /// By default the records are merged, and the fields of the left one take precedence.
     package func combiner(parameters: [String: String]) -> Closure {
-        if let function = self.function {
-            return Inliner.inlined(function, role: "join", in: Inliner.Context(parameters: parameters)).closure
-        }
+        guard let function = self.function else { return self.merging }
+        return Inliner.inlined(function, role: "join", in: Inliner.Context(parameters: parameters)).closure
+    }
+
+    var merging: Closure {
         let range = self.range
         let sides = [Variable(id: 0, name: "left"), Variable(id: 1, name: "right")]
         let (left, right) = (

@@ -92,7 +92,7 @@ extension JobOptionReader {
                     leftKey: reader.group(key, label: kind.rawValue),
                     rightKey: reader.group(key, label: kind.rawValue) { ProcessorForm.rightKeyOption(0, $0) },
                     function: reader.pairFunction(of: kind),
-                    hasInterval: reader.values["from"] != nil || reader.values["to"] != nil,
+                    interval: reader.interval(),
                     range: part.range
                 )
                 return .join(join)
@@ -109,6 +109,26 @@ extension JobOptionReader {
                 return .sql(.init(text: String(decoding: text, as: UTF8.self), tables: tables, range: range))
             }
         }
+    }
+
+    private mutating func interval() -> ClosedRange<Int64>? {
+        let bounds = ["from", "to"].map { option -> Int64? in
+            guard let value = self.values[option] else { return nil }
+            if let problem = TimeSpan.offsetProblem(with: value) {
+                self.report("option-value", ":\(option) \(problem)", help: TimeSpan.offsetAdvice, option: option)
+            }
+            return TimeSpan.offsetMilliseconds(of: value)
+        }
+        if self.values["from"] != nil, self.values["to"] == nil {
+            let help = "add :to \"0 s\", or the longest time by which a right record may follow a left one"
+            self.report("missing-option", "a join with :from also needs :to", help: help, option: "from")
+        }
+        guard let to = bounds[1] else { return nil }
+        let from = bounds[0] ?? 0
+        guard from > to else { return from...to }
+        let message = ProcessorForm.Join.problem(from: from, to: to)
+        self.report("option-value", message, help: TimeSpan.offsetAdvice, option: "to")
+        return nil
     }
 
     private mutating func pairFunction(of kind: DataflowForm.JoinKind) -> Closure? {

@@ -48,8 +48,8 @@ package struct DataflowDefinition: Sendable {
         /// The function of the left and the right record, or nil if the records are merged.
         package let function: Closure?
 
-        /// Whether the join has `:from` or `:to`.
-        package let hasInterval: Bool
+        /// The milliseconds by which a right record may follow a left one, or nil if the join has no `:to`.
+        package internal(set) var interval: ClosedRange<Int64>?
         package let range: SourceRange
     }
 
@@ -113,6 +113,8 @@ package struct DataflowDefinition: Sendable {
         /// The name of a SQL type, which is checked when the job is planned.
         package let type: String
         package let range: SourceRange
+
+        package var isEventTime: Bool { self.type == DataflowForm.eventTimeType }
     }
 
     package let name: String

@@ -36,8 +36,12 @@ extension StreamExplanation {
         let printer = ExpressionPrinter()
         let definition = self.plan.definition
         let inputs: (StreamGraph.Consumer) -> [(producer: String, map: String)] = { consumer in
-            graph.inputs(of: consumer).map {
-                (graph.name(of: graph.edges[$0].producer), printer.text(graph.edges[$0].map.lambda))
+            graph.inputs(of: consumer).enumerated().map { port, index in
+                let edge = graph.edges[index]
+                guard edge.isExternal, case .stage(let stage) = consumer else {
+                    return (graph.name(of: edge.producer), printer.text(edge.map.lambda))
+                }
+                return (graph.name(of: edge.producer), self.labels[stage]?.edges[port] ?? "")
             }
         }
         var operators = graph.sources.map { source in
@@ -50,7 +54,8 @@ extension StreamExplanation {
             return ExplainedOperator(name: source.name, steps: calls + steps, inputs: [])
         }
         for (index, stage) in graph.stages.enumerated() {
-            operators.append(ExplainedOperator(name: stage.name, steps: stage.steps, inputs: inputs(.stage(index))))
+            let steps = self.labels[index].map { [StreamStep("query", $0.operation)] } ?? stage.steps
+            operators.append(ExplainedOperator(name: stage.name, steps: steps, inputs: inputs(.stage(index))))
         }
         for (index, side) in definition.settings.sides.enumerated() {
             let late = graph.stages.filter { $0.window?.lateSide == index }.map {

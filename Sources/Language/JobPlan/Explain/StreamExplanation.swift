@@ -6,10 +6,15 @@ package import WireFormat
 ///
 /// Secrets are omitted, and locations appear as `line:column`.
 package struct StreamExplanation: Sendable {
+    /// The descriptions of external stages and of the edges into them, by the position of the stage.
+    package typealias Labels = [Int: (operation: String, edges: [String])]
+
     let plan: StreamPlan
     let source: SourceFile
+    let labels: Labels
 
-    package init(_ plan: StreamPlan, source: SourceFile) {
+    package init(_ plan: StreamPlan, source: SourceFile, labels: Labels = [:]) {
+        self.labels = labels
         self.plan = plan
         self.source = source
     }

@@ -114,7 +114,9 @@ extension FieldCheck {
             self.enter(part, of: job)
             return self.groups(form, of: self.visit(form, records.shape))
         case .columns(let names, let part):
-            for name in names {
+            self.enter(part, of: job)
+            for (index, name) in names.enumerated()
+            where self.option(DataflowForm.typeOption(index))?.constant?.optionText != DataflowForm.eventTimeType {
                 _ = self.shape(of: Expression(.constant(.keyword(name)), range: part.range), calledWith: records.shape)
             }
             return Records(shape: .fields(Dictionary(names.map { ($0, .unknown) }) { first, _ in first }))

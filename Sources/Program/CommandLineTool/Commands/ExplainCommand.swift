@@ -3,6 +3,7 @@ import ConnectorCatalog
 import FluentSyntax
 import JobPlan
 import ProgramRuntime
+import StreamingSQL
 import QueryExecution
 import WireFormat
 
@@ -97,7 +98,8 @@ extension ProgramPlan {
     fileprivate func text(_ source: SourceFile) -> String {
         switch self {
         case .job(let job): PlanExplanation(job, source: source).text
-        case .stream(let plan): StreamExplanation(plan, source: source).text
+        case .stream(let plan, let queries):
+            StreamExplanation(plan, source: source, labels: queries?.labels ?? [:]).text
         case .dataflow(let job): job.text
         }
     }
@@ -105,7 +107,8 @@ extension ProgramPlan {
     fileprivate func json(_ source: SourceFile) -> JSONValue {
         switch self {
         case .job(let job): PlanExplanation(job, source: source).json
-        case .stream(let plan): StreamExplanation(plan, source: source).json
+        case .stream(let plan, let queries):
+            StreamExplanation(plan, source: source, labels: queries?.labels ?? [:]).json
         case .dataflow(let job): job.json
         }
     }
@@ -113,7 +116,7 @@ extension ProgramPlan {
     fileprivate func dot(_ source: SourceFile) -> String {
         switch self {
         case .job(let job): PlanExplanation(job, source: source).dot
-        case .stream(let plan): StreamExplanation(plan, source: source).dot
+        case .stream(let plan, let queries): StreamExplanation(plan, source: source, labels: queries?.labels ?? [:]).dot
         case .dataflow(let job): job.dot
         }
     }

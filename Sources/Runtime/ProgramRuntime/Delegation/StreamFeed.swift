@@ -58,7 +58,7 @@ final class StreamFeed: Sendable {
         var failure = "the stream has no name"
         do {
             if let job = SubmittedJob(request.name, optionValues: request.optionValues) {
-                let definition = try job.definition(in: program)
+                let definition = try job.definition(in: program, parameters: context.options.parameters)
                 return try context.start(definition, at: definition.range)
             }
         } catch let error as EvaluationError {

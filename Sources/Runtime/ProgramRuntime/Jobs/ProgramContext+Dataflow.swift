@@ -29,6 +29,13 @@ struct DataflowEndpoints: DataflowConnectors {
     }
 }
 
+extension EvaluationError {
+    init(_ problem: Diagnostic) {
+        let message = problem.help.isEmpty ? problem.message : "\(problem.message); \(problem.help)"
+        self.init(.host(message: message), at: problem.range)
+    }
+}
+
 extension ProgramContext {
     /// Plans a batch dataflow for the processes and the memory that the options give it.
     func plan(_ dataflow: DataflowDefinition, limits: MachineLimits) -> Result<PlannedDataflow, DataflowRefusal> {
@@ -72,9 +79,7 @@ extension ProgramContext {
         limits.warnings?.deliver(to: self.warning(of: dataflow))
         let planned: PlannedDataflow
         do { planned = try self.plan(dataflow, limits: limits).get() } catch {
-            let problem = error.diagnostic
-            let message = problem.help.isEmpty ? problem.message : "\(problem.message); \(problem.help)"
-            throw EvaluationError(.host(message: message), at: problem.range)
+            throw EvaluationError(error.diagnostic)
         }
         let job = planned.makeJob()
         guard let processCount = self.options.settings.workerCount else {

@@ -3,32 +3,45 @@ package import FluentSyntax
 package import JobPlan
 internal import Platform
 package import QueryExecution
+package import StreamingSQL
 package import WireFormat
 package import WorkerService
 
 /// A job that a program defines.
 package enum ProgramDefinition: Sendable {
     case job(JobDefinition)
-    case stream(StreamDefinition)
+    /// A stream, with its queries if it is a `define-dataflow` that has any.
+    case stream(StreamDefinition, DataflowQueries? = nil)
     /// A `define-dataflow` that is a batch job.
     case dataflow(DataflowDefinition)
 
     /// Validates the evaluated options of a form.
-    init(form: JobForm, values: [String: Constant], range: SourceRange) throws(JobDefinitionError) {
+    init(
+        form: JobForm,
+        values: [String: Constant],
+        range: SourceRange,
+        program: SourceFile,
+        parameters: [String: String]
+    ) throws(JobDefinitionError) {
         switch form.kind {
         case .mapReduce: self = .job(try JobDefinition(form: form, values: values, range: range))
         case .streamingJob, .streamProcessor:
             self = .stream(try StreamDefinition(form: form, values: values, range: range))
         case .dataflow:
             let dataflow = try DataflowDefinition(form: form, values: values, range: range)
-            self = dataflow.isStream ? .stream(try StreamDefinition(dataflow)) : .dataflow(dataflow)
+            if dataflow.isStream {
+                let (stream, queries) = try DataflowQueries.plan(dataflow, program: program, parameters: parameters)
+                self = .stream(stream, queries)
+            } else {
+                self = .dataflow(dataflow)
+            }
         }
     }
 
     var name: String {
         switch self {
         case .job(let job): job.name
-        case .stream(let stream): stream.name
+        case .stream(let stream, _): stream.name
         case .dataflow(let dataflow): dataflow.name
         }
     }
@@ -36,7 +49,7 @@ package enum ProgramDefinition: Sendable {
     var range: SourceRange {
         switch self {
         case .job(let job): job.range
-        case .stream(let stream): stream.range
+        case .stream(let stream, _): stream.range
         case .dataflow(let dataflow): dataflow.range
         }
     }
@@ -45,7 +58,7 @@ package enum ProgramDefinition: Sendable {
     package var inputs: [ConnectorCall] {
         switch self {
         case .job(let job): [job.input]
-        case .stream(let stream): stream.sources.map(\.call)
+        case .stream(let stream, let queries): stream.sources.map(\.call) + (queries?.lookupSources ?? [])
         case .dataflow(let dataflow): dataflow.sources.map(\.call)
         }
     }
@@ -54,8 +67,9 @@ package enum ProgramDefinition: Sendable {
     package var outputDirectories: [String] {
         switch self {
         case .job(let job): [job.output].compactMap(\.outputDirectory)
-        case .stream(let stream) where stream.dataflow != nil: stream.settings.sides.compactMap(\.sink.outputDirectory)
-        case .stream(let stream): [stream.output].compactMap { $0?.outputDirectory }
+        case .stream(let stream, _) where stream.dataflow != nil:
+            stream.settings.sides.compactMap(\.sink.outputDirectory)
+        case .stream(let stream, _): [stream.output].compactMap { $0?.outputDirectory }
         case .dataflow(let dataflow): dataflow.sinkCalls.compactMap(\.outputDirectory)
         }
     }
@@ -66,7 +80,7 @@ package enum ProgramDefinition: Sendable {
     var optionValues: [String: Constant] {
         switch self {
         case .job(let job): job.optionValues
-        case .stream(let stream): stream.optionValues
+        case .stream(let stream, _): stream.optionValues
         case .dataflow(let dataflow): dataflow.optionValues
         }
     }
@@ -103,12 +117,21 @@ package struct SubmittedJob: Sendable {
     }
 
     /// Returns this job's definition from the given program, which was checked in this process.
-    package func definition(in program: Program) throws(WorkerRefusal) -> ProgramDefinition {
+    package func definition(
+        in program: Program,
+        parameters: [String: String] = [:]
+    ) throws(WorkerRefusal) -> ProgramDefinition {
         for form in program.forms {
             guard case .defineJob(let job) = form.kind, job.name == self.name else { continue }
             do {
                 let values = try OptionValues(LambdaIndex(program)).decode(self.optionValues)
-                return try ProgramDefinition(form: job, values: values, range: form.range)
+                return try ProgramDefinition(
+                    form: job,
+                    values: values,
+                    range: form.range,
+                    program: program.source,
+                    parameters: parameters
+                )
             } catch {
                 throw WorkerRefusal(reason: "the options of \(job.name) cannot be read: \(error)")
             }
@@ -120,14 +143,14 @@ package struct SubmittedJob: Sendable {
 /// The execution plan of a job that a program defines.
 package enum ProgramPlan: Sendable {
     case job(PlannedJob)
-    case stream(StreamPlan)
+    case stream(StreamPlan, DataflowQueries?)
     case dataflow(ExplainedJob)
 
     /// The parameters that the job reads but that have no value.
     var unsetParameters: [(name: String, range: SourceRange)] {
         switch self {
         case .job(let job): job.unsetParameters
-        case .stream(let stream): stream.unsetParameters
+        case .stream(let stream, _): stream.unsetParameters
         case .dataflow: []
         }
     }

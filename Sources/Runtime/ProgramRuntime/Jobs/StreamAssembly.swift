@@ -2,6 +2,8 @@ internal import ConnectorKit
 internal import Engine
 internal import FluentSyntax
 internal import JobPlan
+internal import QueryExecution
+internal import StreamingSQL
 internal import WorkerService
 
 /// A builder for the components of a stream.
@@ -21,6 +23,7 @@ struct StreamAssembly {
         sources: StreamSources,
         order: TimeOrder?,
         options: RunOptions,
+        external: (any StreamExtension)?,
         limits: MachineLimits
     ) throws(EvaluationError) -> CompiledStream {
         do {
@@ -33,10 +36,36 @@ struct StreamAssembly {
                 sourceOrders: order == nil ? Self.sourceOrders(of: plan, sources) : nil,
                 tableBytes: options.tableBytes,
                 kernelsEnabled: options.kernelsEnabled,
+                external: external,
                 limits: limits
             )
         } catch {
             throw EvaluationError(.host(message: error.diagnostic.message), at: error.diagnostic.range)
+        }
+    }
+
+    /// Returns the content of `JobDescription.plan` for a dataflow with queries.
+    static func workerPlan(hasCheckpoints: Bool) -> [UInt8] { [hasCheckpoints ? 1 : 0] }
+
+    /// Loads the lookups of a dataflow's queries, and returns the factory of their operators in one process.
+    func operators(
+        of queries: DataflowQueries?,
+        _ description: JobDescription,
+        limits: MachineLimits
+    ) throws(EvaluationError) -> (any StreamExtension)? {
+        guard let queries else { return nil }
+        let environment = DataflowEnvironment(
+            program: queries.program,
+            connectors: DataflowEndpoints(connectors: self.connectors, warnings: limits.warnings),
+            limits: limits,
+            description: description,
+            isDistributed: false
+        )
+        let hasCheckpoints = description.plan == Self.workerPlan(hasCheckpoints: true)
+        do {
+            return try queries.makeExtension(environment, StreamResources(description, hasCheckpoints: hasCheckpoints))
+        } catch {
+            throw EvaluationError(error.problems[0])
         }
     }
 

@@ -7,6 +7,7 @@ internal import JobPlan
 internal import JobExecution
 internal import Platform
 internal import Storage
+internal import StreamingSQL
 internal import WorkerService
 
 extension ProgramContext {
@@ -15,6 +16,7 @@ extension ProgramContext {
     /// `number` is its position among the jobs that the program submits.
     func makeDriver(
         _ stream: StreamDefinition,
+        _ queries: DataflowQueries?,
         id: JobID,
         number: Int,
         at range: SourceRange
@@ -31,8 +33,9 @@ extension ProgramContext {
         let limits = self.recordLimits(memoryBytes: memoryBytes)
         let parallelism = try self.parallelism(of: stream)
         // A restart under a different ordering assumption would repeat increments to eventually consistent data.
-        let mayRestart = self.isAlone(parallelism) && !self.mayUseEventual
+        let mayRestart = self.isAlone(parallelism) && !self.mayUseEventual && queries == nil
         let order = StreamAssembly.order(of: planned, endpoints.sources, allowsRestart: mayRestart)
+        let external = try self.operators(of: queries, in: stream, parallelism: parallelism, limits: limits)
         let compile: @Sendable (TimeOrder?) throws(EvaluationError) -> CompiledStream = {
             [options] order throws(EvaluationError) in
             try StreamAssembly.compile(
@@ -42,6 +45,7 @@ extension ProgramContext {
                 sources: endpoints.sources,
                 order: order,
                 options: options,
+                external: external,
                 limits: limits
             )
         }
@@ -69,6 +73,30 @@ extension ProgramContext {
             let note = ReorderedStream.summaryNote
             return try self.makeJob((id, number), stream, compiled, endpoints, nil, incarnation: 1, note: note)
         }
+    }
+
+    /// Reports the state of a dataflow's queries that can grow without bound, and creates their operators.
+    private func operators(
+        of queries: DataflowQueries?,
+        in stream: StreamDefinition,
+        parallelism: Int,
+        limits: MachineLimits
+    ) throws(EvaluationError) -> (any StreamExtension)? {
+        for warning in queries?.warnings ?? [] { self.warn(of: stream)(warning.message) }
+        var description = JobDescription()
+        self.describeResources(
+            in: &description,
+            memoryBytes: self.memoryBytes(stream.settings.memoryBytes),
+            limits: limits
+        )
+        description.parallelism = parallelism
+        description.threadCount = (parallelism - 1) / min(self.options.settings.workerCount ?? 1, parallelism) + 1
+        (description.parameters, description.plan) = (self.options.parameters, self.workerPlan)
+        return try StreamAssembly(connectors: self.connectors).operators(of: queries, description, limits: limits)
+    }
+
+    private var workerPlan: [UInt8] {
+        StreamAssembly.workerPlan(hasCheckpoints: self.options.streaming.stateDirectory != nil)
     }
 
     private static func checkHasEventTime(_ stream: StreamDefinition, _ sources: StreamSources) throws(EvaluationError)
@@ -161,6 +189,7 @@ extension ProgramContext {
             at: range
         )
         settings.description.parallelism = compiled.parallelism
+        if compiled.external != nil { settings.description.plan = self.workerPlan }
         if let cluster = self.options.cluster {
             settings.host = cluster.host
             settings.security = cluster.security

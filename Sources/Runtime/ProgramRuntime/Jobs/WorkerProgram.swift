@@ -10,6 +10,7 @@ internal import JobExecution
 internal import Platform
 internal import QueryExecution
 internal import Storage
+internal import StreamingSQL
 package import WorkerService
 
 /// The worker-side counterpart of a job that another process has submitted.
@@ -43,13 +44,13 @@ package struct WorkerProgram: Sendable {
             )
         }
         let job = SubmittedJob(description.jobName, optionValues: description.optionValues)
-        guard let definition = try job?.definition(in: program) else {
+        guard let definition = try job?.definition(in: program, parameters: description.parameters) else {
             throw WorkerRefusal(reason: "no job was specified")
         }
         do {
             return switch definition {
             case .job(let job): .job(try self.prepare(job, description, source))
-            case .stream(let stream): .stream(try self.prepare(stream, description, source))
+            case .stream(let stream, let queries): .stream(try self.prepare(stream, queries, description, source))
             case .dataflow(let dataflow): .job(try self.prepare(dataflow, description, source))
             }
         } catch let error as WorkerRefusal {
@@ -127,6 +128,7 @@ package struct WorkerProgram: Sendable {
 
     private func prepare(
         _ definition: StreamDefinition,
+        _ queries: DataflowQueries?,
         _ description: JobDescription,
         _ source: SourceFile
     ) throws -> PreparedStream {
@@ -136,6 +138,7 @@ package struct WorkerProgram: Sendable {
         options.tableBytes = description.tableBytes
         options.kernelsEnabled = description.kernelsEnabled
         let plan = StreamPlan(definition, options: PlanOptions(description))
+        let limits = MachineLimits(description)
         let stream = try StreamAssembly.compile(
             plan,
             parallelism: min(description.parallelism, CompiledStream.keyGroupCount),
@@ -143,7 +146,8 @@ package struct WorkerProgram: Sendable {
             sources: sources,
             order: StreamAssembly.order(of: plan, sources, allowsRestart: false),
             options: options,
-            limits: MachineLimits(description)
+            external: try assembly.operators(of: queries, description, limits: limits),
+            limits: limits
         )
         let tables = try assembly.tables(stream.tables)
         // Workers that were killed earlier could not remove their files.

@@ -17,6 +17,9 @@ struct LoweredQuery: Sendable {
     /// For each inserted pass stage, the source whose rows it distributes, keyed by the position of the stage.
     private var sharedSources: [Int] = []
 
+    /// Wraps the stages of a dataflow, which has its own graph, sources and sinks.
+    init(stagesOf query: StreamQuery) { (self.query, self.tables, self.deadLetters) = (query, [], nil) }
+
     init(_ query: StreamQuery) throws(QueryError) {
         self.query = query
         self.tables = try query.sources.map { source throws(QueryError) in

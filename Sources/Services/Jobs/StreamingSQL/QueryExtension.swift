@@ -3,6 +3,7 @@ internal import ConnectorKit
 internal import Engine
 internal import QueryEngine
 internal import QueryExecution
+internal import QueryPlan
 internal import StreamFormats
 internal import StreamOperators
 internal import StreamQuery
@@ -24,6 +25,10 @@ struct QueryExtension: StreamExtension {
     let errors: QueryErrors
     let spill: any BatchSpillStore
 
+    /// The conversions from and to the records of a dataflow, by the position of their stage.
+    var inputs: [Int: RecordColumns] = [:]
+    var results: [Int: RecordResult] = [:]
+
     /// The interval at which edges and, without checkpoints, operators are flushed.
     private static let flushMilliseconds: Int64 = 1_000
     /// The flush interval for a result that is displayed interactively.
@@ -39,7 +44,9 @@ struct QueryExtension: StreamExtension {
 
     func framing(of source: Int) -> Framing { self.lowered.tables[source].framing }
 
-    func content(ofSide side: Int) -> SinkContent? { self.outputs[side].destination?.content ?? .bytes }
+    func content(ofSide side: Int) -> SinkContent? {
+        self.outputs.isEmpty ? nil : self.outputs[side].destination?.content ?? .bytes
+    }
 
     func makeSource(_ source: Int, subtask: Int, channel: ExternalChannel) throws(EngineError) -> any ExternalSource {
         try self.errors.catching { () throws(QueryError) in
@@ -70,7 +77,8 @@ struct QueryExtension: StreamExtension {
                 try StreamOperators.make(stage, self.context(subtask, self.memory.stageBytes[index])),
                 ports: ports,
                 edges: try self.makeEdges(from: .stage(index), subtask, outputs.channels),
-                write: try self.makeWriter(of: stage, outputs),
+                intake: self.inputs[index]?.makeIntake(stage: stage.name, deadLetters: outputs.deadLetters),
+                write: try self.makeWriter(of: index, outputs),
                 flushesOnTicks: !self.resources.hasCheckpoints,
                 errors: self.errors
             )
@@ -95,10 +103,13 @@ struct QueryExtension: StreamExtension {
     }
 
     private func makeWriter(
-        of stage: StreamQuery.Stage,
+        of index: Int,
         _ outputs: ExternalOutputs
     ) throws(QueryError) -> ((ChangeBatch) throws(QueryError) -> Void)? {
-        guard case .sink(let side, let mode) = stage.operation, let (block, form) = outputs.sinks.first else {
+        if let records = outputs.records { return self.results[index]?.makeWriter(to: records).write }
+        guard case .sink(let side, let mode) = self.lowered.query.stages[index].operation,
+            let (block, form) = outputs.sinks.first
+        else {
             return nil
         }
         let output = self.outputs[side]
@@ -120,6 +131,21 @@ struct QueryExtension: StreamExtension {
     }
 }
 
+extension StreamLookups {
+    /// Loads the lookups of a query with a function that returns the rows of a plan within a memory limit.
+    init(
+        _ query: StreamQuery,
+        _ resources: StreamResources,
+        rows: (QueryPlan.LogicalPlan, _ limitBytes: Int) throws(QueryError) -> [ColumnBatch]
+    ) throws(QueryError) {
+        var results: [[ColumnBatch]] = []
+        for plan in query.lookups {
+            results.append(try rows(plan, resources.lookupBytes - results.joined().reduce(0) { $0 + $1.byteCount }))
+        }
+        try self.init(query, results: results, limitBytes: resources.lookupBytes)
+    }
+}
+
 /// The division of a stream's memory limit among the parts of one subtask.
 ///
 /// The edges share an eighth, and lookup tables may use a quarter. The stages share three quarters minus the size of
@@ -133,8 +159,6 @@ struct MemoryShares: Sendable {
     private static let weights = (unbounded: 16, bounded: 4, buffer: 2)
     /// The memory below which an operator would spill after every batch.
     private static let minimumBytes = 256 << 10
-
-    static func lookupBytes(_ resources: StreamResources) -> Int { resources.processBytes / 4 }
 
     /// Divides the memory.
     ///
@@ -151,6 +175,7 @@ struct MemoryShares: Sendable {
         let unit = (total / 4 * 3 - lookupBytes / resources.threadCount) / max(weights.reduce(0, +), 1)
         let fixed = resources.tableBytes.map { Int($0) }
         self.stageBytes = weights.map { fixed ?? max(unit * $0, Self.minimumBytes) }
-        self.edgeBytes = max(total / 8 / query.stages.reduce(0) { $0 + $1.edges.count }, Self.minimumBytes)
+        let edgeCount = query.stages.reduce(0) { $0 + $1.edges.count }
+        self.edgeBytes = max(total / 8 / max(edgeCount, 1), Self.minimumBytes)
     }
 }

@@ -82,7 +82,9 @@ struct PlannedStreamQuery: PlannedStream {
     }
 
     func compile(_ resources: StreamResources) throws(QueryError) -> CompiledStream {
-        let lookups = try self.loadLookups(resources)
+        let lookups = try StreamLookups(self.lowered.query, resources) { plan, limit throws(QueryError) in
+            try self.draft.rows(of: plan, resources, limitBytes: limit)
+        }
         let external = QueryExtension(
             lowered: self.lowered,
             outputs: self.outputs,
@@ -111,16 +113,6 @@ struct PlannedStreamQuery: PlannedStream {
         } catch {
             throw QueryError("internal", "cannot compile the stream: \(error.diagnostic.message)")
         }
-    }
-
-    private func loadLookups(_ resources: StreamResources) throws(QueryError) -> StreamLookups {
-        let limit = MemoryShares.lookupBytes(resources)
-        var results: [[ColumnBatch]] = []
-        for plan in self.lowered.query.lookups {
-            let used = results.joined().reduce(0) { $0 + $1.byteCount }
-            results.append(try self.draft.rows(of: plan, resources, limitBytes: limit - used))
-        }
-        return try StreamLookups(self.lowered.query, results: results, limitBytes: limit)
     }
 
     func sources() throws(ConnectorError) -> StreamSources { try Self.sources(self.lowered, self.draft.connectors) }

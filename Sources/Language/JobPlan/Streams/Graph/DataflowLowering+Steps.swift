@@ -3,22 +3,28 @@ import FluentSyntax
 extension DataflowLowering {
     /// Applies one step of a flow to its branches.
     mutating func add(_ step: DataflowDefinition.Step, of flow: String, to branches: inout [Branch]) {
-        let refused: (name: String, help: String)
+        let operation: DataflowQuery.Operation
         switch step.operation {
         case .records(let segment): return self.add(segment, of: flow, to: &branches, at: step.range)
         case .top(let top): return self.add(top, of: flow, to: &branches, at: step.range)
-        case .group:
-            refused = ("group-by without a window", "write (window (tumbling-window \"1 h\") (group-by …))")
-        case .sort: refused = ("sort", "write (top N :by KEY :per :window-end) after a window")
-        case .limit: refused = ("limit", "write (top N :by KEY :per :window-end) after a window")
-        case .distinct: refused = ("distinct", "write (deduplicate KEY :within \"1 h\")")
-        case .columns: refused = ("columns", "select fields with a map step")
+        case .group(let segment): operation = .group(segment)
+        case .distinct(let key):
+            if key != nil { self.requireTime(branches, for: "distinct with a key", at: step.range) }
+            operation = .distinct(key)
+        case .columns(let columns):
+            if columns.contains(where: \.isEventTime) {
+                self.requireTime(branches, for: "the type \(DataflowForm.eventTimeType)", at: step.range)
+            }
+            operation = .columns(columns)
+        case .sort, .limit:
+            let name = if case .sort = step.operation { "sort" } else { "limit" }
+            return self.refuse(
+                "\(name) is not supported in a dataflow that is a stream",
+                help: "write (top N :by KEY), with :per :window-end after a window",
+                at: step.range
+            )
         }
-        self.refuse(
-            "\(refused.name) is not supported in a dataflow that is a stream",
-            help: refused.help,
-            at: step.range
-        )
+        branches = self.add(operation, of: flow, reading: [(flow, branches)], at: step.range)
     }
 
     private mutating func add(
@@ -59,7 +65,7 @@ extension DataflowLowering {
         let name = "\(flow)/window(\(processing.group.keys.map(\.name).joined(separator: " ")))"
         let emission = Emission(group: processing.group, columns: columns)
         var output = self.addStage(.window(window), named: name, reading: branches, emission, at: range)
-        output.hasWindowTime = true
+        (output.hasWindowTime, output.hasWindowFields) = (true, true)
         output.hasRevisions = window.allowedLateness > 0 || window.trigger != TriggerSpecification()
         branches = [output]
     }
@@ -83,25 +89,22 @@ extension DataflowLowering {
     /// Adds a `top` step.
     ///
     /// All results of one window have the same event time, so a one-millisecond window collects exactly those results.
+    /// Any other ranking is a query whose result updates.
     private mutating func add(
         _ top: DataflowDefinition.Top,
         of flow: String,
         to branches: inout [Branch],
         at range: SourceRange
     ) {
-        guard let group = top.per?.group, group.keys.contains(where: { $0.function.kind == .field("window-end") }),
-            branches.allSatisfy(\.hasWindowTime)
-        else {
-            return self.refuse(
-                "top in a stream must rank the results of a window, with no process stage in between, and its :per "
-                    + "must include :window-end",
-                help: "write (top 3 :by (descending :field) :per :window-end) after a window",
-                at: range
-            )
-        }
         guard (1...Int(AggregateName.topLimit)).contains(top.count) else {
             let help = "use a number from 1 to \(AggregateName.topLimit)"
             return self.refuse("top in a stream cannot keep \(top.count) records", help: help, at: range)
+        }
+        guard let group = top.per?.group, group.keys.contains(where: { $0.function.kind == .field("window-end") }),
+            branches.allSatisfy(\.hasWindowTime)
+        else {
+            branches = self.add(.top(top), of: flow, reading: [(flow, branches)], at: range)
+            return
         }
         let aggregate = WindowAggregate(
             .leading(top.count, descending: top.order.map(\.isDescending)),

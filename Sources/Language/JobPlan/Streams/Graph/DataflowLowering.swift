@@ -3,21 +3,27 @@ import FluentSyntax
 extension StreamDefinition {
     /// Lowers a `define-dataflow` to a stream, whose sources form a union and whose sinks are side outputs.
     ///
+    /// `planner` provides the external stages for joins, queries and the other steps that query operators compute.
+    ///
     /// - Throws: An error that names each step that a stream does not support.
-    package init(_ dataflow: DataflowDefinition) throws(JobDefinitionError) {
-        var lowering = DataflowLowering(dataflow)
+    package init(
+        _ dataflow: DataflowDefinition,
+        planner: @escaping (DataflowQuery) throws(JobDefinitionError) -> DataflowQuery.Plan
+    ) throws(JobDefinitionError) {
+        var lowering = DataflowLowering(dataflow, planner: planner)
         lowering.run()
         guard lowering.problems.isEmpty, let first = lowering.graph.outputs(of: .source(0)).first else {
             throw JobDefinitionError(problems: lowering.problems)
         }
         var settings = dataflow.settings
         settings.sides = lowering.sinks
-        settings.driftLimit = dataflow.sources.compactMap(\.settings.driftLimit).min()
+        let sources = dataflow.sources.filter { !lowering.lookups.contains($0.name) }
+        settings.driftLimit = sources.compactMap(\.settings.driftLimit).min()
         let edge = lowering.graph.edges[first]
         self.init(
             name: dataflow.name,
             kind: .streamProcessor,
-            endpoints: (DataflowLowering.union(of: dataflow.sources[...], at: dataflow.range), nil),
+            endpoints: (DataflowLowering.union(of: sources[...], at: dataflow.range), nil),
             map: (edge.map, edge.columnCount),
             reduce: nil,
             window: nil,
@@ -44,18 +50,39 @@ struct DataflowLowering {
         /// Whether the event time of each record is the last millisecond of its window.
         var hasWindowTime = false
 
+        /// Whether the producer emits the results of a window that no function has replaced.
+        var hasWindowFields = false
+
+        /// Whether `:window-end` is known to be one millisecond after the event time, also after the steps.
+        var keepsWindowEnd: Bool { self.hasWindowTime && self.hasWindowFields && self.steps.transformations.isEmpty }
+
         /// Whether an upstream window can write several results for one key and window.
         var hasRevisions = false
+
+        /// The flow that has produced records without an event time, if there is one.
+        var timeLoss: String?
+
+        /// The operator that makes the records update, in which case each sink of the flow has its own branch.
+        var updates: DataflowQuery.Updates?
     }
 
     let dataflow: DataflowDefinition
     var graph = StreamGraph()
     private(set) var sinks: [SideOutput] = []
-    private(set) var stateInputs: [String: [Closure]] = [:]
-    private(set) var problems: [Diagnostic] = []
-    private var flows: [String: [Branch]] = [:]
+    var stateInputs: [String: [Closure]] = [:]
+    var problems: [Diagnostic] = []
+    private(set) var flows: [String: [Branch]] = [:]
+    let lookups: Set<String>
+    let planner: (DataflowQuery) throws(JobDefinitionError) -> DataflowQuery.Plan
 
-    init(_ dataflow: DataflowDefinition) { self.dataflow = dataflow }
+    init(
+        _ dataflow: DataflowDefinition,
+        planner: @escaping (DataflowQuery) throws(JobDefinitionError) -> DataflowQuery.Plan
+    ) {
+        self.dataflow = dataflow
+        self.lookups = dataflow.lookups
+        self.planner = planner
+    }
 
     static func union(of sources: ArraySlice<DataflowDefinition.Source>, at range: SourceRange) -> ConnectorCall {
         let options = sources.map { ConnectorOption(name: $0.name, value: .connector($0.call)) }
@@ -63,19 +90,41 @@ struct DataflowLowering {
     }
 
     mutating func run() {
-        for source in self.dataflow.sources { self.add(source) }
-        for flow in self.dataflow.flows where self.problems.isEmpty {
+        for source in self.dataflow.sources where !self.lookups.contains(source.name) { self.add(source) }
+        for flow in self.dataflow.flows where self.problems.isEmpty && !self.lookups.contains(flow.name) {
             var branches = self.input(of: flow)
-            for step in flow.steps { self.add(step, of: flow.name, to: &branches) }
+            for step in flow.steps where self.problems.isEmpty {
+                self.refuseUpdates(branches, in: "a step", at: step.range)
+                if self.problems.isEmpty { self.add(step, of: flow.name, to: &branches) }
+            }
             self.define(flow.name, as: branches, at: flow.range)
         }
         var counts: [String: Int] = [:]
         for sink in self.dataflow.sinks where self.problems.isEmpty {
             counts[sink.input, default: 0] += 1
             let number = counts[sink.input] ?? 1
-            let side = self.addSink(sink.input, number: number, sink.call, sink.format)
-            self.write(self.flows[sink.input] ?? [], to: side, of: sink.input, at: sink.range)
+            var (branches, format) = (self.branches(of: sink.input, at: sink.range), sink.format)
+            if branches.first?.updates != nil {
+                branches = [branches[number - 1]]
+                // Text writes a record as JSON too, but a deletion as a tombstone instead of `null`.
+                if sink.call.isKafkaTopic { format = .text }
+            }
+            let side = self.addSink(sink.input, number: number, sink.call, format)
+            self.write(branches, to: side, of: sink.input, at: sink.range)
         }
+    }
+
+    /// Returns the records of a source or flow that is read as a stream.
+    mutating func branches(of name: String, at range: SourceRange) -> [Branch] {
+        if self.lookups.contains(name) {
+            self.refuse(
+                "\(name) is a lookup, because it reads no source with an event time, so it can only be joined with a "
+                    + "stream, and without :to",
+                help: "to read files as a stream, add :time :field to their source",
+                at: range
+            )
+        }
+        return self.flows[name] ?? []
     }
 
     mutating func refuse(_ message: String, help: String, at range: SourceRange) {
@@ -100,19 +149,13 @@ struct DataflowLowering {
     private mutating func input(of flow: DataflowDefinition.Flow) -> [Branch] {
         switch flow.head {
         case .name, .union:
-            let branches = flow.head.inputs.flatMap { self.flows[$0] ?? [] }
+            let branches = flow.head.inputs.flatMap { self.branches(of: $0, at: flow.range) }
+            self.refuseUpdates(branches, in: "another flow", at: flow.range)
             guard branches.count > StreamGraph.edgeLimit else { return branches }
             self.refuseSize(at: flow.range)
-        case .join(let join):
-            let help = "use enrich to look records up in a table, or the join clause of a define-stream-processor"
-            self.refuse(
-                "\(join.kind.rawValue) is not supported in a dataflow that is a stream",
-                help: help,
-                at: join.range
-            )
+        case .join(let join): return self.add(join, of: flow)
         case .sql(let query):
-            let help = "write the query with filter, map, window and top, or run it on the files that the stream writes"
-            self.refuse("sql is not supported in a dataflow that is a stream", help: help, at: query.range)
+            return self.add(.sql(query), of: flow.name, reading: self.inputs(of: flow), at: query.range)
         }
         return []
     }
@@ -141,6 +184,9 @@ struct DataflowLowering {
         var group = RecordGroup.none
         var columns: [RecordFunction]?
         var sortKeys: [RecordFunction] = []
+
+        /// Whether several columns are sent as one list.
+        var isPacked = false
     }
 
     /// Adds a stage with one port for each branch, and returns its output.
@@ -151,32 +197,12 @@ struct DataflowLowering {
         _ emission: Emission,
         at range: SourceRange
     ) -> Branch {
-        let twinCount = self.graph.stages.count { $0.name == name || $0.name.hasPrefix("\(name)/") }
-        let stage = StreamGraph.Stage(
-            name: twinCount == 0 ? name : "\(name)/\(twinCount + 1)",
-            kind: kind,
-            range: range
-        )
-        var output = Branch(producer: .stage(self.graph.stages.count))
+        var output = Branch(stage: self.graph.stages.count, after: branches)
         for branch in branches { self.connect(branch, to: .stage(self.graph.stages.count), emission, at: range) }
-        self.graph.stages.append(stage)
-        if self.graph.stages.count == StreamGraph.stageLimit + 1 { self.refuseSize(at: range) }
-        var seen: Set<Closure> = []
-        output.functions = branches.flatMap { $0.functions + $0.steps.transformations }.filter {
-            seen.insert($0).inserted
-        }
-        output.hasWindowTime = branches.allSatisfy(\.hasWindowTime)
-        output.hasRevisions = branches.contains(where: \.hasRevisions)
+        let stage = self.append(kind, named: name, at: range)
         guard let id = stage.operatorID else { return output }
-        if output.hasRevisions {
-            self.refuse(
-                "\(name) cannot follow a window with :trigger or :allowed-lateness, because such a window writes "
-                    + "several results for one key, and each would be treated as a new record",
-                help:
-                    "remove the option from that window; to wait longer for late records, use :watermark on the source",
-                at: range
-            )
-        }
+        self.refuseRevisions(branches, in: name, at: range)
+        self.requireTime(branches, for: name, at: range)
         let inputs = (emission.group.keys.map(\.function) + (emission.columns ?? []) + emission.sortKeys).map(
             \.asClosure
         )
@@ -187,6 +213,30 @@ struct DataflowLowering {
         self.stateInputs[id] = output.functions + inputs
         if stage.window != nil { output.functions += inputs }
         return output
+    }
+
+    /// Adds a stage whose incoming edges have been added, and numbers it if another stage has its name.
+    mutating func append(_ kind: StreamGraph.Stage.Kind, named name: String, at range: SourceRange) -> StreamGraph.Stage
+    {
+        let twinCount = self.graph.stages.count { $0.name == name || $0.name.hasPrefix("\(name)/") }
+        let stage = StreamGraph.Stage(
+            name: twinCount == 0 ? name : "\(name)/\(twinCount + 1)",
+            kind: kind,
+            range: range
+        )
+        self.graph.stages.append(stage)
+        if self.graph.stages.count == StreamGraph.stageLimit + 1 { self.refuseSize(at: range) }
+        return stage
+    }
+
+    mutating func refuseRevisions(_ branches: [Branch], in name: String, at range: SourceRange) {
+        guard branches.contains(where: \.hasRevisions) else { return }
+        self.refuse(
+            "\(name) cannot follow a window with :trigger or :allowed-lateness, because such a window writes "
+                + "several results for one key, and each would be treated as a new record",
+            help: "remove the option from that window; to wait longer for late records, use :watermark on the source",
+            at: range
+        )
     }
 
     private mutating func connect(
@@ -221,7 +271,7 @@ struct DataflowLowering {
                 producer: branch.producer,
                 consumer: consumer,
                 map: map,
-                columnCount: emission.columns?.count ?? 1,
+                columnCount: emission.isPacked ? 1 : emission.columns?.count ?? 1,
                 hasSteps: !steps.isEmpty,
                 trace: StepTrace(steps, range: range)
             )
@@ -229,7 +279,7 @@ struct DataflowLowering {
         if self.graph.edges.count == StreamGraph.edgeLimit + 1 { self.refuseSize(at: range) }
     }
 
-    private mutating func refuseSize(at range: SourceRange) {
+    mutating func refuseSize(at range: SourceRange) {
         self.refuse(
             "the stream has more than \(StreamGraph.stageLimit) stages or \(StreamGraph.edgeLimit) connections",
             help: "divide it into several dataflows",
@@ -268,5 +318,18 @@ struct DataflowLowering {
 }
 
 extension DataflowLowering.Branch {
+    /// Creates the output of a stage that reads the given branches.
+    init(stage: Int, after branches: [Self]) {
+        self.init(producer: .stage(stage))
+        var seen: Set<Closure> = []
+        self.functions = branches.flatMap { $0.functions + $0.steps.transformations }.filter {
+            seen.insert($0).inserted
+        }
+        self.hasWindowTime = branches.allSatisfy(\.hasWindowTime)
+        self.hasWindowFields = branches.allSatisfy(\.keepsWindowEnd)
+        self.hasRevisions = branches.contains(where: \.hasRevisions)
+        self.timeLoss = branches.compactMap(\.timeLoss).first
+    }
+
     fileprivate var isSource: Bool { if case .source = self.producer { true } else { false } }
 }

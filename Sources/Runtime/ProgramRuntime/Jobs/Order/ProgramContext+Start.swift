@@ -38,7 +38,7 @@ extension ProgramContext {
             try self.wait(for: prerequisites, before: definition.name, at: range)
             return try self.submit(definition, at: range)
         }
-        if case .stream(let stream) = definition, let streams = self.options.cluster?.streams {
+        if case .stream(let stream, _) = definition, let streams = self.options.cluster?.streams {
             // The worker process orders the streams among themselves.
             let batches = JobPrerequisites(entries: prerequisites.entries.filter(\.job.isBatch))
             try self.wait(for: batches, before: definition.name, at: range)
@@ -49,7 +49,8 @@ extension ProgramContext {
             switch definition {
             case .job(let job): try self.makeDriver(job, id: id, after: earlier, at: range)
             case .dataflow(let dataflow): try self.makeDriver(dataflow, id: id, at: range)
-            case .stream(let stream): try self.makeDriver(stream, id: id, number: earlier.count, at: range)
+            case .stream(let stream, let queries):
+                try self.makeDriver(stream, queries, id: id, number: earlier.count, at: range)
             }
         }
         guard !prerequisites.entries.isEmpty else { return try make() }

@@ -32,7 +32,7 @@ extension ProgramDefinition {
             switch self {
             case .job(let job): ([job.output], job.onError)
             case .dataflow(let dataflow): (dataflow.sinkCalls, dataflow.settings.onError)
-            case .stream(let stream):
+            case .stream(let stream, _):
                 (
                     [stream.output, stream.settings.late, stream.settings.alerts] + stream.settings.sides.map(\.sink),
                     stream.settings.onError

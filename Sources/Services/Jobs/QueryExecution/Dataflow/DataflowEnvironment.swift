@@ -16,9 +16,9 @@ package protocol DataflowConnectors {
     func makeTables(_ calls: [ConnectorCall]) throws(EvaluationError) -> [TableSource]
 }
 
-/// The environment that one process needs, in addition to the definition, to plan and run a batch dataflow.
+/// The environment that one process needs, in addition to the definition, to plan and run a dataflow's queries.
 package struct DataflowEnvironment {
-    let program: SourceFile
+    package let program: SourceFile
     let connectors: any DataflowConnectors
     let limits: MachineLimits
     let parameters: [String: String]
@@ -80,8 +80,10 @@ struct DataflowFacts {
     /// The size that is assumed for a source that is not a set of existing files.
     private static let unknownBytes: Int64 = 100 << 20
 
+    init() { self.nowMicroseconds = SystemWallClock().millisecondsSince1970 * 1_000 }
+
     init(_ definition: DataflowDefinition, _ environment: DataflowEnvironment) throws(QueryError) {
-        self.nowMicroseconds = SystemWallClock().millisecondsSince1970 * 1_000
+        self.init()
         for source in definition.sources {
             // Listing another kind of source may consume it or contact a server. Missing files fail the job later.
             let files = source.call.name == "distributed-files" ? try environment.source(source.call) : nil

@@ -9,23 +9,20 @@ extension DataflowLowering {
 
     // MARK: Joins
 
-    func join(_ join: DataflowDefinition.Join) throws(QueryError) -> Records {
+    /// Returns the records of a join, whose plan in a stream ends with the event times of its sides.
+    func join(_ join: DataflowDefinition.Join, _ first: Records, _ second: Records) throws(QueryError) -> Records {
         let name = join.kind.rawValue
-        guard !join.hasInterval else {
-            throw QueryError(
-                "unsupported",
-                "\(name) in a batch dataflow does not accept :from or :to, because its records have no event time",
-                help: "compare the times in the join's function, and return nil to drop a pair",
-                in: join.range
-            )
-        }
         let isFilter = join.kind == .semi || join.kind == .anti
-        let (first, second) = (self.records(join.left), self.records(join.right))
         let keys = [join.leftKeys, join.rightKeys].map { $0.map { RecordOutput($0, .optionalKey, for: name) } }
         let left = try self.plan(first, keys[0] + [self.whole(first)])
         let right = try self.plan(second, keys[1] + (isFilter ? [] : [self.whole(second)]))
-        let equalities = keys[0].indices.map { index in
+        var conditions = keys[0].indices.map { index in
             Term(.compare(.equal), [left.columns[index].expression, right.columns[index].expression], type: .boolean)
+        }
+        if let interval = join.interval, let earlier = left.columns.last, let later = right.columns.last {
+            let bounds = [interval.lowerBound, interval.upperBound].map { earlier.expression.shifted(by: $0 * 1_000) }
+            conditions.append(Term(.compare(.greaterOrEqual), [later.expression, bounds[0]], type: .boolean))
+            conditions.append(Term(.compare(.lessOrEqual), [later.expression, bounds[1]], type: .boolean))
         }
         let kind: JoinKind =
             switch join.kind {
@@ -36,17 +33,18 @@ extension DataflowLowering {
             case .semi: .semi
             case .anti: .anti
             }
-        let joined = left.joined(kind, right, on: .all(equalities))
+        let joined = left.joined(kind, right, on: .all(conditions))
         let position = keys[0].count
-        guard !isFilter else { return Records(joined.selecting([left.columns[position]]), at: join.range) }
-        let pairs = joined.selecting([left.columns[position], right.columns[position]])
+        guard !isFilter else { return Records(joined.selecting(Array(left.columns[position...])), at: join.range) }
+        let times = left.columns.dropFirst(position + 1) + right.columns.dropFirst(position + 1)
+        let pairs = joined.selecting([left.columns[position], right.columns[position]] + times)
         return Records(.rows(pairs, .pair(join.combiner(parameters: self.environment.parameters))), at: join.range)
     }
 
     // MARK: Ordering
 
     /// Returns a plan with the group keys first and the records last, and sort keys that give its rows a total order.
-    private func ordered(
+    func ordered(
         _ records: Records,
         by keys: [DataflowDefinition.SortKey],
         per groups: [RecordValue] = []
@@ -78,16 +76,21 @@ extension DataflowLowering {
             return try self.sort(records, by: top.order, count: top.count, at: range)
         }
         let (plan, order) = try self.ordered(records, by: top.order, per: groups)
+        let ranked = self.first(top.count, of: plan, by: order, keyCount: groups.count)
+        return Records(ranked.selecting(plan.columns.suffix(1)), at: range)
+    }
+
+    /// Returns the first rows in an order for each value of a plan's first columns.
+    func first(_ count: Int, of plan: Plan, by order: [SortKey], keyCount: Int) -> Plan {
         let rank = self.identifiers.makeColumn("rank", .bigint)
         let window = Expressions.WindowSpecification(
-            partition: plan.columns.prefix(groups.count).map(\.expression),
+            partition: plan.columns.prefix(keyCount).map(\.expression),
             order: order,
             calls: [WindowCall(Expressions.AggregateCall("row_number", [], type: .bigint))]
         )
-        let limit = Term.literal(.int64(Int64(top.count)), .bigint)
-        let ranked = Plan(.window(window), [plan], columns: plan.columns + [rank])
+        let limit = Term.literal(.int64(Int64(count)), .bigint)
+        return Plan(.window(window), [plan], columns: plan.columns + [rank])
             .filtered(Term(.compare(.lessOrEqual), [rank.expression, limit], type: .boolean))
-        return Records(ranked.selecting(plan.columns.suffix(1)), at: range)
     }
 
     // MARK: Grouping
@@ -152,7 +155,7 @@ extension DataflowLowering {
     }
 
     /// Groups a plan by its first columns.
-    private func aggregate(_ plan: Plan, keyCount: Int, _ calls: [(String, Expressions.AggregateCall)]) -> Plan {
+    func aggregate(_ plan: Plan, keyCount: Int, _ calls: [(String, Expressions.AggregateCall)]) -> Plan {
         let keys = Array(plan.columns.prefix(keyCount))
         let columns = self.copies(keys) + calls.map { self.identifiers.makeColumn($0, $1.type) }
         return Plan(.aggregate(keys: keys.map(\.expression), calls: calls.map(\.1)), [plan], columns: columns)
@@ -188,8 +191,8 @@ private struct GroupMethod {
         case .first, .last:
             throw QueryError(
                 "unsupported",
-                "the aggregate \(function == .first ? "first" : "last") needs a window, because the records of a batch "
-                    + "dataflow have no event time",
+                "the aggregate \(function == .first ? "first" : "last") needs a window, because only a window "
+                    + "orders records by event time",
                 help: "use min or max, or the step (top 1 :by :time :per KEY)",
                 in: aggregate.range
             )

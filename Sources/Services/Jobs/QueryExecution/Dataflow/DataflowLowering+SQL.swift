@@ -52,20 +52,23 @@ extension DataflowLowering {
         _ columns: [DataflowDefinition.Column],
         at range: SourceRange
     ) throws(QueryError) -> Records {
-        var outputs: [RecordOutput] = []
-        var fields: [(name: String, decoding: ValueDecoding)] = []
-        for column in columns {
-            let type: SQLType
-            do { type = try SQLParser.type(named: column.type) } catch {
-                throw QueryError(error.code, error.message, help: error.help, in: column.range)
-            }
-            outputs.append(RecordOutput(.field(column.name, at: column.range), .sql(type), for: "columns"))
-            fields.append((column.name, .sql(type)))
-        }
-        return Records(.rows(try self.plan(records, outputs), .fields(fields)), at: range)
+        let outputs = try Self.outputs(of: columns)
+        return Records(.rows(try self.plan(records, outputs), RecordInput(outputs.flatMap(\.fields))), at: range)
     }
 
-    func query(_ query: DataflowDefinition.Query) throws(QueryError) -> Records {
+    static func outputs(of columns: [DataflowDefinition.Column]) throws(QueryError) -> [RecordOutput] {
+        try columns.map { column throws(QueryError) in
+            let type: SQLType
+            do throws(QueryError) {
+                type = column.isEventTime ? .timestamptz : try SQLParser.type(named: column.type)
+            } catch {
+                throw QueryError(error.code, error.message, help: error.help, in: column.range)
+            }
+            return RecordOutput(.field(column.name, at: column.range), .sql(type), for: "columns")
+        }
+    }
+
+    func query(_ query: DataflowDefinition.Query, clock: (@Sendable () -> Int64)? = nil) throws(QueryError) -> Records {
         let statements = try SQLParser.statements(self.queries.add(query, in: self.environment.program))
         guard statements.count == 1, case .query = statements[0].kind else {
             let help = "write (sql \"SELECT …\"), and use WITH to name its parts"
@@ -78,6 +81,7 @@ extension DataflowLowering {
             parameters: self.environment.parameters,
             nowMicroseconds: self.facts.nowMicroseconds
         )
+        context.clock = clock
         for (name, table) in self.tables.sorted(by: { $0.key < $1.key }) {
             guard context.plans.updateValue(table, forKey: name.lowercased()) != nil else { continue }
             let message = "two tables are named \(name.lowercased()), because SQL ignores the case of names"
@@ -100,6 +104,6 @@ extension DataflowLowering {
                 "the query has two columns named \(repeated.name), but the field names of a record must be unique"
             throw QueryError("duplicate-name", message, help: "rename one of them with AS", in: query.range)
         }
-        return Records(.rows(bound.plan, .fields(bound.fields.map { ($0.name, .sql($0.type)) })), at: query.range)
+        return Records(.rows(bound.plan, RecordInput(bound.fields)), at: query.range)
     }
 }

@@ -8,6 +8,8 @@ internal import QueryPlan
 internal import WorkerService
 
 /// The translation of a batch dataflow to the logical plans of its sinks.
+///
+/// A stream uses it for its lookups, and for the plan of each of its queries.
 final class DataflowLowering {
     typealias Plan = QueryPlan.LogicalPlan
 
@@ -18,6 +20,8 @@ final class DataflowLowering {
         enum Origin {
             case source(DataflowDefinition.Source)
             case rows(Plan, RecordInput)
+            /// The input of a query in a stream, whose plan has the given outputs and may then have an event time.
+            case stream(([RecordOutput]) throws(QueryError) -> Plan)
         }
 
         let origin: Origin
@@ -47,6 +51,7 @@ final class DataflowLowering {
     let definition: DataflowDefinition
     let environment: DataflowEnvironment
     let facts: DataflowFacts
+    private let onError: ErrorPolicy
     let identifiers = PlanIdentifiers()
     private(set) var roots: [Root] = []
 
@@ -69,14 +74,17 @@ final class DataflowLowering {
         self.definition = definition
         self.environment = environment
         self.facts = facts
+        // The lookups of a stream are read before its sinks are open.
+        let policy = definition.settings.onError
+        self.onError = definition.isStream && policy != .skip ? .fail : policy
     }
 
-    func lower() throws(QueryError) {
-        defer { self.named = [:] }
-        for source in self.definition.sources {
+    /// Lowers the sources and flows whose names are included.
+    func lowerFlows(including isIncluded: (String) -> Bool) throws(QueryError) {
+        for source in self.definition.sources where isIncluded(source.name) {
             try self.define(source.name, as: Records(.source(source), at: source.range))
         }
-        for flow in self.definition.flows {
+        for flow in self.definition.flows where isIncluded(flow.name) {
             var records = try self.records(of: flow)
             var isIncomplete = flow.head.isOuterJoin || flow.head.inputs.contains(where: self.incompleteFlows.contains)
             for step in flow.steps {
@@ -92,11 +100,19 @@ final class DataflowLowering {
                 try self.define(flow.name, as: records)
             }
         }
+    }
+
+    /// Breaks the reference cycles of the lowered flows, which cannot be read afterwards.
+    func forgetFlows() { self.named = [:] }
+
+    func lower() throws(QueryError) {
+        defer { self.forgetFlows() }
+        try self.lowerFlows { _ in true }
         for sink in self.definition.sinks {
             let isIncomplete = self.incompleteFlows.contains(sink.input)
             try self.write(self.records(sink.input), to: sink.call, as: sink.format, isIncomplete: isIncomplete)
         }
-        guard case .deadLetter(let call) = self.definition.settings.onError else { return }
+        guard case .deadLetter(let call) = self.onError else { return }
         self.roots.append(Root(plan: self.union(self.deadLetters), call: call, format: nil))
     }
 
@@ -128,7 +144,7 @@ final class DataflowLowering {
         return { Records(self.reference(to: shared), at: records.range) }
     }
 
-    private func reference(to shared: SharedPlan) -> Plan {
+    func reference(to shared: SharedPlan) -> Plan {
         Plan(.shared(shared), columns: self.copies(shared.plan.columns))
     }
 
@@ -147,7 +163,7 @@ final class DataflowLowering {
         case .union(let names):
             let plans = try names.map { name throws(QueryError) in try self.encoded(self.records(name)) }
             return Records(self.union(plans), at: flow.range)
-        case .join(let join): return try self.join(join)
+        case .join(let join): return try self.join(join, self.records(join.left), self.records(join.right))
         case .sql(let query): return try self.query(query)
         }
     }
@@ -210,17 +226,17 @@ final class DataflowLowering {
 
     /// Returns a plan that runs the pending steps, and has the columns of the given outputs.
     func plan(_ records: Records, _ outputs: [RecordOutput]) throws(QueryError) -> Plan {
-        let function = records.chain.function(
-            emitting: outputs.map(\.value),
-            parameters: self.environment.parameters,
-            at: records.range
-        )
+        var function: Closure {
+            let values = outputs.map(\.value)
+            return records.chain.function(emitting: values, parameters: self.environment.parameters, at: records.range)
+        }
         let plan: Plan
         switch records.origin {
         case .source(let source): plan = try self.scan(source, function, outputs)
         case .rows(let input, let form): plan = try self.transform(input, form, function, outputs, of: records)
+        case .stream(let make): return try make(outputs)
         }
-        guard case .deadLetter = self.definition.settings.onError else { return plan }
+        guard case .deadLetter = self.onError else { return plan }
         let shared = self.identifiers.makeShared("checked records", plan, isMaterialised: true)
         let (good, bad) = (self.reference(to: shared), self.reference(to: shared))
         let last = plan.columns.count - 1
@@ -289,7 +305,7 @@ final class DataflowLowering {
         at range: SourceRange
     ) throws(QueryError) -> RecordCode {
         let policy: RecordCode.Policy =
-            switch self.definition.settings.onError {
+            switch self.onError {
             case .fail: .fail
             case .skip: .skip
             case .deadLetter: .deadLetter

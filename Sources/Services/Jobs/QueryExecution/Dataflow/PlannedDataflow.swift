@@ -1,4 +1,4 @@
-internal import Columns
+package import Columns
 internal import ConnectorKit
 internal import Engine
 package import FluentSyntax
@@ -166,19 +166,19 @@ package struct DataflowRefusal: Error {
 }
 
 /// The information that is needed to report a query error at its position in the program.
-private struct ErrorPlaces: Sendable {
+package struct ErrorPlaces: Sendable {
     let program: SourceFile
 
     /// The range of the whole form.
     let range: SourceRange
     var queries = EmbeddedQueries()
 
-    func diagnostic(_ error: QueryError) -> Diagnostic {
+    package func diagnostic(_ error: QueryError, _ severity: Diagnostic.Severity = .error) -> Diagnostic {
         let range = error.range.map { self.queries.place(of: $0, in: self.program) } ?? self.range
-        return Diagnostic(.error, error.code, error.message, help: error.help, at: range)
+        return Diagnostic(severity, error.code, error.message, help: error.help, at: range)
     }
 
-    func text(_ error: QueryError) -> String {
+    package func text(_ error: QueryError) -> String {
         error.range == nil ? error.description : DiagnosticRenderer(source: self.program).text(self.diagnostic(error))
     }
 }

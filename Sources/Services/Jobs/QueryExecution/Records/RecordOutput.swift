@@ -153,13 +153,14 @@ enum ValueDecoding: Sendable {
         _ arena: inout Arena
     ) throws(EvaluationError.Code) -> Value {
         let column = columns[first]
+        var integers: Int128 { column.isNull(row) ? 0 : column.int128s[row] }
         switch self {
         case .sql(let type): return try column.value(at: row, type, in: &arena)
-        case .sum where columns[first + 1].isNull(row): return try arena.integer(column.int128s[row])
-        case .sum: return Value(Double(column.int128s[row]) + columns[first + 1].doubles[row])
+        case .sum where columns[first + 1].isNull(row): return try arena.integer(integers)
+        case .sum: return Value(Double(integers) + columns[first + 1].doubles[row])
         case .mean:
             let count = columns[first + 2].int64s[row] + columns[first + 3].int64s[row]
-            let total = Double(column.int128s[row]) + columns[first + 1].doubles[row]
+            let total = Double(integers) + (columns[first + 1].isNull(row) ? 0 : columns[first + 1].doubles[row])
             return count == 0 ? .nil : Value(total / Double(count))
         case .elements(let function):
             return try Self.select(function, from: Engine.Bytes(column.texts.bytes(at: row)), &arena)

@@ -71,8 +71,11 @@ enum RecordInput: Sendable {
     /// The result is dropped if it is nil.
     case pair(Closure)
 
+    /// Creates the form of a record that has a field for each SQL column.
+    init(_ fields: [Field]) { self = .fields(fields.map { ($0.name, .sql($0.type)) }) }
+
     /// Returns the record in a row, or the two records of a pair.
-    fileprivate func values(
+    func values(
         _ columns: [Column],
         row: Int,
         _ arena: inout Arena

@@ -3,6 +3,7 @@ internal import ConnectorKit
 internal import Engine
 internal import Environment
 internal import Platform
+internal import QueryExecution
 internal import RowState
 internal import StreamOperators
 internal import StreamQuery
@@ -29,6 +30,8 @@ final class QueryStageOperator: ExternalOperator {
     private let operation: any StreamOperator
     private let ports: [Port]
     private let edges: [OutgoingEdge]
+    /// The converter of the records that the stage receives, if it is the input of a dataflow's query.
+    private let intake: RecordIntake?
     /// The function that passes rows to the destination of a sink stage.
     private let write: ((ChangeBatch) throws(QueryError) -> Void)?
     private let flushesOnTicks: Bool
@@ -51,6 +54,7 @@ final class QueryStageOperator: ExternalOperator {
         _ operation: any StreamOperator,
         ports: [Port],
         edges: [OutgoingEdge],
+        intake: RecordIntake?,
         write: ((ChangeBatch) throws(QueryError) -> Void)?,
         flushesOnTicks: Bool,
         errors: QueryErrors
@@ -59,6 +63,7 @@ final class QueryStageOperator: ExternalOperator {
         self.operation = operation
         self.ports = ports
         self.edges = edges
+        self.intake = intake
         self.write = write
         self.flushesOnTicks = flushesOnTicks
         self.errors = errors
@@ -75,7 +80,11 @@ final class QueryStageOperator: ExternalOperator {
     }
 
     func take(_ records: EmittedRecords, port: Int) throws(EngineError) {
-        throw .corrupt("the stage \(self.name) of a query received records instead of rows")
+        guard let intake else { throw .corrupt("the stage \(self.name) of a query received records instead of rows") }
+        let (batches, rejected) = try intake.convert(records)
+        self.requests += batches.map { .take(ChangeBatch($0), input: 0) }
+        for record in rejected { self.examples.add(record) }
+        self.rejectedCount += rejected.count
     }
 
     func advance(to watermark: Int64) { self.requests.append(.advance(watermark)) }

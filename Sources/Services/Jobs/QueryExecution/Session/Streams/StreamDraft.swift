@@ -6,7 +6,7 @@ package import QueryEngine
 package import QueryPlan
 package import SQLBinder
 package import StreamFormats
-internal import WorkerService
+package import WorkerService
 internal import CoreTypes
 internal import JobsCore
 internal import Platform
@@ -77,6 +77,26 @@ package struct StreamDraft {
         _ resources: StreamResources,
         limitBytes: Int
     ) throws(QueryError) -> [ColumnBatch] {
+        try resources.rows(of: plan, self.identifiers, name: self.name, limitBytes: limitBytes, render: self.render)
+    }
+}
+
+extension StreamResources {
+    /// Creates the resources of a stream whose description has the memory limit over all processes.
+    package init(_ description: JobDescription, hasCheckpoints: Bool) {
+        (self.parallelism, self.threadCount) = (description.parallelism, description.threadCount)
+        (self.memoryBytes, self.tableBytes) = (description.memoryBytes, description.tableBytes)
+        (self.spillDirectory, self.hasCheckpoints) = (description.spillDirectory, hasCheckpoints)
+    }
+
+    /// Runs a batch query of the named stream in this process, and returns its rows unless they exceed `limitBytes`.
+    package func rows(
+        of plan: LogicalPlan,
+        _ identifiers: PlanIdentifiers,
+        name: String,
+        limitBytes: Int,
+        render: @escaping @Sendable (QueryError) -> String
+    ) throws(QueryError) -> [ColumnBatch] {
         let tooLarge = QueryError(
             "lookup-too-large",
             "cannot load a table that the stream is joined with: it needs more than the "
@@ -84,20 +104,20 @@ package struct StreamDraft {
             help: "raise --memory, or select fewer of its rows and columns"
         )
         let rows = CollectedRows(limitBytes: limitBytes, error: tooLarge)
-        let planning = PlannerOptions(parallelism: resources.threadCount, memoryBytes: resources.processBytes / 2)
+        let planning = PlannerOptions(parallelism: self.threadCount, memoryBytes: self.processBytes / 2)
         let planned = PlannedQuery(
-            graph: try QueryPlanner.plan([(plan, true)], identifiers: self.identifiers, options: planning),
+            graph: try QueryPlanner.plan([(plan, true)], identifiers: identifiers, options: planning),
             destinations: [.callback(rows.add)],
             resources: PlannedQuery.Resources(
                 planning: planning,
-                threadCount: resources.threadCount,
-                tableBytes: resources.tableBytes,
-                spillDirectory: resources.spillDirectory,
+                threadCount: self.threadCount,
+                tableBytes: self.tableBytes,
+                spillDirectory: self.spillDirectory,
                 isDistributed: false
             )
         )
-        let job = planned.makeJob(name: self.name) { [render] in JobFailure($0, message: render($0)) }
-        let summary = LocalJob(id: JobID(rawValue: self.name), graph: job, threadCount: resources.threadCount).run()
+        let job = planned.makeJob(name: name) { JobFailure($0, message: render($0)) }
+        let summary = LocalJob(id: JobID(rawValue: name), graph: job, threadCount: self.threadCount).run()
         guard summary.state == .finished else { throw job.firstError ?? QueryError("job-failed", summary.failure) }
         return rows.take()
     }
@@ -118,6 +138,9 @@ package struct StreamResources: Sendable {
 
     /// The memory limit of one process.
     package var processBytes: Int { Int(self.memoryBytes) / self.parallelism * self.threadCount }
+
+    /// The memory that the lookup tables of one process may use.
+    package var lookupBytes: Int { self.processBytes / 4 }
 
     /// Creates the store to which the batch operators inside the stream spill.
     package func makeSpillStore() -> any BatchSpillStore {

@@ -96,16 +96,7 @@ package enum WorkerQuery {
         _ text: QueryText,
         hasCheckpoints: Bool
     ) throws(QueryError) -> PreparedStream {
-        let stream = try planned.compile(
-            StreamResources(
-                parallelism: description.parallelism,
-                threadCount: description.threadCount,
-                memoryBytes: description.memoryBytes,
-                tableBytes: description.tableBytes,
-                spillDirectory: description.spillDirectory,
-                hasCheckpoints: hasCheckpoints
-            )
-        )
+        let stream = try planned.compile(StreamResources(description, hasCheckpoints: hasCheckpoints))
         let sources: StreamSources
         do { sources = try planned.sources() } catch { throw QueryError("input", error.message) }
         return PreparedStream(stream: stream, sources: sources, tables: [], spill: nil, cold: nil) { error in

@@ -1,0 +1,226 @@
+internal import Columns
+internal import Expressions
+internal import FluentSyntax
+internal import JobPlan
+internal import QueryExecution
+internal import QueryPlan
+internal import StreamPlanning
+internal import StreamQuery
+
+/// The planner of the queries of a stream dataflow, which collects their stages at their positions in its graph.
+final class DataflowPlanner {
+    let lowering: StreamQueryLowering
+
+    /// The stages, among which a stage without edges stands for each one that is not external.
+    private(set) var query = StreamQuery()
+    private(set) var inputs: [Int: RecordColumns] = [:]
+    private(set) var results: [Int: RecordResult] = [:]
+    private(set) var labels: StreamExplanation.Labels = [:]
+    private(set) var warnings: [Diagnostic] = []
+
+    private init(_ lowering: StreamQueryLowering) { self.lowering = lowering }
+
+    /// Lowers a dataflow, and loads its lookups if it has `resources`.
+    static func plan(
+        _ dataflow: DataflowDefinition,
+        in environment: DataflowEnvironment,
+        resources: StreamResources?
+    ) throws(JobDefinitionError) -> (StreamDefinition, DataflowPlanner) {
+        try StreamQueryLowering.run(dataflow, in: environment, resources: resources) { lowering in
+            let planner = DataflowPlanner(lowering)
+            return Result { () throws(JobDefinitionError) in
+                (try StreamDefinition(dataflow, planner: planner.plan), planner)
+            }
+        }
+    }
+
+    private func plan(_ query: DataflowQuery) throws(JobDefinitionError) -> DataflowQuery.Plan {
+        do { return try self.addStages(of: query) } catch {
+            var error = error
+            if error.code == "missing-watermark", error.help.contains("WATERMARK") {
+                error.help =
+                    "add the event time with (columns :ts '\(DataflowForm.eventTimeType) …), and use that column"
+            }
+            throw JobDefinitionError(problems: [self.lowering.places(at: query.range).diagnostic(error)])
+        }
+    }
+
+    private func addStages(of query: DataflowQuery) throws(QueryError) -> DataflowQuery.Plan {
+        let draft = try self.lowering.draft(query)
+        var plan = DataflowQuery.Plan()
+        let unused = StreamQuery.Stage(name: "", .pass, edges: [], inputTypes: [], types: [])
+        self.query.stages += repeatElement(unused, count: query.firstStage - self.query.stages.count)
+        for (position, table) in draft.inputs {
+            let name =
+                draft.plan == nil ? "columns" : query.inputs.count == 1 ? "rows" : position == 0 ? "left" : "right"
+            let types = table.fields.map(\.type)
+            let stage = StreamQuery.Stage(
+                name: "\(query.flow)/\(name)",
+                .pass,
+                edges: [],
+                inputTypes: [types],
+                types: types
+            )
+            self.inputs[self.query.stages.count] = table
+            self.labels[self.query.stages.count] = (
+                "make rows of " + table.fields.map(\.name).joined(separator: ", "), []
+            )
+            self.query.stages.append(stage)
+            plan.stages.append(
+                .init(name: stage.name, shape: nil, feed: .records(input: position, values: table.values))
+            )
+        }
+        guard let logical = draft.plan else {
+            self.results[query.firstStage] = draft.result
+            plan.hasTime = query.inputs[0].hasTime
+            return plan
+        }
+        let root = StreamRoot(plan: logical, name: query.flow, destination: .anything)
+        let (planned, properties) = try StreamPlanner.planWithProperties([root], identifiers: self.lowering.identifiers)
+        var stages = planned.stages.map { self.placed($0, of: planned, in: query.flow) }
+        var result = draft.result
+        // A pair of a full join always has one side, whereas a row of a query may have no time at all.
+        let isJoin = if case .join = query.operation { true } else { false }
+        plan.hasTime = properties[0].updates == nil && properties[0].times.contains { isJoin || !$0.isNullable }
+        if plan.hasTime { result.times = properties[0].times.map(\.time) }
+        var sinks = [stages.removeLast()]
+        if let updates = properties[0].updates {
+            let described = try Self.described(updates, in: query)
+            plan.updates = described
+            let changes = sinks[0]
+            if !query.sinks.isEmpty {
+                sinks = try query.sinks.map { sink throws(QueryError) in
+                    try Self.adapted(changes, of: result, to: sink, described)
+                }
+            }
+        }
+        for stage in stages + sinks {
+            if case .sink(_, let mode) = stage.operation {
+                result.mode = mode
+                self.results[self.query.stages.count] = result
+            }
+            plan.stages.append(self.add(stage, of: query))
+        }
+        self.query.lookups += planned.lookups
+        return plan
+    }
+
+    /// Returns a stage whose edges refer to the stages and lookups of the whole dataflow.
+    private func placed(_ original: StreamQuery.Stage, of planned: StreamQuery, in flow: String) -> StreamQuery.Stage {
+        var stage = original
+        // The stages of a common table expression are named after it.
+        if !stage.name.hasPrefix("\(flow)/") { stage.name = "\(flow)/\(stage.name)" }
+        stage.edges = original.edges.map { edge in
+            var edge = edge
+            edge.steps = edge.steps.map { step in
+                if case .lookup(let index, let join) = step {
+                    .lookup(self.query.lookups.count + index, join)
+                } else {
+                    step
+                }
+            }
+            switch edge.producer {
+            case .stage(let index): edge.producer = .stage(self.query.stages.count + index)
+            case .source(let index):
+                let source = planned.sources[index]
+                guard let (position, table) = self.inputs.first(where: { $0.value === source.table }) else {
+                    preconditionFailure("every stream of a query has a stage")
+                }
+                edge.producer = .stage(position)
+                edge.steps.insert(.project(source.fields.map { .column($0, table.fields[$0].type) }), at: 0)
+            }
+            return edge
+        }
+        return stage
+    }
+
+    private func add(_ stage: StreamQuery.Stage, of query: DataflowQuery) -> DataflowQuery.Stage {
+        let edges = stage.edges.map { edge in
+            let side = stage.inputTypes.count == 1 ? "" : edge.input == 0 ? "left, " : "right, "
+            return (["(\(side)\(edge.updates ? "updates" : "appends"))"] + edge.labels).joined(separator: "; ")
+        }
+        self.labels[self.query.stages.count] = (
+            stage.label + (stage.growth.map { "; unbounded state: \($0)" } ?? ""), edges
+        )
+        if let growth = stage.growth {
+            let help =
+                switch stage.operation {
+                case .session: "choose a gap after which each key is eventually silent"
+                case .join: "bound the join by event time, as :to does"
+                case .firstRow: "use (deduplicate KEY :within SPAN) if old keys may be forgotten"
+                default: "use a window if the number of keys is not limited"
+                }
+            let message = "the state of \(stage.name) can grow without bound: \(growth)"
+            let warning = QueryError("unbounded-state", message, help: help, at: stage.range)
+            self.warnings.append(self.lowering.places(at: query.range).diagnostic(warning, .warning))
+        }
+        self.query.stages.append(stage)
+        let producers = stage.edges.compactMap { if case .stage(let index) = $0.producer { index } else { nil } }
+        return DataflowQuery.Stage(name: stage.name, shape: stage.storedShape, feed: .rows(producers))
+    }
+
+    // MARK: Results that update
+
+    /// Returns the cause of updates in the terms of the form that the program uses.
+    private static func described(
+        _ updates: DataflowQuery.Updates,
+        in query: DataflowQuery
+    ) throws(QueryError) -> DataflowQuery.Updates {
+        switch query.operation {
+        case .group: return ("group-by without a window", "write (window (tumbling-window \"1 h\") (group-by …))")
+        case .top: return ("top over more than one window", "write top with :per :window-end after a window")
+        case .join(let join):
+            let (kind, help) =
+                query.inputs.contains(where: \.isLookup)
+                ? ("with a lookup whose unmatched records are kept", "keep only the unmatched records of the stream")
+                : ("without :to", "bound the join by event time, as in :to \"1 h\"")
+            throw QueryError(
+                "updating-result",
+                "\(join.kind.rawValue) \(kind) would update its result, because a later record can match one that was "
+                    + "written as unmatched",
+                help: "\(help), or write the join in (sql …) to get its updates"
+            )
+        default: return updates
+        }
+    }
+
+    /// Returns the stage that writes the changes of a result in the form that a sink takes.
+    private static func adapted(
+        _ changes: StreamQuery.Stage,
+        of result: RecordResult,
+        to sink: DataflowDefinition.Sink,
+        _ updates: DataflowQuery.Updates
+    ) throws(QueryError) -> StreamQuery.Stage {
+        let range = sink.range.start..<sink.range.end
+        if sink.call.name == "stdout" {
+            guard result.hasChangeField else { return changes }
+            let message = "\(sink.input) has a field named op, but stdout uses that name to mark each change"
+            throw QueryError("duplicate-name", message, help: "rename the field", at: range)
+        }
+        if sink.call.isKafkaTopic, sink.format != .json, sink.format != .text {
+            let message = "\(sink.input) updates because of \(updates.cause), so its messages can only be JSON"
+            throw QueryError("updating-result", message, help: "write :format 'json", at: range)
+        }
+        guard sink.call.isKafkaTopic || sink.call.name == StoreConnector.map.rawValue else {
+            throw QueryError(
+                "updating-result",
+                "\(sink.call.name) only accepts new records, but \(sink.input) updates because of \(updates.cause)",
+                help: "write it to a kafka-topic, a distributed-map or (stdout), or \(updates.help)",
+                at: range
+            )
+        }
+        guard case .sink(let side, .changes(let keys?)) = changes.operation else {
+            throw QueryError(
+                "unproved-key",
+                "\(sink.call.name) needs a unique key, but \(sink.input) has no columns that are known to be unique "
+                    + "after \(updates.cause)",
+                help: "select the keys of GROUP BY, or the partition and the number of a row_number",
+                at: range
+            )
+        }
+        var stage = changes
+        stage.operation = .sink(side, .upsert(keys: keys))
+        stage.label = "upsert" + changes.label.dropFirst("write changes".count)
+        return stage
+    }
+}

@@ -1,0 +1,85 @@
+internal import Columns
+package import Engine
+internal import Expressions
+package import FluentSyntax
+package import JobPlan
+package import QueryExecution
+internal import QueryPlan
+internal import StreamOperators
+internal import StreamPlanning
+internal import StreamQuery
+
+/// The joins, queries and other steps of a stream dataflow that run on the operators of streaming SQL.
+///
+/// Each is planned as a query of its own, whose tables are the records of ordinary edges, and whose result becomes
+/// records again. Every process plans the same stages from the dataflow and its parameters.
+package struct DataflowQueries: Sendable {
+    private let dataflow: DataflowDefinition
+    package let program: SourceFile
+    package let labels: StreamExplanation.Labels
+
+    /// One warning for each state that can grow without bound.
+    package let warnings: [Diagnostic]
+
+    /// Lowers a dataflow to a stream, and also returns its queries if it has any.
+    package static func plan(
+        _ dataflow: DataflowDefinition,
+        program: SourceFile,
+        parameters: [String: String]
+    ) throws(JobDefinitionError) -> (StreamDefinition, DataflowQueries?) {
+        let environment = DataflowEnvironment(program: program, parameters: parameters)
+        let (stream, planner) = try DataflowPlanner.plan(dataflow, in: environment, resources: nil)
+        let queries = DataflowQueries(
+            dataflow: dataflow,
+            program: program,
+            labels: planner.labels,
+            warnings: planner.warnings
+        )
+        return (stream, planner.inputs.isEmpty ? nil : queries)
+    }
+
+    /// The files that are loaded before the stream starts.
+    package var lookupSources: [ConnectorCall] {
+        let lookups = self.dataflow.lookups
+        return self.dataflow.sources.filter { lookups.contains($0.name) }.map(\.call)
+    }
+
+    /// Loads the lookups, and creates the factory of the operators in one process.
+    package func makeExtension(
+        _ environment: DataflowEnvironment,
+        _ resources: StreamResources
+    ) throws(JobDefinitionError) -> any StreamExtension {
+        let (stream, planner) = try DataflowPlanner.plan(self.dataflow, in: environment, resources: resources)
+        let (query, places) = (planner.query, planner.lowering.places(at: self.dataflow.range))
+        let lookups: StreamLookups
+        do {
+            lookups = try StreamLookups(query, resources) { plan, limit throws(QueryError) in
+                try resources.rows(
+                    of: plan,
+                    planner.lowering.identifiers,
+                    name: stream.name,
+                    limitBytes: limit,
+                    render: places.text
+                )
+            }
+        } catch {
+            throw JobDefinitionError(problems: [places.diagnostic(error)])
+        }
+        // The engine gives each stage with state an equal part of its own share, whether or not it is external.
+        let stateful = stream.dataflow?.stages.filter { $0.operatorID != nil } ?? []
+        var share = resources
+        share.memoryBytes -=
+            resources.memoryBytes / 2 / Int64(max(stateful.count, 1)) * Int64(stateful.count { $0.external == nil })
+        return QueryExtension(
+            lowered: LoweredQuery(stagesOf: query),
+            outputs: [],
+            lookups: lookups,
+            resources: resources,
+            memory: MemoryShares(query, share, lookupBytes: lookups.byteCount),
+            errors: QueryErrors(render: places.text),
+            spill: resources.makeSpillStore(),
+            inputs: planner.inputs,
+            results: planner.results
+        )
+    }
+}
