@@ -45,6 +45,12 @@ import WorkerService
                 + "FROM t WHERE v = 9",
             "1|-1|"
         ),
+        ("SELECT FROM_UNIXTIME(61), FROM_UNIXTIME(0, 'yyyy')", "1970-01-01 00:01:01|1970|"),
+        (
+            "SELECT UNIX_TIMESTAMP('1970-01-01 00:01:01.9'), epoch_ms(FLOOR(ts TO SECOND)) FROM t WHERE v = 9",
+            "61|1000|"
+        ),
+        ("SELECT JSON_OBJECT('a' VALUE 1, 'b' VALUE 'x')", #"{"a":1,"b":"x"}|"#),
     ]
 
     @Test func `a batch query computes time windows, breaks ties and has the functions of Flink`() throws {

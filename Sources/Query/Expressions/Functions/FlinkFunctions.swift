@@ -13,7 +13,17 @@ enum FlinkFunctions {
             let step = try Expression.makeCast(unit, to: .interval, at: range)
             let length = try Expression.makeArithmetic(.multiply, step, arguments[1], at: range)
             return try .makeArithmetic(.add, arguments[2], length, at: range)
-        }
+        },
+        FunctionRewrite("from_unixtime", "seconds[, pattern]", 1...2) { arguments, range throws(QueryError) in
+            let time = try Expression.makeCall("to_timestamp", [arguments[0]], at: range)
+            let pattern = arguments.count > 1 ? arguments[1] : .literal(.text("yyyy-MM-dd HH:mm:ss"), .text)
+            return try .makeCall("date_format", [time, pattern], at: range)
+        },
+        FunctionRewrite("unix_timestamp", "timestamp", 1...1) { arguments, range throws(QueryError) in
+            let time = try Expression.makeCast(arguments[0], to: .timestamptz, at: range)
+            let seconds = try Expression.makeCall("floor", [.makeCall("epoch", [time], at: range)], at: range)
+            return try .makeCast(seconds, to: .bigint, at: range)
+        },
     ]
 
     private static func part(_ row: Row) -> Bytes? {

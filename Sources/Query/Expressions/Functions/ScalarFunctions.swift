@@ -11,7 +11,8 @@ package enum ScalarFunctions {
     /// The built-in functions that a user-defined function of the same name overrides, because existing programs may
     /// define one.
     package static let replaceableNames: Set<String> = Set(ListFunctions.all.map(\.name)).union([
-        "date_format", "split_index", "timestampadd", "timestampdiff", "to_timestamp_ltz",
+        "date_format", "split_index", "timestampadd", "timestampdiff", "to_timestamp_ltz", "from_unixtime",
+        "unix_timestamp",
     ])
 
     /// The signatures of each canonical name.

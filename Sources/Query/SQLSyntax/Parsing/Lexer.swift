@@ -43,6 +43,7 @@ struct Lexer {
     private var position = 0
     private var tokens: [Token] = []
     private var openParentheses: [Int] = []
+    private var hints: [Range<Int>] = []
 
     /// Returns the tokens of a text, the last of which has the kind `end`.
     static func tokens(of bytes: [UInt8]) throws(QueryError) -> [Token] {
@@ -53,18 +54,21 @@ struct Lexer {
                 help: "put the data in a file, and read it with FROM 'path'"
             )
         }
-        var lexer = Lexer(bytes: bytes)
-        while true {
-            try lexer.skipSpace()
-            guard lexer.position < bytes.count else { break }
-            try lexer.scanToken()
-        }
+        let lexer = try Lexer(scanning: bytes)
         let end = lexer.tokens.last?.end ?? 0
         return lexer.tokens + [Token(text: "", start: end, end: end, kind: .end)]
     }
 
-    private init(bytes: [UInt8]) {
+    /// Returns the ranges of the block comments that start with a plus sign.
+    static func hints(in bytes: [UInt8]) throws(QueryError) -> [Range<Int>] { try Lexer(scanning: bytes).hints }
+
+    private init(scanning bytes: [UInt8]) throws(QueryError) {
         self.bytes = bytes
+        while true {
+            try self.skipSpace()
+            guard self.position < bytes.count else { break }
+            try self.scanToken()
+        }
     }
 
     private func peek(_ distance: Int = 0) -> UInt8 {
@@ -119,6 +123,7 @@ struct Lexer {
             depth += change
             self.position += change == 0 ? 1 : 2
         } while depth > 0
+        if self.bytes[start + 2] == UInt8(ascii: "+") { self.hints.append(start..<self.position) }
     }
 
     private mutating func scanToken() throws(QueryError) {

@@ -105,6 +105,9 @@ extension SQLParser {
 }
 
 extension SQLParser {
+    /// The units of `FLOOR(time TO unit)`, which exclude weeks because Flink starts them on Sunday.
+    private static let floorUnits = Keywords.set("year quarter month day hour minute second millisecond")
+
     /// Parses a standard function whose arguments are separated by keywords, or returns nil for any other function.
     private func specialCall(_ word: String) throws(QueryError) -> ExpressionSyntax? {
         let hasUnit = (word == "timestampadd" || word == "timestampdiff") && self.isAt(anyOf: Keywords.intervalUnits, 2)
@@ -156,7 +159,16 @@ extension SQLParser {
         var call = CallSyntax(name: name)
         try self.expect("(")
         if !self.accept("all") { call.isDistinct = self.accept("distinct") }
-        let arguments = self.isAt(")") ? [] : try self.list(self.expression)
+        var arguments = self.isAt(")") ? [] : try self.list(self.expression)
+        if name.key == "floor", arguments.count == 1, self.isAt("to"), self.isAt(anyOf: Self.floorUnits, 1) {
+            self.advance()
+            let unit = self.advance()
+            arguments.insert(try self.node(.string(unit.text), from: Int(unit.start)), at: 0)
+            call = CallSyntax(name: Name("date_trunc", at: name.range))
+        }
+        while name.key == "json_object", arguments.count % 2 == 1, self.accept("value") {
+            arguments += try self.list(self.expression)
+        }
         if self.isAt("=>") || self.isAt(":=") { throw self.unsupported("a named argument", "pass it by position") }
         try self.callModifiers(&call)
         return try self.node(.call(call), arguments, from: name.range.lowerBound)

@@ -19,6 +19,8 @@ extension SQLParser {
         (Keywords.set("grant revoke vacuum analyze call comment checkpoint"), "remove the statement"),
     ]
 
+    private static let likeHelp = "list the columns and options of the other table"
+
     func statement() throws(QueryError) -> Statement {
         let start = self.start
         let kind = try self.statementKind()
@@ -107,8 +109,11 @@ extension SQLParser {
             guard self.accept(")") else { throw self.unexpected("',' or ')'") }
         }
         self.skipComment()
+        try self.refuse("partitioned", "PARTITIONED BY", "set the option partition_by of a table of files")
+        try self.refuse("like", "CREATE TABLE … LIKE", Self.likeHelp)
         if self.accept("with") {
             table.options = try self.parenthesised(self.option)
+            try self.refuse("like", "CREATE TABLE … LIKE", Self.likeHelp)
             try self.refuse("as", "CREATE TABLE … WITH (…) AS", "write the rows with COPY (query) TO 'path'")
         } else if table.columns.isEmpty, table.computed.isEmpty, table.watermark == nil {
             guard self.accept("as") else { throw self.unexpected("a list of columns, AS or WITH") }

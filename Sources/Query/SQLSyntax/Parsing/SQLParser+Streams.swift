@@ -1,7 +1,23 @@
-internal import Columns
+package import Columns
 
 extension SQLParser {
     private static let windowFunctions = Keywords.set("tumble hop session")
+
+    /// Throws if the text has a Flink hint that would change the result of a stream.
+    ///
+    /// In a batch query, a hint is a comment.
+    package static func refuseHints(in bytes: [UInt8]) throws(QueryError) {
+        let alternatives = [
+            ("options", "declare a second table with these options"), ("state_ttl", "use SET state_ttl"),
+        ]
+        for range in try Lexer.hints(in: bytes) {
+            let text = String(decoding: bytes[range], as: UTF8.self).lowercased()
+            let words = text.split { !$0.isLetter && $0 != "_" }
+            for (name, help) in alternatives where words.contains(name[...]) {
+                throw .unsupportedSyntax("the hint \(name.uppercased())", help, at: range)
+            }
+        }
+    }
 
     /// Parses a statement, or the statements between `EXECUTE STATEMENT SET BEGIN` and `END`.
     ///
