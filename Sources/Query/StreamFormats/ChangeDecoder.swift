@@ -111,6 +111,7 @@ package final class ChangeDecoder {
         return self.result(try decoding.decode(batch), numbers: offsets) { batch.values[$0].array }
     }
 
+    private static let separatorAdvice = "; if the separator is not a comma, set the option delim"
     private static let tooLong = "the record is longer than \(StreamInputTable.recordBytesLimit >> 20) MiB"
 
     private func nextMessages(of block: MessageBlock, _ decoding: RecordDecoding) throws(QueryError) -> DecodedChanges {
@@ -126,8 +127,11 @@ package final class ChangeDecoder {
         let isCSV = decoding.values.isCSV
         for index in first..<end {
             let message = block[index]
-            guard let value = unsafe message.value.map(Bytes.init), value.count > 0 else {
-                if unsafe message.value == nil {
+            let content = unsafe message.value.map(Bytes.init)
+            // Some producers serialise a missing value as the JSON text `null`.
+            let isTombstone = content.map { !isCSV && $0.equals(Bytes("null")) } ?? true
+            guard let value = content, value.count > 0, !isTombstone else {
+                if isTombstone {
                     batch.tombstones.append(batch.count)
                 } else {
                     batch.malformed.append(MalformedRecord(batch.count, "the message is empty"))
@@ -166,7 +170,7 @@ package final class ChangeDecoder {
             do {
                 try decoding.values.adoptHeader(headerEnd == 0 ? nil : header, of: self.table.summary)
             } catch {
-                batch.malformed.append(MalformedRecord(0, error.message))
+                batch.malformed.append(MalformedRecord(0, error.message + Self.separatorAdvice))
                 batch.values.append(.empty)
                 try decoding.values.adoptHeader(nil, of: self.table.summary)
                 return false

@@ -47,7 +47,10 @@ package final class ChangeEncoder {
         self.form = form
         self.keys = keys
         self.marksChanges = marksChanges
-        self.values = try destination.makeRecordEncoder((marksChanges ? [Field("op", .text)] : []) + fields, true)
+        let values = destination.valueColumns.map {
+            destination.spacedColumns.contains($0) ? Field(fields[$0].name, .text) : fields[$0]
+        }
+        self.values = try destination.makeRecordEncoder((marksChanges ? [Field("op", .text)] : []) + values, true)
         self.keyEncoder = try destination.makeRecordEncoder(keys.map { fields[$0] }, false)
     }
 
@@ -63,6 +66,10 @@ package final class ChangeEncoder {
         try self.checkNulls(in: batch)
         if case .parquet = self.destination.encoding { return try Self.appendBatches(batch, to: block) }
         let keyRows = rows.selecting(columns: self.keys)
+        for column in self.destination.spacedColumns {
+            rows.columns[column] = TextConversion.format(rows.columns[column], .timestamp)
+        }
+        rows = rows.selecting(columns: self.destination.valueColumns)
         if self.marksChanges {
             let signs = (0..<batch.count).map { (batch.weights?.int64s[$0] ?? 1) > 0 ? 0 : 1 }
             rows.columns.insert(Column(.bytes, [.text("+"), .text("-")]).gathered(Selection(signs)), at: 0)
@@ -109,7 +116,7 @@ package final class ChangeEncoder {
         for (column, field) in zip(batch.rows.columns, self.destination.fields)
         where !field.isNullable && column.nulls != nil {
             guard (0..<batch.count).contains(where: column.isNull) else { continue }
-            let help = "filter such rows out, or replace NULL with coalesce"
+            let help = "add WHERE \(field.name) IS NOT NULL, or replace NULL with coalesce"
             throw QueryError(
                 "not-null",
                 "cannot write NULL to the column '\(field.name)', which is NOT NULL or a key",

@@ -31,6 +31,8 @@ struct RecordDecoding {
 
     let values: TextRecordDecoder
     private let keys: TextRecordDecoder?
+    /// The JSON text that precedes the key of a message, if that key is the text of one column.
+    private let rawKeyStart: Buffer?
     private let envelopes: DebeziumEnvelopes?
     private let table: StreamInputTable
     private let fields: [Int]
@@ -59,8 +61,15 @@ struct RecordDecoding {
         self.storedFields = fields.filter { layout.places[$0] != nil }
         self.values = try decoder(layout.values, fields.compactMap { layout.places[$0] })
         self.keys = try layout.keys.map { keys throws(QueryError) in try decoder(keys, Array(keys.fields.indices)) }
+        self.rawKeyStart = (layout.hasRawKey ? layout.keys?.fields.first : nil).map {
+            Buffer(copying: [UInt8(ascii: "{")] + TextConversion.json(name: $0.name) + [UInt8(ascii: ":")])
+        }
         self.envelopes = try layout.envelope.map { envelope throws(QueryError) in
-            DebeziumEnvelopes(try decoder(envelope, Array(envelope.fields.indices)), hasKey: layout.keys != nil)
+            DebeziumEnvelopes(
+                try decoder(envelope, Array(envelope.fields.indices)),
+                values: DebeziumValues(table, fields: table.onError == .fail ? fields : Array(table.fields.indices)),
+                hasKey: layout.keys != nil
+            )
         }
     }
 
@@ -79,6 +88,7 @@ struct RecordDecoding {
         } else {
             result = try self.decode(self.changes(in: batch))
         }
+        try self.completeKeys(from: batch, in: &result)
         if self.storedFields.count < self.fields.count { self.addMetadata(of: batch, to: &result) }
         return result
     }
@@ -86,22 +96,65 @@ struct RecordDecoding {
     private func changes(in batch: RecordBatch) -> Changes {
         var changes = Changes(rows: batch.values, malformed: batch.malformed)
         changes.rowChanges = (0..<batch.count).map { Change(record: $0, weight: 1) }
-        guard let keyField = self.table.layout.keys?.fields.first else { return changes }
+        guard self.keys != nil else { return changes }
+        var scratch = TextWriter()
         for record in batch.tombstones {
             guard let key = unsafe batch.message(record)?.key.map(Bytes.init), key.count > 0 else {
                 changes.malformed.append(MalformedRecord(record, "the tombstone has no key"))
                 continue
             }
-            if self.table.layout.hasRawKey {
-                let (name, text) = (TextConversion.json(name: keyField.name), TextConversion.json(name: key.string))
-                let object = Array("{".utf8) + name + Array(":".utf8) + text + Array("}".utf8)
-                unsafe object.withUnsafeBytes { unsafe changes.keys.append(Bytes($0)) }
-            } else {
-                changes.keys.append(json: key)
-            }
+            self.append(key: key, to: &changes.keys, using: &scratch)
             changes.keyChanges.append(Change(record: record, weight: -1))
         }
         return changes
+    }
+
+    /// Appends the key of a message as a JSON object.
+    private func append(key: Bytes, to keys: inout RecordText, using scratch: inout TextWriter) {
+        guard let start = self.rawKeyStart, key.count > 0 else { return keys.append(json: key) }
+        scratch.count = 0
+        scratch.append(start.bytes)
+        scratch.append(jsonString: key)
+        scratch.append("}")
+        keys.append(scratch.bytes)
+    }
+
+    /// Reads the primary key from the key of the message if the value lacks it, and rejects records that have neither.
+    private func completeKeys(from batch: RecordBatch, in result: inout Result) throws(QueryError) {
+        let positions = self.table.streaming.primaryKey.compactMap(self.storedFields.firstIndex)
+        guard let keys, positions.count == self.table.streaming.primaryKey.count else { return }
+        let own = result.changes.rows.selecting(columns: positions)
+        func isComplete(_ row: Int, in keys: ColumnBatch) -> Bool { !keys.columns.contains { $0.isNull(row) } }
+        guard own.columns.contains(where: { $0.nulls != nil }),
+            case let missing = (0..<own.count).filter({ !isComplete($0, in: own) }), !missing.isEmpty
+        else { return }
+        var (texts, scratch) = (RecordText(expectedBytes: 32 * missing.count), TextWriter())
+        for row in missing {
+            let key = unsafe batch.message(Int(result.records.rows[row]))?.key.map(Bytes.init)
+            self.append(key: key ?? .empty, to: &texts, using: &scratch)
+        }
+        let found = try keys.decode(texts)
+        let complete = (0..<own.count).filter { isComplete($0, in: own) }
+        let usable = (0..<found.rows.count).filter { isComplete($0, in: found.rows) }
+        var all = BatchBuilder(own.columns.map(\.storage))
+        all.append(own, Selection(complete))
+        all.append(found.rows, Selection(usable))
+        // For each row, the position of its key in `all`.
+        var places = [Int](repeating: -1, count: own.count)
+        for (place, row) in (complete + usable.map { missing[Int(found.records.rows[$0])] }).enumerated() {
+            places[row] = place
+        }
+        let rejected = Set(missing.filter { places[$0] < 0 }.map { Int(result.records.rows[$0]) })
+        let kept = (0..<own.count).filter { rejected.isEmpty || !rejected.contains(Int(result.records.rows[$0])) }
+        result.changes = result.changes.gathered(Selection(kept))
+        result.records = result.records.selecting(Selection(kept))
+        for (position, column) in zip(positions, all.batch.gathered(Selection(kept.map { places[$0] })).columns) {
+            result.changes.rows.columns[position] = column
+        }
+        let reason = "its primary key is NULL, and the key of the message does not contain a valid one"
+        result.malformed = (result.malformed + rejected.map { MalformedRecord($0, reason) }).sorted {
+            $0.index < $1.index
+        }
     }
 
     /// Decodes rows and keys, and merges them in record order.
@@ -170,14 +223,19 @@ struct RecordDecoding {
 
 /// A reader of the envelopes in which Debezium reports the changes of a database table.
 struct DebeziumEnvelopes {
-    static let fields = [Field("before", .json), Field("after", .json), Field("op", .text), Field("payload", .json)]
+    static let fields = [
+        Field("before", .json), Field("after", .json), Field("op", .text), Field("payload", .json),
+        Field("schema", .json),
+    ]
 
     private let decoder: TextRecordDecoder
+    private let values: DebeziumValues?
     /// Whether the table has a primary key, so that only the key of an old row is needed.
     private let hasKey: Bool
 
-    init(_ decoder: TextRecordDecoder, hasKey: Bool) {
+    init(_ decoder: TextRecordDecoder, values: DebeziumValues?, hasKey: Bool) {
         self.decoder = decoder
+        self.values = values
         self.hasKey = hasKey
     }
 
@@ -187,6 +245,7 @@ struct DebeziumEnvelopes {
         changes.malformed = envelopes.malformed
         var numbers = (0..<envelopes.records.count).map { Int(envelopes.records.rows[$0]) }
         let payloads = envelopes.rows.columns[3]
+        var schemas: Column?
         // With schemas enabled, the envelope is the payload of another object.
         if numbers.indices.contains(where: { !payloads.isNull($0) }) {
             var inner = RecordText(expectedBytes: 64 * records.count)
@@ -194,14 +253,21 @@ struct DebeziumEnvelopes {
             for (row, record) in numbers.enumerated() {
                 inner.append(isWrapped(row) ? payloads.texts.bytes(at: row) : records[record])
             }
+            // Decoding the payloads reuses the buffers of the decoder.
+            var outer = BatchBuilder([.bytes])
+            outer.append(envelopes.rows.selecting(columns: [4]))
             envelopes = try self.decoder.decode(inner)
+            schemas = outer.batch.columns[0].gathered(envelopes.records)
             changes.malformed += envelopes.malformed.map { MalformedRecord(numbers[$0.index], $0.reason) }
             numbers = (0..<envelopes.records.count).map { numbers[Int(envelopes.records.rows[$0])] }
         }
         for (row, record) in numbers.enumerated() {
-            if let problem = self.add(row, of: envelopes.rows, record: record, to: &changes) {
-                changes.malformed.append(MalformedRecord(record, problem))
+            self.values?.adopt(schema: schemas.flatMap { $0.isNull(row) ? nil : $0.texts.bytes(at: row) } ?? .empty)
+            let problem: String?
+            do { problem = try self.add(row, of: envelopes.rows, record: record, to: &changes) } catch {
+                problem = error.message
             }
+            if let problem { changes.malformed.append(MalformedRecord(record, problem)) }
         }
         return changes
     }
@@ -212,7 +278,10 @@ struct DebeziumEnvelopes {
         of batch: ColumnBatch,
         record: Int,
         to changes: inout RecordDecoding.Changes
-    ) -> String? {
+    ) throws(QueryError) -> String? {
+        func text(_ column: Column, onlyKey: Bool) throws(QueryError) -> Bytes {
+            try self.values?.rewritten(column.texts.bytes(at: row), onlyKey: onlyKey) ?? column.texts.bytes(at: row)
+        }
         let (before, after, operation) = (batch.columns[0], batch.columns[1], batch.columns[2].texts.bytes(at: row))
         let code = operation.count == 1 ? Unicode.Scalar(operation[0]) : " "
         // A logical decoding message changes no row.
@@ -224,10 +293,10 @@ struct DebeziumEnvelopes {
         if retracts, !before.isNull(row) {
             let change = RecordDecoding.Change(record: record, weight: -1)
             if self.hasKey {
-                changes.keys.append(before.texts.bytes(at: row))
+                changes.keys.append(try text(before, onlyKey: true))
                 changes.keyChanges.append(change)
             } else {
-                changes.rows.append(before.texts.bytes(at: row))
+                changes.rows.append(try text(before, onlyKey: false))
                 changes.rowChanges.append(change)
             }
         } else if retracts, !self.hasKey || !adds {
@@ -235,7 +304,7 @@ struct DebeziumEnvelopes {
                 + (self.hasKey ? "" : ", or declare a PRIMARY KEY")
         }
         guard adds else { return nil }
-        changes.rows.append(after.texts.bytes(at: row))
+        changes.rows.append(try text(after, onlyKey: false))
         changes.rowChanges.append(RecordDecoding.Change(record: record, weight: 1))
         return nil
     }

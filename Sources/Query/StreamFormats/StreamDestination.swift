@@ -37,6 +37,10 @@ package struct StreamDestination: Sendable {
     let encoding: Encoding
     let fields: [Field]
     let primaryKey: [Int]
+    /// The positions of the columns in the value of a message.
+    let valueColumns: [Int]
+    /// The positions of the timestamps that are written with a space between the date and the time.
+    let spacedColumns: [Int]
     /// Creates an encoder of the given fields, in the table's format or else in JSON.
     let makeRecordEncoder: @Sendable (_ fields: [Field], _ isOfValues: Bool) throws(QueryError) -> TextRecordEncoder
 
@@ -64,6 +68,7 @@ extension StreamFormats {
         if reference.paths == ["-"] || reference.paths == ["/dev/stdout"] {
             (reference.connector, reference.paths) = ("stdout", [])
         }
+        if reference.connector == "blackhole" { reference.paths = [] }
         var options = try StreamOptions(reference)
         try Self.checkWritable(reference, options, primaryKey: primaryKey)
         let format = options.format ?? "json"
@@ -97,15 +102,32 @@ extension StreamFormats {
         case .other(let other): name = other
         }
         if case .debezium = encoding { accepts = .changes(primaryKey.isEmpty ? nil : primaryKey) }
+        let settings = options.call(name, without: ["from", "group", "pattern", "recursive"], adding: added)
+        // Creating a sink validates its options, and does not open it.
+        do { _ = try self.connectors.makeStreamSink(settings) } catch { throw QueryError(error) }
         return StreamDestination(
-            sinkSettings: options.call(name, without: ["from", "group", "pattern", "recursive"], adding: added),
+            sinkSettings: settings,
             accepts: accepts,
             content: format == "json" ? .json : format == "parquet" ? .bytes : .csv,
             encoding: encoding,
             fields: fields,
             primaryKey: primaryKey,
+            valueColumns: fields.indices.filter { !options.omitsKey || !primaryKey.contains($0) },
+            spacedColumns: try Self.spacedColumns(of: fields, options),
             makeRecordEncoder: makeEncoder
         )
+    }
+
+    private static func spacedColumns(of fields: [Field], _ options: StreamOptions) throws(QueryError) -> [Int] {
+        guard options.writesSQLTimestamps else { return [] }
+        if let field = fields.first(where: { $0.type == .timestamptz }) {
+            throw QueryError(
+                "unsupported",
+                "cannot write the TIMESTAMPTZ column '\(field.name)' with '\(StreamOptions.timestampStandard)' = 'SQL'",
+                help: "use 'ISO-8601', or declare the column as TIMESTAMP"
+            )
+        }
+        return fields.indices.filter { fields[$0].type == .timestamp }
     }
 
     private static func checkWritable(

@@ -7,7 +7,7 @@ package import TableFormats
 /// The entry point for reading and writing tables as streams.
 package struct StreamFormats: Sendable {
     let formats: FormatCatalog
-    private let connectors: any ConnectorResolver
+    let connectors: any ConnectorResolver
 
     package init(formats: FormatCatalog, connectors: any ConnectorResolver) {
         self.formats = formats
@@ -18,6 +18,12 @@ package struct StreamFormats: Sendable {
     package static func isStreamOnly(_ reference: TableReference) throws(QueryError) -> Bool {
         let options = try StreamOptions(reference)
         return options.connector == .kafka || options.follows || options.isDebezium
+    }
+
+    /// Returns whether only a stream can write a table.
+    package static func needsStreamToWrite(_ reference: TableReference) throws(QueryError) -> Bool {
+        let options = try StreamOptions(reference)
+        return options.connector == .kafka || options.connector == .discard || options.isDebezium
     }
 
     /// Returns the reference without its stream-only options, for use in a batch query.

@@ -117,6 +117,8 @@ struct RecordLayout: Sendable {
     /// A table with the fields of Debezium's envelope, if the records have one.
     var envelope: (any Table)?
     var hasRawKey = false
+    /// The number of nanoseconds in one unit of Debezium's times, if it is declared.
+    var timeUnit: Int64?
     /// Whether each CSV message starts with a header line.
     var hasHeader = false
 
@@ -135,7 +137,7 @@ struct RecordLayout: Sendable {
         self.values = try makeTable(stored.map { fields[$0] }, true)
         self.places = fields.indices.map { stored.firstIndex(of: $0) }
         self.metadata = reference.metadata.compactMapValues { MessageMetadata(rawValue: $0.lowercased()) }
-        self.hasRawKey = options.hasRawKey
+        (self.hasRawKey, self.timeUnit) = (options.hasRawKey, options.timeUnit)
         if options.isDebezium { self.envelope = try makeTable(DebeziumEnvelopes.fields, false) }
         guard !reference.primaryKey.isEmpty, options.isDebezium || options.connector == .kafka else { return }
         guard !reference.primaryKey.contains(where: { reference.metadata[$0] != nil }) else {

@@ -34,6 +34,12 @@ struct StreamOptions {
     private(set) var isDebezium = false
     /// Whether the key of a message is the text of one column, and not a JSON object.
     private(set) var hasRawKey = false
+    /// Whether the key columns are only in the key of a message, and not in its value.
+    private(set) var omitsKey = false
+    /// The number of nanoseconds in one unit of Debezium's times, if it is declared.
+    private(set) var timeUnit: Int64?
+    /// Whether a JSON sink writes a space between the date and the time.
+    private(set) var writesSQLTimestamps = false
     private(set) var follows = false
     private(set) var onError = MalformedPolicy.fail
     private(set) var idleAfter: Int64?
@@ -47,8 +53,18 @@ struct StreamOptions {
         "blackhole": .discard,
     ]
 
+    static let timestampStandard = "json.timestamp-format.standard"
+
+    /// The options of a Kafka table, other than those of its format and Flink's names.
+    private static let kafkaNames = [
+        "topic", "topic_pattern", "brokers", "group", "from", "exactly_once", "headers", "format", "key_format",
+        "on_error", "dead_letter_path", "idle_after", "properties",
+    ]
+
     /// The Flink option names that are aliases of Weir options.
     private static let synonyms = [
+        "value.json.timestamp-format.standard": Self.timestampStandard,
+        "debezium-json.timestamp-format.standard": Self.timestampStandard,
         "value.format": "format", "key.format": "key_format", "properties.bootstrap.servers": "brokers",
         "properties.group.id": "group", "scan.watermark.idle-timeout": "idle_after", "csv.field-delimiter": "delim",
         "csv.null-literal": "nullstr", "json.ignore-parse-errors": "ignore_errors",
@@ -59,16 +75,14 @@ struct StreamOptions {
 
     /// Flink's options that have no effect, because Weir accepts every variant or chooses the setting itself.
     private static let ignored: Set = [
-        "json.timestamp-format.standard", "value.json.timestamp-format.standard", "debezium-json.schema-include",
-        "debezium-json.timestamp-format.standard", "sink.transactional-id-prefix", "sink.parallelism",
+        "debezium-json.schema-include", "sink.transactional-id-prefix", "sink.parallelism",
         "scan.parallelism", "scan.topic-partition-discovery.interval", "sink.buffer-flush.max-rows",
         "sink.buffer-flush.interval", "key.json.ignore-parse-errors",
     ]
 
     /// Flink's options that Weir supports only with their default values.
     private static let defaults = [
-        "value.fields-include": "all", "json.fail-on-missing-field": "false",
-        "value.json.fail-on-missing-field": "false",
+        "json.fail-on-missing-field": "false", "value.json.fail-on-missing-field": "false",
     ]
 
     init(_ reference: TableReference) throws(QueryError) {
@@ -88,6 +102,13 @@ struct StreamOptions {
             (self.format, self.isDebezium) = ("json", true)
         }
         self.hasRawKey = try self.take("key_format", among: ["json": false, "raw": true]) ?? false
+        if self.isDebezium {
+            self.timeUnit = try self.take("time_unit", among: ["ms": 1_000_000, "us": 1_000, "ns": 1])
+        }
+        self.writesSQLTimestamps =
+            try self.take(Self.timestampStandard, among: ["sql": true, "iso-8601": false]) ?? false
+        self.omitsKey = try self.take("value.fields-include", among: ["all": false, "except_key": true]) ?? false
+        try self.checkUpserts(isDeclared: name == "upsert-kafka", hasKey: !reference.primaryKey.isEmpty)
         self.idleAfter = try self.takeDuration("idle_after")
         try self.takePolicy()
         if self.connector == .kafka { try self.translateKafka() }
@@ -98,6 +119,39 @@ struct StreamOptions {
     }
 
     static let flags = ["true": true, "on": true, "1": true, "false": false, "off": false, "0": false]
+
+    private func checkUpserts(isDeclared: Bool, hasKey: Bool) throws(QueryError) {
+        if isDeclared, !hasKey, !self.isDebezium {
+            let help = "declare a PRIMARY KEY, or use connector = 'kafka' for a topic whose messages are only appended"
+            throw QueryError(
+                "missing-option",
+                "a table with connector = 'upsert-kafka' needs a primary key",
+                help: help
+            )
+        }
+        if self.omitsKey, !hasKey || self.connector != .kafka || self.isDebezium || self.format ?? "json" != "json" {
+            let message =
+                "'value.fields-include' = 'EXCEPT_KEY' requires a Kafka table with a primary key and JSON values"
+            throw QueryError("option-value", message)
+        }
+    }
+
+    /// Throws if a Kafka table has a format or an option that is not supported.
+    private func checkKafka() throws(QueryError) {
+        let format = self.format ?? "json"
+        guard let formatNames = try? FormatCatalog.optionNames(ofFormat: format) else {
+            let help = "the formats of a topic are 'json', 'csv' and 'debezium-json'"
+            throw QueryError("unknown-format", "there is no format named '\(format)'", help: help)
+        }
+        for (name, option) in self.rest.sorted(by: { $0.key < $1.key }) {
+            guard !formatNames.contains(name), !name.hasPrefix("properties."), name != "pattern",
+                !Self.kafkaNames.contains(name.replacing("-", with: "_"))
+            else { continue }
+            let nearest = NearestName.of(name, among: Self.kafkaNames).map { "did you mean \($0)? " } ?? ""
+            let help = nearest + "the options are \(Self.kafkaNames.joined(separator: ", ")), and those of the format"
+            throw QueryError("unknown-option", "a Kafka table has no option '\(name)'", help: help, at: option.range)
+        }
+    }
 
     private mutating func takePolicy() throws(QueryError) {
         let skips = try self.take("ignore_errors", among: Self.flags) ?? false
@@ -123,20 +177,25 @@ struct StreamOptions {
             self.rest["pattern"] = TableOption(.text("true"))
         }
         self.paths += try self.takeText("topic")?.split(separator: ";").map(String.init) ?? []
-        guard !self.paths.isEmpty else {
-            throw QueryError("missing-option", "the table has no topic", help: "set the option 'topic'")
-        }
         let reset = try self.take("properties.auto.offset.reset", among: ["earliest": "earliest", "latest": "latest"])
         let modes = [
             "earliest-offset": "earliest", "latest-offset": "latest", "group-offsets": "committed",
             "timestamp": try self.takeText("scan.startup.timestamp-millis") ?? "timestamp",
         ]
         if let start = try self.take("scan.startup.mode", among: modes) ?? reset, self.rest["from"] == nil {
+            guard start != "timestamp" else {
+                let message = "'scan.startup.mode' = 'timestamp' requires the option 'scan.startup.timestamp-millis'"
+                throw QueryError("missing-option", message)
+            }
             self.rest["from"] = TableOption(.text(start))
         }
         let guarantees = ["exactly-once": "true", "at-least-once": "false", "none": "false"]
         if let isExact = try self.take("sink.delivery-guarantee", among: guarantees) {
             self.rest["exactly_once"] = TableOption(.text(isExact))
+        }
+        try self.checkKafka()
+        guard !self.paths.isEmpty else {
+            throw QueryError("missing-option", "the table has no topic", help: "set the option 'topic'")
         }
     }
 

@@ -81,6 +81,17 @@ package struct TextCursor {
     }
 
     /// Returns the value of a hexadecimal digit.
+    @inlinable package static func base64Value(_ byte: UInt8) -> UInt8? {
+        switch Unicode.Scalar(byte) {
+        case "A"..."Z": byte - 65
+        case "a"..."z": byte - 71
+        case "0"..."9": byte + 4
+        case "+": 62
+        case "/": 63
+        default: nil
+        }
+    }
+
     @inlinable package static func hexValue(_ byte: UInt8) -> UInt8? {
         byte &- 48 < 10 ? byte &- 48 : (byte | 32) &- 97 < 6 ? (byte | 32) &- 87 : nil
     }

@@ -125,7 +125,12 @@ package struct TextWriter {
     /// Appends a date.
     ///
     /// If `time` is given, the separator and the time of day follow. `zone` is appended last.
-    mutating func append(days: Int64, time: Int64? = nil, separator: StaticString = " ", zone: StaticString = "") {
+    package mutating func append(
+        days: Int64,
+        time: Int64? = nil,
+        separator: StaticString = " ",
+        zone: StaticString = ""
+    ) {
         let date = CivilDate(days: days)
         self.append(integer: date.year > 0 ? date.year : 1 &- date.year, width: 4)
         self.append(byte: UInt8(ascii: "-"))
@@ -140,7 +145,7 @@ package struct TextWriter {
         if date.year <= 0 { self.append(" BC") }
     }
 
-    mutating func append(time: UInt64) {
+    package mutating func append(time: UInt64) {
         self.append(digits: time / 3_600_000_000, width: 2)
         self.append(byte: UInt8(ascii: ":"))
         self.append(digits: time / 60_000_000 % 60, width: 2)

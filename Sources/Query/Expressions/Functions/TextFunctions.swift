@@ -378,7 +378,7 @@ enum TextFunctions {
                 isPadded = true
                 continue
             }
-            let digit = isBase64 ? self.base64Value(text[index]) : TextCursor.hexValue(text[index])
+            let digit = isBase64 ? TextCursor.base64Value(text[index]) : TextCursor.hexValue(text[index])
             guard let digit, !isPadded else {
                 return row.fail("the text contains a character that is not valid in this encoding")
             }
@@ -388,16 +388,5 @@ enum TextFunctions {
             output.append(byte: UInt8(truncatingIfNeeded: bits >> count))
         }
         return count < width ? true : row.fail("the encoded text is truncated, because its last byte is incomplete")
-    }
-
-    private static func base64Value(_ byte: UInt8) -> UInt8? {
-        switch Unicode.Scalar(byte) {
-        case "A"..."Z": byte - 65
-        case "a"..."z": byte - 71
-        case "0"..."9": byte + 4
-        case "+": 62
-        case "/": 63
-        default: nil
-        }
     }
 }

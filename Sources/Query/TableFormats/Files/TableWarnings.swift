@@ -42,6 +42,8 @@ extension String {
         (":encoding \"windows-1252\"", "encoding => 'windows-1252'"), (":overwrite true", "the option overwrite"),
         (", set the option overwrite, or pass --overwrite", ", or set the option overwrite"),
         (":format 'parquet", "format => 'parquet'"), (", or read the whole file with :format 'bytes", ""),
+        ("The connectors are ", "A table can use 'files', 'kafka', 'map', 'stdout' and 'blackhole'. Jobs can use "),
+        ("cannot use (kafka-topic …): option :", "the option "), ("cannot use (kafka-topic …): it", "the Kafka table"),
         ("a job that reads (stdin)", "a query that reads '-'"),
     ]
 

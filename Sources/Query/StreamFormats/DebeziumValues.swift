@@ -1,0 +1,213 @@
+internal import Columns
+internal import StreamQuery
+
+/// A rewriter that replaces Debezium's encodings of times, decimals and bytes with the text that JSON tables accept.
+///
+/// Isolation: one thread.
+final class DebeziumValues {
+    /// A column that Debezium may encode, with the encoding that the current schema specifies.
+    private struct Encoded {
+        let field: Field
+        let name: Buffer
+        let isKey: Bool
+        /// The number of nanoseconds in one unit of a time.
+        var unit: Int64?
+        /// The scale of a decimal that is written in base64.
+        var scale: Int?
+    }
+
+    private static let units: [String: Int64] = [
+        "Timestamp": 1_000_000, "MicroTimestamp": 1_000, "NanoTimestamp": 1,
+        "Time": 1_000_000, "MicroTime": 1_000, "NanoTime": 1,
+    ]
+
+    private var columns: [Encoded]
+    private let declaredUnit: Int64?
+    private var schema = TextWriter()
+    private var output = TextWriter()
+    private var decoded = TextWriter()
+
+    /// Creates a rewriter of the given fields, or returns nil if Debezium encodes none of them.
+    init?(_ table: StreamInputTable, fields: [Int]) {
+        self.declaredUnit = table.layout.timeUnit
+        self.columns = fields.compactMap { index in
+            let (field, isKey) = (table.fields[index], table.streaming.primaryKey.contains(index))
+            guard field.type.isNumeric || [.timestamp, .timestamptz, .time, .bytea].contains(field.type) else {
+                return nil
+            }
+            return Encoded(field: field, name: Buffer(copying: TextConversion.json(name: field.name)), isKey: isKey)
+        }
+        if self.columns.isEmpty { return nil }
+        self.hasOnlyPlainNumbers = self.columns.allSatisfy { $0.field.type.isInteger || $0.field.type == .double }
+    }
+
+    /// Whether the rows of messages without a schema need no rewriting.
+    private var hasOnlyPlainNumbers = false
+
+    /// Sets the schema of the rows that follow, which is empty if their message has none.
+    func adopt(schema: Bytes) {
+        guard !schema.equals(self.schema.bytes) else { return }
+        self.schema.count = 0
+        self.schema.append(schema)
+        for index in self.columns.indices { (self.columns[index].unit, self.columns[index].scale) = (nil, nil) }
+        let row = schema.member("fields")?.elements.first { $0.member("field")?.string == "\"after\"" }
+        for part in row?.member("fields")?.elements ?? [] {
+            guard let index = part.member("field").flatMap(self.column),
+                let name = part.member("name")?.unquoted?.string,
+                name.hasPrefix("io.debezium.time.") || name.hasPrefix("org.apache.kafka.connect.data.")
+            else { continue }
+            self.columns[index].unit = name.split(separator: ".").last.flatMap { Self.units[String($0)] }
+            self.columns[index].scale = part.member("parameters")?.member("scale")?.unquoted?.integer.map { Int($0) }
+        }
+    }
+
+    /// Returns the column with the given JSON string as its name, which is compared without regard to ASCII case.
+    private func column(named key: Bytes) -> Int? {
+        var found: Int?
+        for index in self.columns.indices where self.columns[index].name.byteCount == key.count {
+            let name = self.columns[index].name.bytes
+            if name.equals(key) { return index }
+            if (0..<key.count).allSatisfy({ name[$0].lowered == key[$0].lowered }) { found = found ?? index }
+        }
+        return found
+    }
+
+    /// Returns the rewritten row, which is valid until the next call.
+    func rewritten(_ row: Bytes, onlyKey: Bool) throws(QueryError) -> Bytes {
+        guard !self.hasOnlyPlainNumbers || self.schema.count > 0 else { return row }
+        var (cursor, copied) = (TextCursor(row), 0)
+        self.output.count = 0
+        while let (key, value) = cursor.takeMember() {
+            guard let index = self.column(named: key), !onlyKey || self.columns[index].isKey else { continue }
+            self.output.append(row[copied..<cursor.offset - value.count])
+            copied = cursor.offset
+            if try !self.append(value, of: self.columns[index]) { self.output.append(value) }
+        }
+        self.output.append(row[copied..<row.count])
+        return self.output.bytes
+    }
+
+    /// Appends the converted value, or returns false if the value is not encoded.
+    private func append(_ value: Bytes, of column: Encoded) throws(QueryError) -> Bool {
+        func invalid(_ problem: String) -> QueryError {
+            QueryError(
+                "invalid-record",
+                "\((value.unquoted ?? value).quoted) in the column '\(column.field.name)' \(problem)"
+            )
+        }
+        if column.field.type == .bytea {
+            // Weir's own sinks write bytes in hexadecimal, after a backslash and an x.
+            guard let text = value.unquoted, text.count < 3 || text[2] != UInt8(ascii: "x") || text[0] != 0x5C else {
+                return false
+            }
+            guard self.decode(base64: text) else { throw invalid("is not valid base64") }
+            self.output.append("\"\\\\x")
+            self.output.append(hex: self.decoded.bytes)
+            self.output.append("\"")
+        } else if column.field.type.isNumeric {
+            let variable = value[0] == UInt8(ascii: "{") ? value.member("scale")?.integer.map { Int($0) } : nil
+            guard let text = (variable == nil ? value : value.member("value"))?.unquoted else { return false }
+            guard let scale = variable ?? column.scale else {
+                guard text.count > 0, text[text.count - 1] == UInt8(ascii: "=") else { return false }
+                throw invalid("is base64 of an unknown scale; enable schemas, or set decimal.handling.mode=string")
+            }
+            guard self.appendDecimal(base64: text, scale: scale) else { throw invalid("is not a valid decimal") }
+        } else {
+            guard let number = value.integer else { return false }
+            let isTime = column.field.type == .time
+            guard let unit = column.unit ?? self.declaredUnit ?? (number == 0 ? 1 : nil) else {
+                // These lengths are recognised as in any JSON table. Debezium never writes seconds.
+                if !isTime, number > 0, value.count >= 13, value.count % 3 == 1 { return false }
+                throw invalid("has an unknown unit; enable schemas, or set the option time_unit to 'ms', 'us' or 'ns'")
+            }
+            guard self.appendTime(number, unit: unit, isTimeOfDay: isTime) else { throw invalid("is out of range") }
+        }
+        return true
+    }
+
+    private func appendTime(_ number: Int64, unit: Int64, isTimeOfDay: Bool) -> Bool {
+        let nanoseconds = Int128(number) * Int128(unit)
+        guard let time = Int64(exactly: nanoseconds / 1_000 - (nanoseconds % 1_000 < 0 ? 1 : 0)),
+            time.magnitude < 1 << 62, !isTimeOfDay || time >= 0
+        else { return false }
+        self.output.append("\"")
+        if isTimeOfDay {
+            self.output.append(time: time.magnitude)
+        } else {
+            let (days, rest) = CivilDate.split(time)
+            self.output.append(days: days, time: rest)
+        }
+        self.output.append("\"")
+        return true
+    }
+
+    /// Appends a decimal whose unscaled value is a big-endian integer in two's complement.
+    private func appendDecimal(base64 text: Bytes, scale: Int) -> Bool {
+        guard self.decode(base64: text), (1...16).contains(self.decoded.count),
+            scale.magnitude <= SQLType.precisionLimit
+        else { return false }
+        let bytes = self.decoded.bytes
+        var number: Int128 = bytes[0] < 0x80 ? 0 : -1
+        for index in 0..<bytes.count { number = number &<< 8 | Int128(bytes[index]) }
+        self.output.append(decimal: number, scale: max(scale, 0))
+        for _ in 0..<max(-scale, 0) where number != 0 { self.output.append("0") }
+        return true
+    }
+
+    private func decode(base64 text: Bytes) -> Bool {
+        var (bits, count, end) = (0, 0, text.count)
+        while end > 0, text[end - 1] == UInt8(ascii: "=") { end -= 1 }
+        self.decoded.count = 0
+        for index in 0..<end {
+            // JSON may escape a slash.
+            if text[index] == UInt8(ascii: "\\"), index + 1 < end, text[index + 1] == UInt8(ascii: "/") { continue }
+            guard let digit = TextCursor.base64Value(text[index]) else { return false }
+            (bits, count) = ((bits << 6 | Int(digit)) & 0xFFFF, count + 6)
+            guard count >= 8 else { continue }
+            count -= 8
+            self.decoded.append(byte: UInt8(truncatingIfNeeded: bits >> count))
+        }
+        return count < 6
+    }
+}
+
+extension UInt8 {
+    fileprivate var lowered: UInt8 { self &- 65 < 26 ? self | 32 : self }
+}
+
+extension TextCursor {
+    /// Consumes the next member of a JSON object that has no white space between its tokens.
+    fileprivate mutating func takeMember() -> (key: Bytes, value: Bytes)? {
+        guard self.take("{") || self.take(","), let key = self.takeJSONValue(), self.take(":") else { return nil }
+        return self.takeJSONValue().map { (key, $0) }
+    }
+}
+
+/// Access to the parts of a JSON value that has no white space between its tokens.
+extension Bytes {
+    fileprivate func member(_ name: StaticString) -> Bytes? {
+        var cursor = TextCursor(self)
+        while let (key, value) = cursor.takeMember() {
+            if key.unquoted?.equals(Bytes(name)) == true { return value }
+        }
+        return nil
+    }
+
+    fileprivate var elements: [Bytes] {
+        var (cursor, values) = (TextCursor(self), [Bytes]())
+        while cursor.take("[") || cursor.take(","), let value = cursor.takeJSONValue() { values.append(value) }
+        return values
+    }
+
+    fileprivate var unquoted: Bytes? {
+        self.count > 1 && self[0] == UInt8(ascii: "\"") ? self[1..<self.count - 1] : nil
+    }
+
+    fileprivate var integer: Int64? {
+        var cursor = TextCursor(self)
+        let (isNegative, digits) = (cursor.takeSign(), cursor.takeDigits())
+        guard cursor.isAtEnd, (1...19).contains(digits.count) else { return nil }
+        let number = (0..<digits.count).reduce(Int128(0)) { $0 * 10 + Int128(digits[$1] - 48) }
+        return Int64(exactly: isNegative ? -number : number)
+    }
+}
