@@ -78,6 +78,96 @@ class Formats(WithTopics):
         options = self.topic("upserts", '1|{"id":1,"v":1}\n2|{"id":2,"v":2}\n1|{"id":1,"v":3}\n2|\n', "-K", "|")
         self.assertEqual(self.rows("id INT PRIMARY KEY, v INT NOT NULL", options + ", key_format = 'raw'"), [[1, 3]])
 
+    def test_a_key_may_be_only_in_the_key_of_a_message(self):
+        text = '{"id":1}|{"v":1}\n{"id":2}|{"v":2}\n{"id":3}|{"id":3,"v":3}\n{"id":4}|{"v":4}\n{"id":1}|\n{"id":4}|null\n{}|{"v":5}\n'
+        source = self.topic("keys", text, "-K", "|")
+        sink = self.topic("except") + ", 'value.fields-include' = 'EXCEPT_KEY', 'json.timestamp-format.standard' = 'SQL'"
+        job = f"""CREATE TABLE t (id INT PRIMARY KEY, v INT) WITH ({source} POLICY);
+            CREATE TABLE o (id INT PRIMARY KEY, at TIMESTAMP) WITH ({sink});
+            INSERT INTO o SELECT id, epoch_ms(v * 1000) FROM t"""
+        self.assertIn("its primary key is NULL", self.run_sql(job.replace("POLICY", "")).stderr)
+        self.assertEqual(self.run_sql(job.replace("POLICY", ", on_error = 'skip'")).returncode, 0)
+        written = {key: value for key, value in self.latest("except").items() if value}
+        self.assertEqual(written, {'{"id":2}': {"at": "1970-01-01 00:00:02"}, '{"id":3}': {"at": "1970-01-01 00:00:03"}})
+        raw = self.topic("raw", 'a|{"v":1}\nb"|{"v":2}\n', "-K", "|") + ", key_format = 'raw'"
+        self.assertEqual(self.rows("k TEXT PRIMARY KEY, v INT", raw), [["a", 1], ['b"', 2]])
+
+    def test_debezium_encodings_are_decoded_or_rejected(self):
+        def change(value, name=None, **parameters):
+            envelope = {"after": {"x": value}, "op": "c"}
+            field = {"field": "x", "name": name, "parameters": parameters}
+            return {"schema": {"fields": [{"field": "after", "fields": [field]}]}, "payload": envelope} if name else envelope
+
+        time, decimal = "io.debezium.time.", "org.apache.kafka.connect.data.Decimal"
+        cases = [
+            ("BYTES", "", [(change("3q2+7w=="), r"\xdeadbeef"), (change(r"\x01"), r"\x01"), (change("a b"), None)]),
+            ("TIMESTAMP(3)", "", [
+                (change(2678400000, time + "Timestamp"), "1970-02-01 00:00:00"), (change(2678400000), None),
+                (change(-1, time + "NanoTimestamp"), "1969-12-31 23:59:59.999999"), (change(946684800000), None),
+                (change(-62135596800000000, time + "MicroTimestamp"), "0001-01-01 00:00:00"),
+                (change(2**63 - 1, time + "Timestamp"), None), (change(1700000000000), "2023-11-14 22:13:20")]),
+            ("TIMESTAMP", ", time_unit = 'ms'", [(change(253402300799000), "9999-12-31 23:59:59")]),
+            ("TIME", "", [(change(3600000000, time + "MicroTime"), "01:00:00"), (change(3600000000), None)]),
+            ("DECIMAL(9,2)", "", [
+                (change("BAg=", decimal, scale="2"), "10.32"), (change("1234", decimal, scale="2"), "-26588.24"),
+                (change({"scale": -1, "value": "/w=="}), "-10.00"), (change("1.5"), "1.50"), (change("BAg="), None)]),
+        ]
+        for column, options, values in cases:
+            with self.subTest(column):
+                self.write("values.jsonl", lines(*[message for message, _ in values]))
+                table = "path = 'values.jsonl', format = 'debezium-json', on_error = 'skip'" + options
+                expected = sorted([text] for _, text in values if text)
+                self.assertEqual(self.rows(f"x {column}", table, "SELECT x::TEXT FROM t"), expected)
+
+    def test_a_full_join_of_keyed_results_has_the_merged_key(self):
+        counted, keyed = self.topic("counted", lines({"k": 1}, {"k": 2}, {"k": 2})), self.topic("keyed", '2|{"v":7}\n3|{"v":8}\n', "-K", "|")
+        job = f"""CREATE TABLE t (k INT) WITH ({counted});
+            CREATE TABLE u (k INT PRIMARY KEY, v INT) WITH ({keyed}, key_format = 'raw');
+            CREATE TABLE o (k INT PRIMARY KEY, n INT, v INT) WITH ({self.topic("merged")}, key_format = 'raw');
+            INSERT INTO o SELECT coalesce(a.k, u.k), n, v FROM (SELECT k, count(*) AS n FROM t GROUP BY k) a FULL JOIN u ON a.k = u.k"""
+        self.assertIn("not known to be unique", self.run_sql(job + " AND n > v").stderr)
+        self.assertEqual(self.run_sql(job).returncode, 0)
+        self.assertEqual(sorted(list(row.values()) for row in self.latest("merged").values()), [[1, 1, None], [2, 2, 7], [3, None, 8]])
+        self.produce("counted", lines({"k": None}))
+        self.assertIn("add WHERE k IS NOT NULL", self.run_sql(job).stderr)
+
+    def test_check_refuses_mistakes_with_advice(self):
+        kafka = "connector = 'kafka', topic = 't', brokers = '" + self.address + "'"
+        tables = f"""CREATE TABLE t (k INT PRIMARY KEY, v INT) WITH ({kafka}); CREATE TABLE o (k INT PRIMARY KEY, v INT) WITH ({kafka});
+            CREATE TABLE e (v INT, ts TIMESTAMP, WATERMARK FOR ts AS ts) WITH ({kafka});"""
+        cases = [
+            (f"CREATE TABLE u (k INT) WITH ({kafka.replace('kafka', 'upsert-kafka')}); FROM u", "needs a primary key"),
+            ("FROM t /*+ OPTIONS('scan.startup.mode'='latest-offset') */", "the hint OPTIONS"),
+            ("SELECT /*+ STATE_TTL('t'='1d') */ count(*) FROM t", "use SET state_ttl"),
+            ("INSERT INTO o VALUES (1, 2)", "only a stream can write to 'o'"),
+            ("INSERT INTO o FROM t WHERE v > 1; INSERT INTO o FROM t WHERE v < 0", "several statements"),
+            ("SET 'parallelism.default' = '2'", "--parallelism"),
+            (f"CREATE TABLE u (k INT) WITH ({kafka}, topik = 'x'); FROM u", "did you mean topic?"),
+            (f"CREATE TABLE u (k INT) WITH ({kafka}, format = 'avro'); FROM u", "'debezium-json'"),
+            (f"CREATE TABLE u (k INT) WITH ({kafka}, 'scan.startup.mode' = 'timestamp'); FROM u", "timestamp-millis"),
+            (f"CREATE TABLE u (v INT) WITH ({kafka}, exactly_once = 'maybe'); INSERT INTO u SELECT v FROM e", "exactly-once"),
+            ("COPY (FROM e) TO 'out' (format = 'json', colour = 'red')", "colour"),
+            ("CREATE TABLE u (k INT) WITH (connector = 'datagen'); FROM u", "'files', 'kafka', 'map'"),
+            ("CREATE TABLE u WITH (path = 'x') LIKE t", "list the columns"),
+            ("SELECT lag(v, 2) IGNORE NULLS OVER (ORDER BY ts) FROM e", "cannot compute lag"),
+            ("FROM e QUALIFY row_number() OVER (PARTITION BY v ORDER BY PROCTIME()) = 1", "METADATA FROM 'offset'"),
+        ]
+        for text, advice in cases:
+            with self.subTest(text):
+                done = subprocess.run([harness.WEIR, "check", self.write("job.sql", tables + text)], capture_output=True, text=True)
+                self.assertNotEqual(done.returncode, 0)
+                self.assertIn(advice, done.stderr)
+
+    def test_the_offset_breaks_ties_between_equal_times(self):
+        options = self.topic("ties", 'k|{"s":"created","ts":"2026-01-01"}\nk|{"s":"paid","ts":"2026-01-01"}\n', "-K", "|")
+        query = "SELECT s FROM t QUALIFY row_number() OVER (ORDER BY ts DESC, n DESC) = 1"
+        self.assertEqual(self.rows("s TEXT, ts TIMESTAMP, n BIGINT METADATA FROM 'offset'", options, query), [["paid"]])
+
+    def test_a_followed_file_with_another_separator_needs_delim(self):
+        self.write("b.csv", "id;name\n1;x\n")
+        done = self.run_sql("CREATE TABLE t (id INT, name TEXT) WITH (path = 'b.csv', follow = true); COPY (FROM t) TO '-'")
+        self.assertIn("set the option delim", done.stderr)
+
     def test_debezium_changes_may_have_schemas_and_incomplete_old_rows(self):
         changes = [
             {"schema": {}, "payload": {"before": None, "after": {"id": 1, "day": 1}, "op": "r"}},

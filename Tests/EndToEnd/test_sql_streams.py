@@ -124,6 +124,27 @@ class StreamingSQLOverFiles(WithOrders):
         self.assertRegex(self.command("run", "shop.sql", *STATE, status=1).stderr, r"was \(.*sum.*is now \(.*max")
         self.command("run", "shop.sql", *STATE, "--until-idle", "300ms", "--allow-drop")
 
+    def test_a_change_that_affects_results_is_refused_or_reported(self) -> None:
+        self.append(self.orders[:50])
+        self.write_job(follows=True)
+        self.command("run", "shop.sql", *STATE, "--until-idle", "200ms")
+        for changed in (SUMS + " HAVING sum(cents) > 5", SUMS.replace("sum(cents)", "sum(cents) * 100")):
+            self.write_job(follows=True, text=JOB.replace(SUMS, changed))
+            self.assertIn("totals/sink was (", self.command("run", "shop.sql", *STATE, status=1).stderr)
+        self.write_job(follows=True, text=JOB.replace(SUMS, "SELECT o.shop AS s, sum(o.cents) FROM orders o GROUP BY s"))
+        self.assertNotIn("checkpoint", self.warnings())
+        added = "COPY (SELECT count(*) FROM orders) TO 'nowhere' (connector = 'blackhole')"
+        self.write_job(follows=True, text=JOB.replace(SUMS, SUMS.replace("GROUP", "WHERE cents > 0 GROUP")) + added)
+        self.assertRegex(self.warnings(), r"a filter or a constant changed .* totals/aggregate.* no state for copy/aggregate")
+        self.append(self.orders[50:])
+        self.write_job(follows=True, text=JOB.replace(SUMS, SUMS + " HAVING sum(cents) > 0"))
+        self.command("run", "shop.sql", *STATE, "--until-idle", "200ms", "--drain", "--allow-drop")
+        self.check_results()
+
+    def warnings(self) -> str:
+        lines = self.command("run", "shop.sql", *STATE, "--until-idle", "200ms").stderr.splitlines()
+        return " ".join(line for line in lines if "stream shop:" in line)
+
     def test_a_finished_query_repeats_nothing_and_refuses_further_input(self) -> None:
         self.append(self.orders)
         self.write_job(text=JOB.replace(SUMS, SUMS + " UNION ALL SELECT 'all', count(*) FROM orders").replace(" PRIMARY KEY", ""))
@@ -181,6 +202,12 @@ class StreamingSQLOverFiles(WithOrders):
         wait_for(b"\\u{1b}[2Jx |    77")
         self.append([{"shop": "\x1b[2Jx", "cents": 1, "at": "2024-01-01 00:00:00"}])
         wait_for(b"\\u{1b}[2Jx |    78")
+        os.write(terminal, b"\x03")
+        wait_for(b"weir> ")
+        self.append([{"shop": "a", "cents": 500, "at": "2024-01-01 00:00:00"}])
+        os.write(terminal, f"{SUMS} ORDER BY cents DESC LIMIT 5;\n".encode())
+        wait_for(b"(2 rows)")
+        self.assertLess(screen.rindex(b" 500"), screen.rindex(b" 78"))
         os.write(terminal, b"\x03")
         wait_for(b"weir> ")
         os.write(terminal, b"SELECT 6 * 7 AS answer;\n")

@@ -129,7 +129,8 @@ extension StreamQuery {
 
     /// The shape of each stage that has state, by its name.
     var shapes: [String: String] {
-        Dictionary(uniqueKeysWithValues: self.stages.filter { !$0.shape.isEmpty }.map { ($0.name, $0.shape) })
+        let stateful = self.stages.filter { !$0.shape.isEmpty && !$0.name.contains("/sink") }
+        return Dictionary(uniqueKeysWithValues: stateful.map { ($0.name, $0.shape) })
     }
 }
 

@@ -1,8 +1,15 @@
 package import Columns
+internal import Expressions
 package import StreamQuery
 
 /// The factory of the operators of a streaming query.
 package enum StreamOperators {
+    /// Throws if a stage uses a window function that its operator does not support.
+    package static func check(_ stage: StreamQuery.Stage) throws(QueryError) {
+        guard case .over(_, let time, let calls) = stage.operation else { return }
+        _ = try OverPlan(calls, time: .column(time.column, stage.inputTypes[0][time.column]))
+    }
+
     /// Creates the operator of a stage for one subtask.
     package static func make(
         _ stage: StreamQuery.Stage,

@@ -100,6 +100,8 @@ package struct StreamQuery: Sendable {
         ///
         /// A stage restores only the state of a stage with the same name and shape.
         package var shape = ""
+        /// A hash of the filters and constants that compute the stored rows, which may change without changing the shape.
+        package var fingerprint: UInt64?
         /// A description of the operator, with column names, for plans and status.
         package var label = ""
         /// The reason why the state can grow without bound, or nil if it cannot.

@@ -39,7 +39,7 @@ package struct StreamPlan: Sendable {
     package internal(set) var probes: [StepProbe] = []
 
     /// For each stateful operator, the hashes of the parameters and definitions that its keys and values depend on.
-    package internal(set) var fingerprints: [String: [String: UInt64]] = [:]
+    package var fingerprints: [String: [String: UInt64]] = [:]
 
     /// The optimised graph of a `define-dataflow`, or nil for the other forms.
     var dataflow: StreamGraph?

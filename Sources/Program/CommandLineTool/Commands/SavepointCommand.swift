@@ -79,6 +79,7 @@ struct SavepointCommand: ToolCommand {
             for _ in 0..<Self.attemptLimit {
                 guard let number = try store.list().numbers.last else {
                     console.note("error: cannot create a savepoint: there is no checkpoint in '\(self.origin)' yet")
+                    console.note("help: the checkpoints of a stream that runs with --state DIR are in DIR/STREAM_NAME")
                     return .failed
                 }
                 do {

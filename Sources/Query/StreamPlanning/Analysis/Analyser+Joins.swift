@@ -134,6 +134,18 @@ extension Analyser {
                 .union(Self.primaryKey(right))
             facts.keys = pairs.filter { !$0.isDisjoint(with: known) }
             preserved = []
+            // With a residual condition, two rows with equal keys could both be unmatched.
+            let hasNoNull = [method.keys.map(\.left), method.keys.map(\.right)].contains { side in
+                side.allSatisfy { $0.injectedColumn.map(known.contains) ?? false }
+            }
+            guard isLeftUnique, isRightUnique, hasNoNull, method.residual.isEmpty, !method.keys.isEmpty else { break }
+            let hidden = method.keys.map { _ in self.makeNumber() }
+            for (key, column) in zip(method.keys, hidden) {
+                for pair in [[key.left, key.right], [key.right, key.left]] {
+                    facts.mergedKeys[Expression(.coalesce, pair, type: key.left.type)] = column
+                }
+            }
+            facts.keys.insert(Set(hidden), at: 0)
         }
         facts.keys = Array(facts.keys.prefix(Facts.keyLimit))
         for side in preserved {

@@ -71,7 +71,8 @@ extension Analyser {
             "unsupported",
             "\(subject) by processing time is not supported, because a restart would change its result",
             help:
-                "use a column with the event time, such as ts TIMESTAMPTZ METADATA FROM 'timestamp', with a WATERMARK",
+                "use a column with the event time, such as ts TIMESTAMPTZ METADATA FROM 'timestamp', with a WATERMARK; "
+                + "to order the messages of a partition by arrival, use a column with METADATA FROM 'offset'",
             at: place.range
         )
     }

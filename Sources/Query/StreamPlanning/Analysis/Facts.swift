@@ -57,6 +57,9 @@ struct Facts {
     /// NULL is considered equal to NULL.
     var keys: [Set<Int>] = []
 
+    /// The hidden column that stands for each expression that merges the keys of the two sides of a full join.
+    var mergedKeys: [Expression: Int] = [:]
+
     /// The functional dependencies, which may involve columns that are no longer visible.
     private(set) var dependencies: [(from: Set<Int>, to: Set<Int>)] = []
 
@@ -136,7 +139,9 @@ struct Facts {
         if input.readsClock(value) { self.clocks.insert(column.id) }
         guard !value.isVolatile else { return }
         self.addDependency(from: value.columnIDs, to: [column.id])
-        if let source = value.injectedColumn { self.addDependency(from: [column.id], to: [source]) }
+        if let source = value.injectedColumn ?? input.mergedKeys[value] {
+            self.addDependency(from: [column.id], to: [source])
+        }
     }
 
     /// Records the column equalities that follow from conditions that all rows satisfy.
@@ -163,7 +168,7 @@ struct Facts {
     /// Returns the same facts with the columns and time groups renumbered.
     func renamed(_ rename: (Int) -> Int) -> Facts {
         var copy = self
-        (copy.times, copy.computedTime) = ([:], nil)
+        (copy.times, copy.computedTime, copy.mergedKeys) = ([:], nil, [:])
         for (id, time) in self.times.sorted(by: { $0.key < $1.key }) {
             copy.times[rename(id)] = time
             copy.times[rename(id)]?.group = rename(time.group)

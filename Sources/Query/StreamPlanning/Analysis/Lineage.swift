@@ -90,12 +90,12 @@ final class Lineage {
     static func shortened(_ text: String, to limit: Int = lengthLimit) -> String {
         guard text.utf8.count > limit || text.utf8.contains(where: { $0 < 0x20 }) else { return text }
         let start = text.unicodeScalars.prefix(limit - 20).prefix { $0.value >= 0x20 }
-        return "\(String(String.UnicodeScalarView(start)))...\(Self.digest(text))"
+        return "\(String(String.UnicodeScalarView(start)))...\(String(Self.digest(text), radix: 16))"
     }
 
     /// Returns the FNV-1a hash of a string, which is the same in every process.
-    static func digest(_ text: String) -> String {
-        String(text.utf8.reduce(0xCBF2_9CE4_8422_2325 as UInt64) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 }, radix: 16)
+    static func digest(_ text: String) -> UInt64 {
+        text.utf8.reduce(0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 }
     }
 
     // MARK: Recording

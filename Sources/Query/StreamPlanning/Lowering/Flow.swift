@@ -16,6 +16,8 @@ struct Flow {
         /// A description of the steps that filter or multiply rows, which becomes part of a stage's shape.
         var history: [String] = []
 
+        /// The same description of the steps over append-only rows, which becomes part of a stage's fingerprint.
+        var appendHistory: [String] = []
     }
 
     var branches: [Branch]
@@ -40,6 +42,7 @@ struct Flow {
         self.layout = layout
         for index in self.branches.indices {
             if let history, self.branches[index].edge.updates { self.branches[index].history.append(history) }
+            if let history, !self.branches[index].edge.updates { self.branches[index].appendHistory.append(history) }
             self.branches[index].edge.append(step, label)
         }
     }

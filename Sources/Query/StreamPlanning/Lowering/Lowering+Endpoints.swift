@@ -74,7 +74,7 @@ extension Lowering {
             self.project(&flow, columns.map { ($0, $0.expression) })
             let steps = flow.branches.flatMap(\.edge.steps)
             if !steps.allSatisfy(\.isRepeatable) || steps.count + flow.branches.count > Self.repeatedStepLimit {
-                let history = flow.branches.flatMap(\.history)
+                let (history, appended) = (flow.branches.flatMap(\.history), flow.branches.flatMap(\.appendHistory))
                 flow = self.addStage(
                     Outline("share", .pass, label: "share"),
                     [(flow, nil)],
@@ -82,6 +82,7 @@ extension Lowering {
                     definition
                 )
                 flow.branches[0].history = history.isEmpty ? [] : [Lineage.shortened(history.joined(separator: ", "))]
+                flow.branches[0].appendHistory = [Lineage.shortened(appended.joined(separator: ", "))]
             }
             self.sharedFlows[id] = flow
         }
@@ -103,7 +104,10 @@ extension Lowering {
             case .changes(let keys): "write changes" + (keys?.isEmpty == false ? listed : "")
             }
         let sink = Node(node.plan, [], Place(scope: root.name, range: node.place.range), .plain, node.facts)
-        _ = self.addStage(Outline("sink", .sink(index, mode), label: label), [(flow, keys)], layout: columns, sink)
+        var outline = Outline("sink", .sink(index, mode), label: label)
+        // The destination holds rows that later changes must be able to replace or retract, so they are like state.
+        if node.facts.updates { outline.shape = "written rows " + self.describe(flow, keys: []) }
+        _ = self.addStage(outline, [(flow, keys)], layout: columns, sink)
         if let error { throw error }
     }
 
@@ -134,6 +138,16 @@ extension Lowering {
         }
         guard let declared else { return (.changes(keys: found), found ?? Array(columns.indices)) }
         guard isUnique(declared) else {
+            if root.plan.isUnion {
+                throw QueryError(
+                    "unproved-key",
+                    "the primary key (\(names(declared))) of '\(root.name)' is not known to be unique, because several "
+                        + "statements or the branches of UNION ALL write the table",
+                    help: "combine them in one query that groups by the key, or add a key column with a different "
+                        + "constant in each",
+                    at: node.place.range
+                )
+            }
             throw QueryError(
                 "unproved-key",
                 "the primary key (\(names(declared))) of '\(root.name)' is not known to be unique after \(cause.subject)",
@@ -203,5 +217,16 @@ extension Lowering {
         stage.shape = "generation \(StreamPlanner.generation); \(stage.label.lowercased()) [\(stored)]"
         stage.growth = properties.isBounded ? nil : "it keeps every current row of \(properties.name)"
         stage.timeToLive = self.options.stateTimeToLive
+    }
+}
+
+extension LogicalPlan {
+    /// Whether the plan is a `UNION ALL`, apart from its projections.
+    fileprivate var isUnion: Bool {
+        switch self.operation {
+        case .project, .extend: self.input.isUnion
+        case .unionAll: true
+        default: false
+        }
     }
 }

@@ -109,6 +109,9 @@ final class Lowering {
         )
         (stage.label, stage.range) = (outline.label, node.place.range)
         stage.shape = outline.shape.isEmpty ? "" : self.shape(outline.shape, branches, node)
+        let computed = inputs.flatMap(\.flow.layout).map { self.lineage.exact($0.expression) }
+        let origins = Set(computed + branches.flatMap(\.appendHistory)).sorted()
+        stage.fingerprint = stage.shape.isEmpty ? nil : Lineage.digest(origins.joined(separator: ", "))
         stage.growth = node.facts.isUnbounded ? outline.growth : nil
         if outline.growth != nil, outline.kind != "session" { stage.timeToLive = self.options.stateTimeToLive }
         if self.drafts.count >= Self.stageLimit { self.fail(.tooComplex) }

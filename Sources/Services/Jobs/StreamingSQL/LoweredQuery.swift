@@ -150,11 +150,6 @@ extension StreamQuery.Producer {
 }
 
 extension StreamQuery.Stage {
-    /// The description of the state in checkpoints, or nil if the stage is empty at every barrier.
-    var storedShape: String? {
-        switch self.operation {
-        case .pass, .sink: nil
-        default: self.shape
-        }
-    }
+    /// The description of the state in checkpoints, or nil if the stage depends on no stored rows.
+    var storedShape: String? { self.shape.isEmpty ? nil : self.shape }
 }

@@ -14,7 +14,6 @@ struct QueryExtension: StreamExtension {
     struct Output: Sendable {
         /// The connector and the encoding, or nil if the rows are passed to the session.
         let destination: StreamDestination?
-        let check: @Sendable (ColumnBatch) throws(QueryError) -> Void
     }
 
     let lowered: LoweredQuery
@@ -116,7 +115,6 @@ struct QueryExtension: StreamExtension {
         let encoder = try output.destination?.makeEncoder(mode: mode, form: form)
         return { changes throws(QueryError) in
             guard let encoder else { return ResultSink.append(changes, to: block) }
-            try output.check(changes.rows)
             try encoder.encode(changes, to: block)
         }
     }

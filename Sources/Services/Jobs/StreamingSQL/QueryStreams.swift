@@ -31,9 +31,10 @@ struct PlannedStreamQuery: PlannedStream {
             let destination = try output.reference.map { reference throws(QueryError) in
                 try draft.formats.destination(reference, fields: output.fields, primaryKey: output.primaryKey)
             }
-            return QueryExtension.Output(destination: destination, check: output.check)
+            return QueryExtension.Output(destination: destination)
         }
         let query = try Self.plan(draft, accepting: self.outputs.map { $0.destination?.accepts ?? .anything })
+        for stage in query.stages { try StreamOperators.check(stage) }
         self.lowered = try LoweredQuery(query)
         let names = { (edge: StreamQuery.Edge) in
             switch edge.producer {
@@ -101,8 +102,12 @@ struct PlannedStreamQuery: PlannedStream {
             at: SourceRange(start: 0, end: 0)
         )
         do {
+            var plan = StreamPlan(definition, options: PlanOptions(parallelism: resources.parallelism))
+            for stage in self.lowered.query.stages {
+                plan.fingerprints[stage.name] = stage.fingerprint.map { ["a filter or a constant": $0] }
+            }
             return try CompiledStream(
-                StreamPlan(definition, options: PlanOptions(parallelism: resources.parallelism)),
+                plan,
                 parallelism: resources.parallelism,
                 memoryBytes: resources.memoryBytes,
                 outOfOrdernessBound: 0,

@@ -114,7 +114,9 @@ struct StreamRecovery {
                 self.start.watermark = manifest.watermark
                 self.start.stageWatermarks = manifest.stageWatermarks
                 self.manifest = manifest
-                self.changedDefinitions = Self.changedDefinitions(manifest, job, lost: lost)
+                let changes = [Self.changedDefinitions(manifest, job, lost: lost), Self.addedOperators(manifest, job)]
+                    .compactMap(\.self)
+                self.changedDefinitions = changes.isEmpty ? nil : changes.joined(separator: "; ")
                 for split in manifest.splits { self.splits[split.name] = split }
                 if !damages.isEmpty {
                     self.note = "resumed from checkpoint \(number): \(damages.joined(separator: "; "))"
@@ -152,6 +154,16 @@ struct StreamRecovery {
         return "\(list)\(rest) changed since checkpoint \(manifest.number), so the restored state of "
             + "\(operators.joined(separator: ", ")) mixes keys or values of the old and the new program; if that is not "
             + "intended, restore the old definitions or start without the checkpoint"
+    }
+
+    /// Returns a warning if a query has state that the checkpoint lacks.
+    private static func addedOperators(_ manifest: CheckpointManifest, _ job: StreamJob) -> String? {
+        let added = job.stream.operatorShapes.keys.filter { manifest.operators[$0] == nil }.sorted()
+        // A checkpoint that has operators but no fingerprints may predate the shapes of sinks.
+        guard job.stream.external != nil, !added.isEmpty, manifest.fingerprints != nil || manifest.operators.isEmpty
+        else { return nil }
+        return "checkpoint \(manifest.number) has no state for \(added.joined(separator: ", ")), so the new results "
+            + "reflect only later input; to include earlier input, start without the checkpoint"
     }
 
     /// Returns the sorted names of the operators whose state the current job cannot read.

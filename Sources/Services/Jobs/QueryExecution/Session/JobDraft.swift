@@ -97,6 +97,14 @@ struct WriteTarget {
         overwrites: Bool
     ) throws(QueryError) -> (destination: QueryDestination, isSingleOutput: Bool) {
         var reference = self.reference
+        if reference.connector != nil || self.table != nil, try StreamFormats.needsStreamToWrite(reference) {
+            throw QueryError(
+                "unsupported",
+                "only a stream can write to '\(self.table?.name ?? reference.paths.first ?? "")', but the statement is a "
+                    + "batch query",
+                help: "put the rows in a file, select from that file, and run the statement with --mode stream"
+            )
+        }
         if self.table != nil, try !StreamFormats.isStreamOnly(reference) {
             reference = try StreamFormats.batchReference(reference)
         }

@@ -26,6 +26,16 @@ struct QuerySettings: Hashable, Sendable {
         (["h", "hour"], 3_600_000), (["d", "day"], 86_400_000), (["w", "week"], 604_800_000),
     ]
 
+    /// What to use instead of common Flink settings.
+    private static let equivalents = [
+        "execution.checkpointing.interval": "use the options --state and --checkpoint-interval of the command",
+        "execution.savepoint.path": "use the option --from of the command",
+        "parallelism.default": "use the option --parallelism of the command",
+        "pipeline.name": "a job is named after its file",
+        "table.exec.source.idle-timeout": "set the option idle_after of each table",
+        "table.local-time-zone": "the time zone is always UTC",
+    ]
+
     /// Changes a setting, which may have Flink's name.
     mutating func set(_ name: String, to value: String) throws(QueryError) {
         let text = value.lowercased()
@@ -50,7 +60,7 @@ struct QuerySettings: Hashable, Sendable {
             throw QueryError(
                 "unknown-option",
                 "there is no setting named '\(name)'",
-                help: "the settings are mode and state_ttl"
+                help: Self.equivalents[name] ?? "the settings are mode and state_ttl"
             )
         }
     }

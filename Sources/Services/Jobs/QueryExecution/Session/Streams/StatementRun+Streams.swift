@@ -9,6 +9,7 @@ internal import JobExecution
 internal import JobsCore
 internal import Platform
 internal import SQLBinder
+internal import SQLSyntax
 internal import WorkerService
 
 /// The planning and running of streaming jobs.
@@ -24,6 +25,12 @@ extension StatementRun {
             )
         }
         self.isValidating = true
+        try SQLParser.refuseHints(in: self.text.source.bytes)
+        for (name, view) in draft.members[0].views where view.source != self.text.source.bytes {
+            do { try SQLParser.refuseHints(in: Array(view.source[view.range])) } catch {
+                throw QueryError(error.code, "in the view '\(name)': \(error.message)", help: error.help)
+            }
+        }
         let formats = self.streamFormats
         let planned = try backend.plan(
             StreamDraft(draft, text: self.text, formats: formats, connectors: self.session.connectors)
@@ -58,11 +65,11 @@ extension StatementRun {
                 help: "submit the job again"
             )
         }
-        let fields = draft.members.first { $0.target == nil }?.query.fields
+        let query = draft.members.first { $0.target == nil }?.query
         // An interactive query runs only for a short time, so the growth of its state does not matter.
-        for warning in warnings where fields == nil { self.session.observer.log(.warning, warning.message) }
-        let result = try fields.map { fields throws(QueryError) in
-            try StreamResult(fields, updates: planned.updatesResult, to: output, formats: self.formats)
+        for warning in warnings where query == nil { self.session.observer.log(.warning, warning.message) }
+        let result = try query.map { query throws(QueryError) in
+            try StreamResult(query, updates: planned.updatesResult, to: output, formats: self.formats)
         }
         let summary = try self.run(planned, draft, result: result)
         if summary.state != .failed { try result?.finish() } else { result?.hide() }

@@ -23,8 +23,6 @@ package struct StreamDraft {
         /// The destination of the rows, or nil if they are passed to the session.
         package let reference: TableReference?
         package let primaryKey: [Int]
-        /// A function that enforces the constraints of the destination.
-        package let check: @Sendable (ColumnBatch) throws(QueryError) -> Void
     }
 
     /// The name of the job, which is that of its file.
@@ -56,7 +54,7 @@ package struct StreamDraft {
                     ?? query.fields,
                 reference: target?.reference,
                 primaryKey: target?.table?.primaryKey ?? []
-            ) { [table = target?.table] batch throws(QueryError) in try table?.checkNulls(in: batch) }
+            )
         }
         self.name = text.streamName
         self.identifiers = draft.identifiers

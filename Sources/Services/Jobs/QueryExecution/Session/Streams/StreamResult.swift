@@ -1,5 +1,8 @@
 package import Columns
 internal import CoreTypes
+internal import Expressions
+internal import QueryPlan
+internal import SQLBinder
 internal import Synchronization
 internal import TableFormats
 
@@ -14,6 +17,8 @@ package final class StreamResult: Sendable {
     private static let shownRowLimit = 200_000
 
     private let fields: [Field]
+    /// The order in which rows are redrawn, as keys over the positions of the columns.
+    private let order: [SortKey]
     private let updates: Bool
     private let output: ResultOutput
     private let printer: ResultPrinter
@@ -27,14 +32,37 @@ package final class StreamResult: Sendable {
         var drawing: (size: ResultScreen.Size, lines: [String])?
     }
 
-    init(_ fields: [Field], updates: Bool, to output: ResultOutput, formats: FormatCatalog) throws(QueryError) {
+    init(_ query: BoundQuery, updates: Bool, to output: ResultOutput, formats: FormatCatalog) throws(QueryError) {
+        let fields = query.fields
         self.fields = fields
+        self.order = Self.order(of: query.plan) + fields.indices.map { SortKey(.column($0, fields[$0].type)) }
         self.updates = updates
         self.output = output
         self.isRedrawn = updates && output.format == .table && output.screen != nil
         let printed = updates && !self.isRedrawn ? [Field("op", .text)] + fields : fields
         self.printer = try ResultPrinter(printed, to: output, formats: formats, isLive: !self.isRedrawn)
         if self.isRedrawn { output.screen?.show { [weak self] in self?.lines($0) ?? [] } }
+    }
+
+    /// Returns the leading keys of the outermost `ORDER BY` that are columns of the result.
+    private static func order(of query: LogicalPlan) -> [SortKey] {
+        var (plan, outputs) = (query, query.columns.map(\.expression))
+        while true {
+            switch plan.operation {
+            case .limit: break
+            case .project(let values), .extend(let values):
+                let defined = Dictionary(zip(plan.columns.suffix(values.count).map(\.id), values)) { first, _ in first }
+                outputs = outputs.map { $0.columnID.flatMap { defined[$0] } ?? $0 }
+            case .sort(let keys):
+                return keys.prefix { outputs.contains($0.expression) }.map { key in
+                    var key = key
+                    key.expression = .column(outputs.firstIndex(of: key.expression) ?? 0, key.expression.type)
+                    return key
+                }
+            default: return []
+            }
+            plan = plan.input
+        }
     }
 
     /// Accepts rows with their weights.
@@ -82,15 +110,16 @@ package final class StreamResult: Sendable {
         )
     }
 
-    /// Returns the first rows in the order of their columns, as a table that fits the screen.
+    /// Returns the first rows as a table that fits the screen.
     private func lines(_ size: ResultScreen.Size) -> [String] {
         self.state.withLock { state in
             if let drawing = state.drawing, drawing.size == size { return drawing.lines }
             // The header has two lines, and the footer one.
             let limit = min(max(size.lineCount - 3, 1), ColumnBatch.rowLimit)
             var first: [ResultRow] = []
-            for (row, count) in state.counts where count > 0 && (first.count < limit || row < first[limit - 1]) {
-                let place = first.firstIndex { row < $0 } ?? first.count
+            for (row, count) in state.counts where count > 0 {
+                guard first.count < limit || row.precedes(first[limit - 1], by: self.order) else { continue }
+                let place = first.firstIndex { row.precedes($0, by: self.order) } ?? first.count
                 first.insert(contentsOf: repeatElement(row, count: Int(min(count, Int64(limit)))), at: place)
                 first.removeLast(max(first.count - limit, 0))
             }
@@ -123,7 +152,8 @@ package final class StreamResult: Sendable {
     /// If the result was redrawn, its final state replaces the live display.
     func finish() throws(QueryError) {
         self.hide()
-        let rows = self.state.withLock { $0.counts }.filter { $0.value > 0 }.sorted { $0.key < $1.key }
+        let rows = self.state.withLock { $0.counts }.filter { $0.value > 0 }
+            .sorted { $0.key.precedes($1.key, by: self.order) }
         try Self.repeating(rows.map(\.value)) { picked throws(QueryError) in
             try self.printer.show(self.batch(picked.map { rows[$0].key }))
         }
@@ -153,7 +183,7 @@ package struct ResultScreenSize: Hashable, Sendable {
 /// The values of a row.
 ///
 /// Unlike a floating-point comparison, equality treats NaN as equal to itself.
-private struct ResultRow: Hashable, Comparable {
+private struct ResultRow: Hashable {
     let values: [Scalar]
 
     private var identity: [Scalar] {
@@ -164,10 +194,14 @@ private struct ResultRow: Hashable, Comparable {
 
     func hash(into hasher: inout Hasher) { hasher.combine(self.identity) }
 
-    static func < (left: ResultRow, right: ResultRow) -> Bool {
-        for (first, second) in zip(left.values, right.values) {
-            if Self.precedes(first, second) { return true }
-            if Self.precedes(second, first) { return false }
+    func precedes(_ other: ResultRow, by order: [SortKey]) -> Bool {
+        for key in order {
+            let (first, second) = (
+                self.values[key.expression.columnID ?? 0], other.values[key.expression.columnID ?? 0]
+            )
+            if (first == .null) != (second == .null) { return (first == .null) == key.areNullsFirst }
+            if Self.precedes(first, second) { return !key.isDescending }
+            if Self.precedes(second, first) { return key.isDescending }
         }
         return false
     }
@@ -179,7 +213,7 @@ private struct ResultRow: Hashable, Comparable {
         case (.int128(let left), .int128(let right)): left < right
         case (.double(let left), .double(let right)): left < right || (right.isNaN && !left.isNaN)
         case (.bytes(let left), .bytes(let right)): left.lexicographicallyPrecedes(right)
-        default: left != .null && right == .null
+        default: false
         }
     }
 }
