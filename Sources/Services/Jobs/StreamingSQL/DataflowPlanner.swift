@@ -84,6 +84,8 @@ final class DataflowPlanner {
         plan.hasTime = properties[0].updates == nil && properties[0].times.contains { isJoin || !$0.isNullable }
         if plan.hasTime { result.times = properties[0].times.map(\.time) }
         var sinks = [stages.removeLast()]
+        // Each sink of the flow gets a copy of this stage, and the copies must not share a name in checkpoints.
+        sinks[0].shape = ""
         if let updates = properties[0].updates {
             let described = try Self.described(updates, in: query)
             plan.updates = described
