@@ -29,6 +29,18 @@ import Testing
         #expect(watermarks == [WatermarkTracker.none, 10, 90])
     }
 
+    @Test func `an idle input of a join keeps its distance from the other`() {
+        let ports = [0, 1].map { PortClock.Port(origins: [$0], isOfSource: true) }
+        var clock = PortClock(ports, parallelism: 1, isJoin: true)
+        var empty = clock
+        _ = (clock.advance(0, to: 10), clock.setIdle(0), empty.setIdle(0))
+
+        let paused = [clock.advance(1, to: 900), clock.setIdle(1), clock.advance(1, to: 905)]
+        let resumed = [clock.advance(0, to: 12), clock.advance(1, to: 950), clock.advance(0, to: 20)]
+
+        #expect(paused + resumed + [empty.advance(1, to: 900)] == [10, 10, 15, 15, 15, 20, 900])
+    }
+
     @Test func `the end of one source does not end the time of an idle source`() {
         var clock = Self.clock([[0], [1]], areSources: true)
         _ = clock.advance(0, to: 10)

@@ -7,9 +7,10 @@ internal import QueryPlan
 internal import StreamFormats
 internal import StreamOperators
 internal import StreamQuery
+internal import WorkerService
 
 /// The factory of the sources and operators of a streaming query in one process.
-struct QueryExtension: StreamExtension {
+struct QueryExtension: StreamExtension, JoiningExtension {
     /// The destination of a sink stage.
     struct Output: Sendable {
         /// The connector and the encoding, or nil if the rows are passed to the session.
@@ -40,6 +41,10 @@ struct QueryExtension: StreamExtension {
     var alignsTicks: Bool { !self.resources.hasCheckpoints }
 
     var skipAdvice: String { "set the table's option on_error = 'skip' to skip such records" }
+
+    func joinsByTime(_ stage: Int) -> Bool {
+        if case .intervalJoin = self.lowered.query.stages[stage].operation { true } else { false }
+    }
 
     func framing(of source: Int) -> Framing { self.lowered.tables[source].framing }
 

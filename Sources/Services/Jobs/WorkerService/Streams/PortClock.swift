@@ -7,6 +7,9 @@ internal import Engine
 ///
 /// The subtasks of upstream stages all follow the same sources, but at different speeds. A group of such channels is
 /// therefore idle only if all of them are. Otherwise the first to resume would make the results of the others late.
+///
+/// The inputs of a join may be far apart in event time, and would lose their rows if a pause moved them to the time of
+/// the other. An idle group of a join therefore keeps its distance: it advances as much as the newest group does.
 struct PortClock {
     /// The properties of one port, which has a channel for each upstream subtask.
     struct Port {
@@ -28,17 +31,25 @@ struct PortClock {
         var source: ChannelClock?
         var watermark = WatermarkTracker.none
         var isIdle = false
+
+        /// Whether the watermark is that of the group's own records.
+        var hasTime = false
+
+        /// The advance of the newest group since this one became idle.
+        var drift: Int128 = 0
     }
 
     private let parallelism: Int
+    private let isJoin: Bool
     private var groups: [Group] = []
     private var groupOfPort: [Int] = []
     private var watermarks: [Int64] = []
     private var idle: [Bool]
     private var current = WatermarkTracker.none
 
-    init(_ ports: [Port], parallelism: Int) {
+    init(_ ports: [Port], parallelism: Int, isJoin: Bool = false) {
         self.parallelism = parallelism
+        self.isJoin = isJoin
         self.idle = Array(repeating: false, count: ports.count * parallelism)
         for (number, port) in ports.enumerated() {
             // A source has only one edge, so its port never shares a group.
@@ -74,16 +85,35 @@ struct PortClock {
         return self.update(group, self.groups[group].source?.setIdle(channel % self.parallelism))
     }
 
+    /// The highest watermark of the groups that have a time and have not ended.
+    private var newest: Int64? {
+        self.groups.lazy.filter { $0.hasTime && $0.watermark != WatermarkTracker.end }.map(\.watermark).max()
+    }
+
     private mutating func update(_ group: Int, _ ofSource: Int64?) -> Int64 {
         let channels = self.groups[group].channels
         let least = channels.reduce(WatermarkTracker.end) { min($0, self.watermarks[$1]) }
         // A source has ended only if all of its subtasks have, including those that are idle.
         let reached = ofSource.flatMap { $0 == WatermarkTracker.end ? nil : $0 } ?? least
+        let before = self.isJoin && self.groups[group].hasTime ? self.newest : nil
         self.groups[group].watermark = max(self.groups[group].watermark, reached)
+        if reached != WatermarkTracker.none { self.groups[group].hasTime = true }
+        if let before, let after = self.newest, after > before {
+            for other in self.groups.indices where self.groups[other].isIdle {
+                self.groups[other].drift += Int128(after) - Int128(before)
+            }
+        }
         self.groups[group].isIdle = channels.allSatisfy { self.idle[$0] }
-        let open = self.groups.lazy.filter { $0.watermark != WatermarkTracker.end }
-        let active = open.filter { !$0.isIdle }.map(\.watermark).min()
+        if !self.groups[group].isIdle { self.groups[group].drift = 0 }
+        let (open, isJoin) = (self.groups.lazy.filter { $0.watermark != WatermarkTracker.end }, self.isJoin)
+        let active = open.filter { !$0.isIdle || isJoin && $0.hasTime }
+            .map { Int64(min(Int128($0.watermark) + $0.drift, Int128(WatermarkTracker.end - 1))) }.min()
         self.current = max(self.current, active ?? open.map(\.watermark).max() ?? WatermarkTracker.end)
         return self.current
     }
+}
+
+/// A stream extension whose stages may join their inputs by event time.
+package protocol JoiningExtension {
+    func joinsByTime(_ stage: Int) -> Bool
 }

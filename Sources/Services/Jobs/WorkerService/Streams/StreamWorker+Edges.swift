@@ -18,15 +18,19 @@ extension StreamWorker {
     func makePorts(of stage: Int) -> PortClock? {
         guard self.stream.isDataflow else { return nil }
         let graph = self.stream.graph
+        let joining = graph.stages[stage].external == nil ? nil : self.stream.external as? any JoiningExtension
+        let isJoin = joining?.joinsByTime(stage) == true
+        // An input that has been idle since before a restart continues from the time that the join had reached.
+        let reached = isJoin ? graph.outputs(of: .stage(stage)).map(self.sentWatermark).min() : nil
         let ports = graph.inputs(of: .stage(stage)).map { edge in
             let producer = graph.edges[edge].producer
             let isOfSource = if case .source = producer { true } else { false }
             // The producer sends a restored final watermark again.
-            let watermark = self.sentWatermark(on: edge)
+            let watermark = max(self.sentWatermark(on: edge), reached ?? WatermarkTracker.none)
             let initial = watermark == WatermarkTracker.end ? WatermarkTracker.none : watermark
             return PortClock.Port(origins: graph.origins(of: producer), isOfSource: isOfSource, watermark: initial)
         }
-        return PortClock(ports, parallelism: self.stream.parallelism)
+        return PortClock(ports, parallelism: self.stream.parallelism, isJoin: isJoin)
     }
 
     /// Prepares the map stage of an edge into a stage.
