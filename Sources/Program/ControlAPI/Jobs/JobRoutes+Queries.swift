@@ -6,7 +6,7 @@ import JobsCore
 
 extension JobRoutes {
     /// Checks that all nodes can run SQL, and that the request has no option that the job does not support.
-    func checkAccepts(queries body: SubmissionDocument, isStream: Bool) async throws {
+    func checkAccepts(queries body: SubmissionDocument, isStream: Bool, hasTimedOut: Bool) async throws {
         let options = [
             ("replace", body.replace == true), ("from", body.from != nil),
             ("checkpointInterval", body.settings.checkpointInterval != nil),
@@ -16,6 +16,10 @@ extension JobRoutes {
             throw Problem(.badRequest, "cannot use 'job': a SQL file always runs as a single job; remove the option")
         }
         if !isStream, let name = options.first(where: \.1)?.0 {
+            // A check that timed out may not have reached the statement that starts a stream.
+            guard !hasTimedOut else {
+                throw Problem(.serviceUnavailable, "cannot accept the SQL job: its check timed out; try again")
+            }
             throw Problem(.badRequest, "cannot use '\(name)': this SQL job is a batch job; remove the option")
         }
         if isStream, await !self.jobs.supportsStreamingSQL {

@@ -200,10 +200,12 @@ struct JobRoutes {
         try context.checkAccess(to: program.programName)
         try Self.checkSize(of: program)
         if program.isSQL { program.isStreamingSQL = false }
+        let start = ContinuousClock.now
         let found = try await review(program)
         if let problem = found.problem { throw Problem(.unprocessableContent, problem) }
         if program.isSQL {
-            try await self.checkAccepts(queries: body, isStream: found.definesStream)
+            let hasTimedOut = ContinuousClock.now - start >= ProgramReviews.evaluationLimit
+            try await self.checkAccepts(queries: body, isStream: found.definesStream, hasTimedOut: hasTimedOut)
             program.isStreamingSQL = found.definesStream
         }
         guard program.savepoint.isEmpty || found.definesStream else {

@@ -29,7 +29,7 @@ final class ProgramReviews: Sendable {
     /// The time limit for evaluating a program's top-level forms during a check.
     ///
     /// Definitions that are not reached in time are discovered only when the program runs.
-    private static let evaluationLimit = Duration.seconds(5)
+    static let evaluationLimit = Duration.seconds(5)
 
     init(_ runtime: RuntimeConfiguration) { self.runtime = runtime }
 
