@@ -9,6 +9,7 @@ import unittest
 
 import broker
 import harness
+import serving
 
 STATE = ["--state", "state", "--resume"]
 ORDERS = """CREATE TABLE orders (shop TEXT, cents BIGINT, at TIMESTAMP, WATERMARK FOR at AS at - INTERVAL 1 SECOND)
@@ -110,9 +111,8 @@ class VerifyingFiles(WithJob):
         self.run_job(ORDERS + LARGE.replace("csv", "json"))
         self.assertIn("raise --memory", self.verify(3, "--memory", "64MiB"))
 
-    def test_a_cluster_job_and_a_missing_checkpoint_are_refused(self) -> None:
+    def test_a_missing_checkpoint_is_refused(self) -> None:
         (self.root / "shop.sql").write_text(ORDERS.replace(" FOLLOW", "") + TOTALS)
-        self.assertIn("weir savepoint job-12", self.command("verify", "job-12", status=2))
         self.assertIn("there is no checkpoint", self.verify(2))
 
 
@@ -137,3 +137,52 @@ class VerifyingTopics(WithJob):
         self.assertIn("unexpected: shop = 'z', cents = 9", self.verify(1))
         (self.root / "shop.sql").write_text(job.replace("topic = 'orders'", "topic = 'orders', 'from' = 'latest'"))
         self.assertIn("does not start at the earliest record", self.verify(3))
+
+
+@unittest.skipUnless(os.access(broker.BROKER, os.X_OK), "run scripts/setup --test-broker")
+class VerifyingClusterJobs(harness.WithCluster):
+    def verify(self, status: int, *arguments: str) -> str:
+        done = self.weir("verify", *arguments, check=False)
+        self.assertEqual(done.returncode, status, done.stdout + done.stderr)
+        return done.stdout + done.stderr
+
+    def test_a_topic_and_a_map_are_compared_while_the_job_runs_and_after_it(self) -> None:
+        address = self.enterContext(broker.Broker(self.directory / "broker")).address
+        for topic in ("orders", "published"):
+            broker.create_topic(address, topic, 2)
+
+        def produce(topic: str, text: str) -> None:
+            subprocess.run(["kcat", "-P", "-b", address, "-t", topic, "-K", "|"], input=text, text=True, check=True)
+
+        produce("orders", 'a|{"shop":"a","cents":5}\nb|{"shop":"b","cents":9}\na|{"shop":"a","cents":7}\n')
+        total = "(shop TEXT PRIMARY KEY, cents DECIMAL(20, 2))"
+        text = f"""CREATE TABLE orders (shop TEXT, cents BIGINT) WITH (connector = 'kafka', topic = 'orders');
+            CREATE TABLE published {total} WITH (connector = 'kafka', topic = 'published', key_format = 'raw');
+            CREATE TABLE totals {total} WITH (connector = 'map', name = 'totals');
+            CREATE VIEW sums AS SELECT shop, sum(cents) FROM orders GROUP BY shop;
+            INSERT INTO published FROM sums; INSERT INTO totals FROM sums;"""
+        job = self.submit("shop.sql", text, "-D", f"kafka.brokers={address}", "--checkpoint-interval", "100ms", "--workers", "2")
+        http = self.alive().http
+        serving.eventually(lambda: serving.request(http, "GET", "/v1/maps/totals/a").status == 200, "the map is written")
+        report = serving.eventually(lambda: (done := self.weir("verify", job, check=False)).returncode != 3 and done, "a verdict")
+        self.assertEqual((report.returncode, report.stdout.count("equal at checkpoint")), (0, 2), report)
+
+        serving.request(http, "PUT", "/v1/maps/totals/copy", {"shop": "a", "cents": 12})
+        serving.request(http, "DELETE", "/v1/maps/totals/b")
+        rows = "  missing: shop = 'b', cents = 9.00\n  unexpected: shop = 'a', cents = 12.00\n"
+        self.assertRegex(self.verify(1, job), f"published: equal.*\ntotals: different.*\n{rows}")
+
+        self.cancel(job)
+        produce("orders", 'c|{"shop":"c","cents":1}\n')
+        produce("published", 'b|{"shop":"b","cents":1}\n')
+        rows = "  missing: shop = 'b', cents = 9.00\n  unexpected: shop = 'b', cents = 1.00\n"
+        arguments = [self.directory / "shop.sql", "--state", job, "-D", f"kafka.brokers={address}"]
+        self.assertRegex(self.verify(1, *arguments), f"published: different.*\n{rows}")
+
+    def test_files_are_not_called_different_and_other_jobs_are_refused(self) -> None:
+        self.write("orders.jsonl", '{"shop":"a","cents":5,"at":"2024-01-01 00:00:00"}\n')
+        job = self.submit("files.sql", ORDERS.replace(" FOLLOW", ", follow = true") + TOTALS, "--checkpoint-interval", "100ms")
+        serving.eventually(lambda: any(self.directory.glob("totals/part-*")), "the sink is written")
+        self.assertIn("undecided", self.verify(3, job))
+        self.assertIn("cannot find the job", self.verify(2, "job-999"))
+        self.assertIn("not SQL", self.verify(2, self.submit("other.fl", "1")))

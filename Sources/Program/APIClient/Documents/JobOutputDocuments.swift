@@ -1,3 +1,5 @@
+package import JobManagement
+
 /// A page of the output of a job: `GET /v1/jobs/ID/results`.
 package struct ResultPageDocument: Codable, Sendable {
     package let lines: [String]
@@ -40,5 +42,14 @@ package struct SavepointsDocument: Codable, Sendable {
 
     package init(savepoints: [String]) {
         self.savepoints = savepoints
+    }
+}
+
+/// The newest checkpoint of each stream of a job: `GET /v1/jobs/ID/checkpoints`.
+package struct CheckpointsDocument: Codable, Sendable {
+    package let checkpoints: [StoredCheckpoint]
+
+    package init(checkpoints: [StoredCheckpoint]) {
+        self.checkpoints = checkpoints
     }
 }

@@ -1,11 +1,13 @@
+internal import APIClient
 import ArgumentParser
+internal import JobManagement
 internal import JobsCore
 import CoreTypes
 import FluentSyntax
 import QueryExecution
 import StreamingSQL
 
-/// `weir verify FILE --state DIR`, which compares the sinks of a streaming query with a recomputation.
+/// The command `weir verify`, which compares the sinks of a streaming query with a recomputation.
 struct VerifyCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "verify",
@@ -15,16 +17,20 @@ struct VerifyCommand: ToolCommand {
             and prints the rows that each sink lacks or should not have. It changes neither the sinks nor the state.
 
               weir verify shop.sql --state state
+              weir verify job-12
 
             Exits with 0 if all sinks are equal, 1 if a sink is different, 2 if the command line, the statements or \
             the checkpoint are invalid, and 3 if the result is undecided.
             """
     )
 
-    @Argument(help: "The SQL file that the job runs.", completion: .file(extensions: ["sql"]))
+    @Argument(help: "The SQL file that the job runs, or a job on a cluster.", completion: .file(extensions: ["sql"]))
     var file: String
 
-    @Option(help: ArgumentHelp("The job's state directory, or a savepoint.", valueName: "dir"), completion: .directory)
+    @Option(
+        help: ArgumentHelp("The file's state directory, savepoint or job on a cluster.", valueName: "dir"),
+        completion: .directory
+    )
     var state: String?
 
     @Option(
@@ -39,16 +45,52 @@ struct VerifyCommand: ToolCommand {
 
     @OptionGroup var query: QueryModeOption
 
+    @OptionGroup var address: ServerAddress
+
+    /// The parts of a job's submission that a verification needs.
+    private struct Submitted: Decodable {
+        let name: String
+        let source: String
+        let args: [String: String]
+        let secrets: [String]
+    }
+
     func validate() throws {
         try ParameterDefinition.checkUnique(self.parameters)
-        if let job = [self.file, self.state ?? ""].first(where: ServerOptions.isJob) {
-            throw ValidationError(
-                "cannot verify the cluster job \(job) directly; run 'weir savepoint \(job) DIR', "
-                    + "and then 'weir verify FILE.sql --state DIR'"
-            )
+        guard !ServerOptions.isJob(self.file) else {
+            if self.state != nil { throw ValidationError("--state applies only to a file, and not to a job") }
+            return
         }
-        guard QueryFile.isSQL(self.file) else { throw ValidationError("only a .sql file can be verified") }
+        guard QueryFile.isSQL(self.file) else { throw ValidationError("only a .sql file or a job can be verified") }
         guard self.state?.isEmpty == false else { throw ValidationError("--state must name the job's state directory") }
+    }
+
+    /// Returns the statements of a job on a cluster, and adds the parameters with which it was submitted.
+    private func program(adding parameters: inout [String: String]) throws(ServerProblem) -> SourceFile {
+        let program = try ServerOptions(self.address).reply(.get, "/v1/jobs/\(self.file)/program", as: Submitted.self).0
+        guard QueryFile.isSQL(program.name) else {
+            throw ServerProblem(status: .refused, message: "cannot verify \(self.file): its program is not SQL")
+        }
+        parameters.merge(program.args) { given, _ in given }
+        if let secret = program.secrets.first(where: { parameters[$0] == nil }) {
+            let message =
+                "cannot verify \(self.file): the cluster does not reveal the parameter \(secret); pass it with -D"
+            throw ServerProblem(status: .refused, message: message)
+        }
+        return SourceFile(name: program.name, bytes: Array(program.source.utf8))
+    }
+
+    private func verifier(_ options: QueryOptions) -> StreamVerifier {
+        let (place, server) = (self.state ?? self.file, ServerOptions(self.address))
+        guard ServerOptions.isJob(place) else { return StreamVerifier(directory: place, options: options) }
+        return StreamVerifier(options: options) { name in
+            let reply = try server.reply(.get, "/v1/jobs/\(place)/checkpoints", as: CheckpointsDocument.self).0
+            guard let stored = reply.checkpoints.first(where: { $0.stream == name }) else {
+                let reason = "it has not taken one yet, has finished, or runs a file with another name"
+                throw ServerProblem(status: .refused, message: "\(place) has no checkpoint of '\(name)': \(reason)")
+            }
+            return (stored.manifest, stored.delivered)
+        }
     }
 
     func perform(_ console: Console) -> CommandStatus {
@@ -56,16 +98,25 @@ struct VerifyCommand: ToolCommand {
         options.parameters = ParameterDefinition.values(self.parameters)
         options.settings.parallelism = self.resources.parallelism
         (options.memoryBytes, options.tableBytes) = (self.resources.memory, self.resources.tableMemory)
-        guard let source = QueryFile.read(self.file, console: console),
-            QueryFile.uses(options.parameters.keys, in: source, console: console)
+        let source: SourceFile?
+        do {
+            source =
+                ServerOptions.isJob(self.file)
+                ? try self.program(adding: &options.parameters) : QueryFile.read(self.file, console: console)
+        } catch {
+            console.note("error: \(error.message)")
+            // The status `failed` would mean that a sink is different.
+            return error.isPassing ? .undecided : .refused
+        }
+        guard let source, QueryFile.uses(ParameterDefinition.values(self.parameters).keys, in: source, console: console)
         else { return .refused }
-        let verifier = StreamVerifier(directory: self.state ?? "", options: options)
+        let verifier = self.verifier(options)
         options.streams = verifier
-        var findings = QueryFile.session(options, console: console).check(source)
+        var findings = QueryFile.session(options, server: self.address.server, console: console).check(source)
         // A job that reads only bounded files has a checkpoint only if it ran with --mode stream.
         if self.query.mode == nil, verifier.reports.isEmpty {
             options.mode = .stream
-            findings = QueryFile.session(options, console: console).check(source)
+            findings = QueryFile.session(options, server: self.address.server, console: console).check(source)
         }
         if let failure = findings.failure {
             console.note(failure.text)

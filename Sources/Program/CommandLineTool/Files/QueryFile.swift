@@ -46,10 +46,10 @@ enum QueryFile {
     }
 
     /// Creates a session for commands that examine statements without running them.
-    static func session(_ options: QueryOptions, console: Console) -> QuerySession {
+    static func session(_ options: QueryOptions, server: String? = nil, console: Console) -> QuerySession {
         QuerySession(
             options: options,
-            connectors: Self.connectors(options.parameters),
+            connectors: Self.connectors(options.parameters, server: server),
             observer: SilentObserver(console: console)
         )
     }

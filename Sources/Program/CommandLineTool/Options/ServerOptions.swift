@@ -148,7 +148,7 @@ struct ServerOptions: ParsableArguments {
 }
 
 /// The error from a failed request to a node, and the exit status that the command should return.
-struct ServerProblem: Error {
+struct ServerProblem: Error, CustomStringConvertible {
     let status: CommandStatus
     let message: String
 
@@ -158,6 +158,8 @@ struct ServerProblem: Error {
 
     /// Whether the requested resource does not exist.
     var isMissing = false
+
+    var description: String { self.message }
 }
 
 extension ServerProblem {

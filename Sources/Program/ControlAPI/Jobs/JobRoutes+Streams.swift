@@ -57,6 +57,23 @@ extension JobRoutes {
         return Self.response(try Self.text(successor), status: .accepted, of: successor)
     }
 
+    /// The maximum number of attempts to read a checkpoint before a newer one replaces it.
+    private static let readAttemptLimit = 5
+
+    func checkpoints(_ context: ControlContext) async throws -> Response {
+        let (id, jobs) = (try Self.id(context), self.jobs)
+        for _ in 0..<Self.readAttemptLimit {
+            let job = try await self.job(id)
+            let wanted = job.state == .finished ? [] : job.checkpoints
+            let found = try await self.reviews.onThread { wanted.compactMap(jobs.read) }
+            if found.count == wanted.count { return try .json(CheckpointsDocument(checkpoints: found)) }
+        }
+        throw Problem(
+            .serviceUnavailable,
+            "cannot read the checkpoints of \(JobName.text(of: id)): no node that stores them responds; try again"
+        )
+    }
+
     /// Copies the newest checkpoint of each stream from the nodes that store it, and responds when the copies are
     /// complete.
     func savepoint(_ request: Request, _ context: ControlContext) async throws -> Response {

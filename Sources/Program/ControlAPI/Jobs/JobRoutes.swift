@@ -26,6 +26,7 @@ import Telemetry
 /// | `DELETE /v1/jobs/ID` | cancels the job |
 /// | `POST /v1/jobs/ID/rescale` with `{"parallelism": 4}` | stops its streams and resumes them as a new job with that parallelism: 202 |
 /// | `POST /v1/jobs/ID/savepoint` with `{"directory": "/backups"}` | copies the state of its streams to a directory on this node |
+/// | `GET /v1/jobs/ID/checkpoints` | returns the manifest of the newest checkpoint of each of its streams |
 /// | `GET /v1/jobs/ID/logs` | returns the recent output of its worker processes, by node |
 /// | `GET /v1/jobs/ID/trace` | returns the spans of its trace that the nodes still have |
 /// | `GET /v1/traces/ID` | returns the spans of any trace |
@@ -77,6 +78,7 @@ struct JobRoutes {
             }
         }
         router.post("/v1/jobs/:id/savepoint") { request, context in try await self.savepoint(request, context) }
+        router.get("/v1/jobs/:id/checkpoints") { _, context in try await self.checkpoints(context) }
         router.get("/v1/jobs/:id/logs") { _, context in
             let job = try await self.job(try Self.id(context), waiting: 0)
             let logs = await self.jobs.logs(of: job.id)

@@ -32,9 +32,13 @@ struct Doubts {
         if words.contains(where: Self.clockNames.contains) {
             self.note("the statements may depend on the current time")
         }
-        if run.isCopy { self.note("the job may have written more rows since the savepoint") }
+        if run.checkpoint.origin == .savepoint { self.note("the job may have written more rows since the savepoint") }
         guard let destination = run.destination(of: output) else { return }
         let sink = destination.sinkSettings
+        let readsFiles = run.lowered.tables.contains { $0.sourceSettings.name == "distributed-files" }
+        if run.checkpoint.origin == .cluster, readsFiles || sink.name == "distributed-path" {
+            self.note("the files on this machine may not be those that the nodes have")
+        }
         if sink.options["exactly-once"] == .boolean(false) { self.note("the sink is not written exactly once") }
         let sharing = run.draft.outputs.count { other in
             let settings = run.destination(of: other)?.sinkSettings

@@ -1,4 +1,5 @@
 package import Columns
+internal import CoreTypes
 internal import Platform
 package import QueryExecution
 internal import Storage
@@ -23,6 +24,26 @@ package struct SinkVerdict: Sendable {
     package var reasons: [String] = []
 }
 
+/// A checkpoint up to which a stream is verified.
+struct VerifiedCheckpoint {
+    enum Origin {
+        case stateDirectory
+        /// A copy that the job may have passed long ago.
+        case savepoint
+        case cluster
+    }
+
+    let manifest: CheckpointManifest
+    /// The last checkpoint whose output has reached each sink.
+    let delivered: [String: Int64]
+    let origin: Origin
+
+    /// The input that the checkpoint covers.
+    fileprivate var positions: [String: Int64] {
+        Dictionary(self.manifest.splits.map { ($0.name, $0.position) }, uniquingKeysWith: max)
+    }
+}
+
 /// A backend that verifies streams instead of running them, by comparing their sinks with a recomputation.
 package final class StreamVerifier: StreamBackend {
     /// The verdicts on the sinks of one stream.
@@ -35,13 +56,31 @@ package final class StreamVerifier: StreamBackend {
     private static let attemptLimit = 5
     private static let pauseMilliseconds: Int64 = 200
 
-    private let directory: String
+    /// A function that returns the newest checkpoint of the stream with a name.
+    private let newestCheckpoint: @Sendable (String) throws(QueryError) -> VerifiedCheckpoint
     private let options: QueryOptions
     private let results = Mutex<[Report]>([])
 
     /// Creates a verifier for the checkpoints in a state directory or a savepoint.
     package init(directory: String, options: QueryOptions) {
-        self.directory = directory
+        self.newestCheckpoint = { name throws(QueryError) in try Self.checkpoint(of: name, in: directory) }
+        self.options = options
+    }
+
+    /// Creates a verifier for a job on a cluster, from which `fetch` gets the newest checkpoint of a stream.
+    package init(
+        options: QueryOptions,
+        fetch: @escaping @Sendable (String) throws -> (manifest: String, delivered: [String: Int64])
+    ) {
+        self.newestCheckpoint = { name throws(QueryError) in
+            do {
+                let (text, delivered) = try fetch(name)
+                let manifest = try CheckpointManifest(parsing: Array(text.utf8))
+                return VerifiedCheckpoint(manifest: manifest, delivered: delivered, origin: .cluster)
+            } catch {
+                throw QueryError("no-checkpoint", "\(error)")
+            }
+        }
         self.options = options
     }
 
@@ -52,32 +91,32 @@ package final class StreamVerifier: StreamBackend {
         let planned = try PlannedStreamQuery(draft)
         var attempt = 1
         while true {
-            let (store, manifest) = try self.newestCheckpoint(of: draft.name)
-            let run = Verification(draft, planned.lowered, manifest, store, options: self.options)
+            let checkpoint = try self.newestCheckpoint(draft.name)
+            let run = Verification(draft, planned.lowered, checkpoint, options: self.options)
             // The sinks are read first, because only they can change when the job takes another checkpoint.
             var sinks = run.readSinks()
-            let hasAdvanced = try self.newestCheckpoint(of: draft.name).manifest.number != manifest.number
+            // A later checkpoint of the same input has the same result.
+            let hasAdvanced = try self.newestCheckpoint(draft.name).positions != checkpoint.positions
             if hasAdvanced || sinks.contains(where: \.isUndelivered), attempt < Self.attemptLimit {
                 attempt += 1
                 Wakeup().wait(milliseconds: Self.pauseMilliseconds)
                 continue
             }
             if hasAdvanced {
-                let reason = "the job took another checkpoint while the sinks were read; stop the job, and try again"
+                let reason = "the job processed more input while the sinks were read; stop the job, and try again"
                 sinks = sinks.map { _ in .failure(.undecided(reason)) }
             }
-            let report = Report(checkpoint: manifest.number, verdicts: run.compare(sinks))
+            let report = Report(checkpoint: checkpoint.manifest.number, verdicts: run.compare(sinks))
             self.results.withLock { $0.append(report) }
             return planned
         }
     }
 
-    private func newestCheckpoint(
-        of name: String
-    ) throws(QueryError) -> (store: DiskCheckpointStore, manifest: CheckpointManifest) {
-        var places: [(directory: String, number: Int64?)] = [("\(self.directory)/\(name)", nil), (self.directory, nil)]
-        if let last = self.directory.split(separator: "/").last, last.hasPrefix("checkpoint-") {
-            places.append(("\(self.directory)/..", Int64(last.dropFirst("checkpoint-".count)) ?? 0))
+    /// Returns the newest checkpoint of a stream in a state directory or a savepoint.
+    private static func checkpoint(of name: String, in directory: String) throws(QueryError) -> VerifiedCheckpoint {
+        var places: [(directory: String, number: Int64?)] = [("\(directory)/\(name)", nil), (directory, nil)]
+        if let last = directory.split(separator: "/").last, last.hasPrefix("checkpoint-") {
+            places.append(("\(directory)/..", Int64(last.dropFirst("checkpoint-".count)) ?? 0))
         }
         for place in places {
             let store = DiskCheckpointStore(disk: LocalDisk(), directory: place.directory)
@@ -90,12 +129,19 @@ package final class StreamVerifier: StreamBackend {
                 throw QueryError("no-checkpoint", "cannot read the checkpoint in '\(place.directory)': \(error)")
             }
             guard manifest.job == name else {
-                let message = "the checkpoint in '\(self.directory)' belongs to the stream '\(manifest.job)'"
+                let message = "the checkpoint in '\(directory)' belongs to the stream '\(manifest.job)'"
                 throw QueryError("no-checkpoint", message, help: "a stream is named after its file")
             }
-            return (store, manifest)
+            let delivered = manifest.deliveries.map { ($0.sink, (try? store.deliveredCheckpoint(of: $0.sink)) ?? 0) }
+            // A stopped job also leaves a savepoint in its state directory.
+            let isCopy = manifest.isSavepoint && (try? LocalDisk().list(store.directory))?.contains("status") != true
+            return VerifiedCheckpoint(
+                manifest: manifest,
+                delivered: Dictionary(delivered, uniquingKeysWith: max),
+                origin: isCopy ? .savepoint : .stateDirectory
+            )
         }
-        let message = "there is no checkpoint of the stream '\(name)' in '\(self.directory)'"
+        let message = "there is no checkpoint of the stream '\(name)' in '\(directory)'"
         throw QueryError("no-checkpoint", message, help: "pass the directory that was given to weir run as --state")
     }
 }

@@ -31,31 +31,19 @@ struct Verification {
 
     let draft: StreamDraft
     let lowered: LoweredQuery
-    let manifest: CheckpointManifest
-    private let store: DiskCheckpointStore
+    let checkpoint: VerifiedCheckpoint
     private let options: QueryOptions
     private let budget: RowBudget
 
-    init(
-        _ draft: StreamDraft,
-        _ lowered: LoweredQuery,
-        _ manifest: CheckpointManifest,
-        _ store: DiskCheckpointStore,
-        options: QueryOptions
-    ) {
-        (self.draft, self.lowered, self.manifest, self.store) = (draft, lowered, manifest, store)
+    init(_ draft: StreamDraft, _ lowered: LoweredQuery, _ checkpoint: VerifiedCheckpoint, options: QueryOptions) {
+        (self.draft, self.lowered, self.checkpoint) = (draft, lowered, checkpoint)
         var options = options
         options.memoryBytes = (options.memoryBytes ?? max(AvailableMemory.bytes() ?? 2 << 30, 128 << 20) / 2) / 2
         self.options = options
         self.budget = RowBudget(limitBytes: Int(options.memoryBytes ?? 0))
     }
 
-    /// Whether the checkpoint is a copy outside the state directory.
-    ///
-    /// A savepoint that a stopped job leaves in the state directory is not a copy.
-    var isCopy: Bool {
-        self.manifest.isSavepoint && (try? LocalDisk().list(self.store.directory))?.contains("status") != true
-    }
+    private var manifest: CheckpointManifest { self.checkpoint.manifest }
 
     // MARK: Sinks
 
@@ -80,7 +68,10 @@ struct Verification {
         // A stream writes CSV records without a header.
         if case .csv = destination.content { reference.options["header"] = TableOption(.text("false")) }
         // Debezium changes are summed without their key, so the order of the parts does not matter.
-        if case .upserts(let keys) = destination.accepts { reference.primaryKey = keys }
+        // No entry of a map replaces another, even if their values have the same key columns.
+        if case .upserts(let keys) = destination.accepts, destination.sinkSettings.name != "distributed-map" {
+            reference.primaryKey = keys
+        }
         var rows = NetRows(self.budget, keys: reference.primaryKey)
         guard try self.hasDelivered(output.name, to: destination.sinkSettings) else { return rows }
         let (formats, fields) = (FormatCatalog(connectors: self.draft.connectors), Array(output.fields.indices))
@@ -110,8 +101,8 @@ struct Verification {
         let key = WrittenOutput.Sink.side(name).rawValue
         let tokens = self.manifest.deliveries.filter { $0.sink == key }.map(\.token)
         guard sink.name == "distributed-path", case .string(let path)? = sink.arguments.first else {
-            let delivered = (try? self.store.deliveredCheckpoint(of: key)) ?? 0
-            guard tokens.isEmpty || self.isCopy || delivered >= self.manifest.number else {
+            let delivered = self.checkpoint.delivered[key] ?? 0
+            guard tokens.isEmpty || self.checkpoint.origin == .savepoint || delivered >= self.manifest.number else {
                 throw Self.undelivered
             }
             return true

@@ -1,0 +1,37 @@
+internal import ClusterService
+package import JobsCore
+internal import Storage
+
+/// The newest checkpoint of a stream on a cluster, without its state.
+package struct StoredCheckpoint: Codable, Sendable {
+    package let stream: String
+
+    /// The text of the manifest.
+    package let manifest: String
+
+    /// The last checkpoint whose output has reached each sink to which this checkpoint has output.
+    package let delivered: [String: Int64]
+}
+
+extension JobsClient {
+    /// Reads a checkpoint from the nodes that store it, or returns nil if none that responds still has it.
+    ///
+    /// The call blocks its thread.
+    package func read(_ checkpoint: StreamCheckpoint) -> StoredCheckpoint? {
+        var (text, delivered): (String?, [String: Int64]) = (nil, [:])
+        let directory = "\(StateKeeper.folder(of: checkpoint.job))/\(checkpoint.stream)"
+        for holder in checkpoint.holders {
+            let store = DiskCheckpointStore(disk: PeerDisk(node: self.node, peer: holder), directory: directory)
+            guard let manifest = try? store.manifest(checkpoint.number), manifest.digest == checkpoint.digest else {
+                continue
+            }
+            text = manifest.text
+            // Only the node that ran the stream has recorded the latest deliveries.
+            for sink in Set(manifest.deliveries.map(\.sink)) {
+                delivered[sink] = max(delivered[sink] ?? 0, (try? store.deliveredCheckpoint(of: sink)) ?? 0)
+            }
+            if delivered.values.allSatisfy({ $0 >= checkpoint.number }) { break }
+        }
+        return text.map { StoredCheckpoint(stream: checkpoint.stream, manifest: $0, delivered: delivered) }
+    }
+}
