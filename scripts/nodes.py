@@ -10,6 +10,7 @@ import subprocess
 import time
 
 READY_LIMIT_SECONDS = 30
+VICTIMS = ["the worker", "its node", "the manager", "all nodes"]
 
 
 class Node:
@@ -212,3 +213,34 @@ def change_leader(nodes):
         wait_until(lambda: jobs_leader(other) not in (None, leader.number), "another node leads the jobs")
     finally:
         leader.signal(signal.SIGCONT)
+
+
+def job_of(nodes, identifier):
+    """Returns a job as the first node that responds describes it, or None."""
+    for node in nodes:
+        try:
+            status, answer = node.request("GET", f"/v1/jobs/{identifier}", timeout=10)
+        except OSError:
+            continue
+        if status == 200:
+            return json.loads(answer)
+    return None
+
+
+def kill(nodes, identifier, victim, chance):
+    """Kills one of the VICTIMS of a job, restarts the nodes among them, and returns whether there was one."""
+    found = [(node, worker) for node in nodes for worker in workers_of([node])]
+    host, worker = chance.choice(found) if found else (nodes[0], None)
+    if victim == "the worker":
+        if worker:
+            os.kill(worker, signal.SIGKILL)
+        return bool(worker)
+    killed = [manager_of(nodes, identifier)] if victim == "the manager" else [host] if victim == "its node" else nodes
+    for node in killed:
+        node.kill()
+    time.sleep(chance.uniform(0, 2))
+    for node in killed:
+        node.begin()
+    for node in killed:
+        node.wait_until_ready()
+    return True

@@ -4,11 +4,12 @@ import contextlib
 import socket
 import struct
 import threading
+import time
 
 # Requests of the Kafka protocol by their numbers: those that a transaction consists of, in their order, and those that name brokers.
 PRODUCE, ADD_PARTITIONS, ADD_OFFSETS, COMMIT_OFFSETS, END_TRANSACTION = 0, 24, 25, 28, 26
 TRANSACTION = [ADD_PARTITIONS, PRODUCE, ADD_OFFSETS, COMMIT_OFFSETS, END_TRANSACTION]
-METADATA, FIND_COORDINATOR, INITIALIZE = 3, 10, 22
+FETCH, METADATA, FIND_COORDINATOR, INITIALIZE = 1, 3, 10, 22
 NOT_COORDINATOR = 16
 
 
@@ -63,7 +64,9 @@ class Trap:
 class Relay:
     """Clients that are told its address reach the broker through it alone: it puts itself where the broker names itself."""
 
-    def __init__(self, address):
+    def __init__(self, address, fetch_seconds=0):
+        """Each fetch is delayed by `fetch_seconds`, because the broker answers at once, and an idle consumer then uses a core."""
+        self.fetch_seconds = fetch_seconds
         host, port = address.rsplit(":", 1)
         self.broker = (host, int(port))
         self.listener = socket.create_server((host, 0))
@@ -167,6 +170,8 @@ class Relay:
                 # Number, throttle time, error: so answer those that end a transaction or add a group to it.
                 send(client, struct.pack(">iih", number, 0, NOT_COORDINATOR))
                 continue
+            if kind == FETCH:
+                time.sleep(self.fetch_seconds)
             transaction = transaction_of(frame) if kind in (ADD_PARTITIONS, END_TRANSACTION, INITIALIZE) else None
             self.note(kind, transaction, is_answer=False)
             kinds.append((kind, transaction))
