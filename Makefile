@@ -107,7 +107,7 @@ bench-services: build ## Benchmark services against nginx, Node, etcd and Erlang
 	@scripts/setup --bench-cluster
 	scripts/bench-services $(WEIR) $(if $(FILTER),--filter '$(FILTER)')
 
-.PHONY: sql-tools check-sql chaos-sql bench-sql bench-nexmark
+.PHONY: sql-tools check-sql chaos-sql chaos-sql-stream bench-sql bench-nexmark
 SQL_PYTHON := .build/sql/bin/python
 sql-tools:
 	@scripts/setup --sql
@@ -118,6 +118,9 @@ check-sql: build sql-tools ## Compare SQL results with DuckDB's, and run the sui
 
 chaos-sql: build sql-tools ## Run the TPC-H queries in SUITES on three nodes, and kill a node during each (QUERIES=03,18 selects some)
 	$(if $(wildcard $(SUITES)/tpch),$(SQL_PYTHON) scripts/chaos-sql $(WEIR) --suites $(SUITES) --queries '$(QUERIES)')
+
+chaos-sql-stream: build test-broker ## Kill workers and nodes KILLS=200 times under a SQL stream that maintains a topic and a map
+	scripts/chaos-sql-stream $(WEIR) --kills $(KILLS)
 
 bench-sql: build sql-tools ## Benchmark the TPC-H queries in SUITES against DuckDB (FILTER=parquet selects rows)
 	$(SQL_PYTHON) scripts/bench-sql $(WEIR) --suites $(SUITES) $(if $(FILTER),--filter '$(FILTER)')
@@ -193,8 +196,9 @@ verify-part-4: build test-broker
 	scripts/test-service-pages $(WEIR)
 	scripts/soak $(WEIR) --seconds 60
 
-verify-part-5: build check-sql
+verify-part-5: build test-broker check-sql
 	$(SQL_PYTHON) scripts/bench-nexmark $(WEIR) --only check --events 50000
+	scripts/chaos-sql-stream $(WEIR) --kills 4 --seed 1
 	scripts/chaos-store $(WEIR)
 	scripts/chaos-data $(WEIR) --faults 8
 	scripts/chaos-eventual $(WEIR) --faults 3
