@@ -99,7 +99,8 @@ class World:
 
     def write_program(self):
         def table(name, columns, form="json"):
-            return f"CREATE TABLE {name} {columns} WITH (path = '{name}.jsonl', format = '{form}', follow = true);\n"
+            # On a slow machine, the table that is behind would otherwise become idle, and its rows late for a union.
+            return f"CREATE TABLE {name} {columns} WITH (path = '{name}.jsonl', format = '{form}', follow = true, idle_after = '1 h');\n"
 
         text = table("a", EVENT.format(WATERMARK)) + table("b", EVENT.format(WATERMARK)) + table("c", ACCOUNT, "debezium-json")
         text += "".join(f"COPY ({query}) TO 'out/{index}' (format = 'debezium-json');\n" for index, query in enumerate(self.queries))
