@@ -8,6 +8,14 @@ package struct MessageWriter: Sendable {
     /// often.
     package init(capacity: Int) { self.bytes.reserveCapacity(capacity) }
 
+    /// Writes an integer.
+    ///
+    /// The specialisations serve other modules, which would otherwise run the much slower generic code.
+    @specialized(where Number == UInt8)
+    @specialized(where Number == UInt16)
+    @specialized(where Number == UInt32)
+    @specialized(where Number == UInt64)
+    @specialized(where Number == Int64)
     package mutating func write<Number: FixedWidthInteger>(_ number: Number) {
         unsafe withUnsafeBytes(of: number.littleEndian) { unsafe self.bytes.append(contentsOf: $0) }
     }
@@ -59,6 +67,11 @@ package struct MessageReader: Sendable {
         guard self.count == 0 else { throw .surplus(byteCount: self.count) }
     }
 
+    @specialized(where Number == UInt8)
+    @specialized(where Number == UInt16)
+    @specialized(where Number == UInt32)
+    @specialized(where Number == UInt64)
+    @specialized(where Number == Int64)
     package mutating func read<Number: FixedWidthInteger & BitwiseCopyable>(
         _ type: Number.Type = Number.self
     ) throws(MessageError) -> Number {
