@@ -81,6 +81,30 @@ import Testing
           (receive ((ping reply-to) (! reply-to "pong")) ((ping) (println "ping")) ((mute _reply-to) nil) ((quit) (stop))))
         """
 
+    @Test func `a shard that feeds another shard ends its round before its short queue is empty`() throws {
+        let program = try SimulatedProgram(
+            """
+            (define-distributed-actor relay :placement 'keyed :durable false
+              (receive ((pass next) (! (actor relay next) (pass next)))))
+            """
+        )
+        let relays = try (0..<16).map { TransientID(type: 0, key: try SimulatedProgram.encoded("\($0)")) }
+        let own = try #require(relays.first { $0.shard(of: 2) == 0 })
+        let other = try #require(relays.firstIndex { $0.shard(of: 2) == 1 })
+        let row = TransientMessage(to: own, try SimulatedProgram.encoded("'(pass \(other))")).row
+        let setting = ActorShard.Setting(program: "test.fl", shardCount: 2, limits: MachineLimits())
+        var actors = TransientActors(program.actors, setting, seed: 1) { false }
+        var hasWork: [Bool] = []
+
+        for _ in 0..<2 {
+            let moment = TransientActors.Moment(now: 0, version: 0, ClauseContext())
+            _ = actors.step([], Array(repeating: row, count: 200), at: moment)
+            hasWork.append(actors.hasWork)
+        }
+
+        #expect(hasWork == [false, true])
+    }
+
     @Test func `an actor awaits a reply from an actor on another node`() throws {
         let nodes = try Nodes(Self.program)
 

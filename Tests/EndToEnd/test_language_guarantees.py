@@ -46,6 +46,20 @@ class TransientActors(harness.WithDirectory):
             (println (await (? (actor a) (show))))"""
         self.assertCountEqual(self.printed(program), ["before", "0"])
 
+    def test_requests_to_an_idle_actor_neither_overtake_messages_nor_starve_timers(self) -> None:
+        program = """(define-distributed-actor a :placement 'singleton :durable false :state 0
+              (receive ((put n) (become n))
+                       ((arm r) (send-after 20 (self) (put "fired")) (! r nil))
+                       ((twice r) (! r "first") (! r "second"))
+                       ((show r) (! r state))))
+            (define (show) (await (? (actor a) (show))))
+            (println (distinct (map (lambda (n) (show) (! (actor a) (put n)) (- (show) n)) (range 2000))))
+            (println (await (? (actor a) (twice))))
+            (await (? (actor a) (arm)))
+            (define (poll) (if (= (show) "fired") "fired" (poll)))
+            (println (poll))"""
+        self.assertEqual(self.printed(program), ["[0]", "first", "fired"])
+
     def test_a_deadlock_raises_an_error(self):
         program = """(define-distributed-actor a :placement 'keyed :durable false
               (receive ((go r) (! r (await (? (actor a (- 1 key)) (go)))))))

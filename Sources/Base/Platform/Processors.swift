@@ -1,9 +1,13 @@
 internal import CPlatform
+private import Glibc
 
 /// The processors of the machine.
 package enum Processors {
     /// The largest number of processors that the kernel supports.
     private static let limit = 8_192
+
+    /// Lets other runnable threads use this thread's processor.
+    package static func yield() { sched_yield() }
 
     /// Returns the numbers of the processors that this process may use, or an empty array if the kernel does not report
     /// them.

@@ -69,7 +69,9 @@ package struct ActorShard: ~Copyable {
 
     /// The number of messages delivered to clauses.
     package internal(set) var messageCount = 0
-    var stepsLeft = 0
+
+    /// The remaining budget of the round, which the driver may lower.
+    package var stepsLeft = 0
     private let isCancelled: @Sendable () -> Bool
 
     /// The number of evaluation steps in one scheduling round, chosen so that a round takes less than a millisecond.
@@ -186,7 +188,7 @@ package struct ActorShard: ~Copyable {
     package mutating func send(_ rows: [UInt8]) { rows.withBytes { self.send($0) } }
 
     @inline(__always)
-    mutating func send(_ rows: Bytes) {
+    package mutating func send(_ rows: Bytes) {
         var position = 0
         while position < rows.count {
             let row = MessageRow(at: position, of: rows)

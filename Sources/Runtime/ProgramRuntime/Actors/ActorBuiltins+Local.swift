@@ -7,11 +7,11 @@ internal import FluentSyntax
 ///
 /// Isolation: the program's thread.
 final class LocalActors {
-    fileprivate var messages: MessageRowWriter
+    @exclusivity(unchecked) fileprivate var messages: MessageRowWriter
     fileprivate let system: TransientSystem
 
     init(_ system: TransientSystem, _ types: [ActorType], program: String) {
-        self.messages = MessageRowWriter(types, program: program)
+        unsafe self.messages = MessageRowWriter(types, program: program)
         self.system = system
     }
 
@@ -60,7 +60,7 @@ extension ActorBuiltins {
     ) -> Bool {
         let shardCount = local.system.shardCount
         guard
-            let row = local.messages.row(
+            let row = unsafe local.messages.row(
                 of: message,
                 to: target,
                 asker: asker?.value,

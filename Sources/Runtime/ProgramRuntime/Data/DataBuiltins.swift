@@ -12,7 +12,7 @@ struct DataBuiltins {
     let context: ProgramContext
     let journal: CallJournal
     private let handles: ProgramHandles
-    private var transaction: ProgramTransaction?
+    private var transaction: ProgramTransaction? { didSet { self.isInTransaction = self.transaction != nil } }
 
     /// The locks that the program holds, in the order in which it acquired them.
     var locks: [HeldLock] = []
@@ -24,7 +24,10 @@ struct DataBuiltins {
         self.journal = journal
     }
 
-    var isInTransaction: Bool { self.transaction != nil }
+    /// Whether a transaction is open.
+    ///
+    /// The flag is stored because every builtin call reads it, and a comparison with nil copies the transaction.
+    private(set) var isInTransaction = false
 
     /// Performs a builtin as part of the open transaction, or else in a transaction of its own.
     mutating func perform(

@@ -8,7 +8,7 @@ struct CallNote {
         case value([UInt8])
         /// The result cannot be serialised, so it must be the call's last argument: the default value passed to `get`.
         case lastArgument
-        case failure(EvaluationError.Code)
+        indirect case failure(EvaluationError.Code)
 
         init(_ value: Value) {
             var buffer = ByteBuffer(capacity: 32)

@@ -67,6 +67,11 @@ package final class ActorNodeService: NodeService, DataFollower {
     /// The hosts by program name, modified only on `thread`.
     private let hosts = Mutex<[String: Host]>([:])
     private let thread: WorkThread
+    private let outbox: FrameOutbox
+
+    /// Whether the last frame was small and caused a frame in return, as requests and replies do.
+    private let isConversing = Atomic(false)
+    private static let conversationBytes = 1 << 10
 
     /// Creates the service.
     ///
@@ -87,6 +92,7 @@ package final class ActorNodeService: NodeService, DataFollower {
         self.compile = compile
         self.recorder = recorder
         self.output = output
+        self.outbox = FrameOutbox(node)
         self.thread = try WorkThread(name: "weir-actors")
         data.add(self)
         // Released versions address actor messages to the store's message kind, which the store itself does not use.
@@ -142,14 +148,19 @@ package final class ActorNodeService: NodeService, DataFollower {
     }
 
     package func received(_ message: [UInt8], from node: ReplicaID) {
+        self.isConversing.store(false, ordering: .relaxed)
         let addressed = JobFrame(message)
         guard let (program, typeCount, frame) = ActorFrame.read(addressed?.frame ?? message),
             let host = self.hosts.withLock({ $0[program] }),
             host.incarnation == self.state.withLock({ $0.incarnation }),
             addressed == nil || addressed?.job == host.job
         else { return }
-        host.system?.transients?.receive(frame, typeCount: typeCount, from: node.node)
+        let receive: () -> Void = { host.system?.transients?.receive(frame, typeCount: typeCount, from: node.node) }
+        guard (1...Self.conversationBytes).contains(frame.batch.count) else { return receive() }
+        self.isConversing.store(self.outbox.sending(after: receive), ordering: .relaxed)
     }
+
+    package var expectsNextMessage: Bool { self.isConversing.load(ordering: .relaxed) }
 
     package func asked(_ request: [UInt8], by node: ReplicaID, reply: @escaping @Sendable ([UInt8]) -> Void) {
         if let clock = self.data.clock(for: request) { return reply(clock) }
@@ -211,12 +222,8 @@ package final class ActorNodeService: NodeService, DataFollower {
             context.directory = self.node.configuration.directory
             context.isLate =
                 self.state.withLock { $0.arrival }.map { self.clock.now - $0 < Self.catchingUp } ?? true
-            context.transmit = { [node = self.node, job = program.job] frame, number in
-                node.post { node in
-                    guard let id = node.directory.nodes[number]?.id else { return }
-                    let isKnown = node.version(of: .data) >= DataCommand.clockForm
-                    node.notify(isKnown ? JobFrame(job: job, frame: frame).encoded : frame, to: id, of: .data)
-                }
+            context.transmit = { [outbox = self.outbox, job = program.job] frame, node in
+                outbox.add(JobFrame(job: job, frame: frame), to: node)
             }
             let system =
                 try earlier

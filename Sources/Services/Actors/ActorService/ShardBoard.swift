@@ -24,6 +24,9 @@ final class ShardBoard: Sendable {
         /// The sleeping threads.
         var sleepers: [Int] = []
 
+        /// The number of threads that are busy-waiting for a change of ``ShardBoard/handoffCount``.
+        var pollerCount = 0
+
         /// The time at which the timer thread next wakes.
         var alarm = Int64.max
         var isClosed = false
@@ -34,6 +37,9 @@ final class ShardBoard: Sendable {
     /// One wakeup for each thread that runs shards.
     let wakeups: [Wakeup]
     let timer = Wakeup()
+
+    /// The number of rounds that have ended while a thread was polling.
+    let handoffCount = Atomic(0)
 
     init(_ state: State) {
         self.wakeups = (0..<state.schedule.shardCount).map { _ in Wakeup() }

@@ -7,11 +7,6 @@ internal import Synchronization
 
 /// The handling of events from the log, from other nodes and from timers.
 extension TransientSystem {
-    /// The batch size in bytes at or above which a batch is handed to the thread pool.
-    ///
-    /// Such a batch holds more than a few requests, and the receiving thread has other work to do.
-    private static var briefBytes: Int { 4 << 10 }
-
     // MARK: The log
 
     func use(_ homes: TransientPlacement) {

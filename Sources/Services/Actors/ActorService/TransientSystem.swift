@@ -47,6 +47,14 @@ package final class TransientSystem: Sendable {
     /// This is enough for a request and the work that it directly triggers.
     private static let briefRounds = 4
 
+    /// The batch size in bytes at or above which a batch is queued for the thread pool.
+    ///
+    /// Such a batch holds more than a few requests, and the thread that delivers it has other work to do.
+    static var briefBytes: Int { 4 << 10 }
+
+    /// The time for which a thread that has run out of work waits for messages from running shards before it sleeps.
+    private static var pollNanoseconds: Int64 { 50_000 }
+
     /// Creates the system and starts its threads.
     ///
     /// `warn` is called if the store is full or refuses what the actors send.
@@ -113,10 +121,7 @@ package final class TransientSystem: Sendable {
     }
 
     /// The monotonic time in milliseconds.
-    var now: Int64 {
-        let (seconds, attoseconds) = self.timer.now.components
-        return seconds * 1_000 + attoseconds / 1_000_000_000_000_000
-    }
+    var now: Int64 { self.timer.milliseconds }
 
     /// Whether there is capacity for more messages from the log.
     var hasCapacity: Bool { self.board.state.withLock { $0.schedule.hasCapacity } }
@@ -171,13 +176,45 @@ package final class TransientSystem: Sendable {
     /// - Returns: False, without sending anything, if the client must wait.
     package func offer(_ row: Bytes, to shard: Int) -> Bool { self.board.change { $0.schedule.offer(row, to: shard) } }
 
+    /// Sends an encoded request to the given shard, and keeps its reply for ``takeReply(to:)``.
+    ///
+    /// - Returns: False, without sending anything, if the client must wait.
     package func offer(_ row: Bytes, to shard: Int, asking request: ActorRequest) -> Bool {
+        if row.count < Self.briefBytes, self.runDirectly(row, on: shard, asking: request) { return true }
         var isTaken = false
         self.runBriefly { state in
             isTaken = state.schedule.offer(row, to: shard)
             if isTaken { state.replies.expect(request) }
         }
         return isTaken
+    }
+
+    /// Runs a request on the caller's thread without queueing it, or returns false if its shard is not idle.
+    private func runDirectly(_ row: Bytes, on shard: Int, asking request: ActorRequest) -> Bool {
+        let terms = self.board.state.withLock { state -> Terms? in
+            guard !state.isClosed, state.schedule.takeIfIdle(shard) else { return nil }
+            state.replies.expect(request)
+            return self.terms(isBrief: true, state)
+        }
+        guard let terms else { return false }
+        let world = self.world(terms)
+        let outcome = self.shards[shard].actors.withLock { actors in
+            actors.step(row, asking: request, version: terms.version, world) { self.now }
+        }
+        switch outcome {
+        case .replied(let content, let messageCount):
+            let sleeper = self.board.state.withLock { state in
+                _ = self.dispatch(.value(content), to: request, &state)
+                state.schedule.end(shard, messageCount: messageCount)
+                // Work that has arrived during the round has not woken any thread.
+                return state.takeSleeper()
+            }
+            if let sleeper { self.board.wakeups[sleeper].signal() }
+        case .other(let effects, let status):
+            let next = self.end(shard, effects, status, isBrief: true, mayContinue: true)
+            self.runBriefly(next, roundCount: Self.briefRounds - 1)
+        }
+        return true
     }
 
     /// Removes and returns the reply to the given request.
@@ -229,7 +266,11 @@ package final class TransientSystem: Sendable {
             }
             guard !isClosed else { return }
             if var round {
-                while let next = self.run(round, mayContinue: true) { round = next }
+                while true {
+                    let (next, feedsOtherShards) = self.run(round, mayContinue: true)
+                    guard let next = next ?? (feedsOtherShards ? self.poll() : nil) else { break }
+                    round = next
+                }
             } else {
                 self.board.wakeups[thread].wait()
             }
@@ -240,42 +281,78 @@ package final class TransientSystem: Sendable {
     ///
     /// This is faster than waking another thread.
     func runBriefly(_ add: (inout ShardBoard.State) -> Void) {
-        var round = self.board.state.withLock { state in
+        let round = self.board.state.withLock { state in
             add(&state)
             return self.take(isBrief: true, &state)
         }
         guard round != nil else { return self.board.change { _ in } }
-        for left in (0..<Self.briefRounds).reversed() {
+        self.runBriefly(round, roundCount: Self.briefRounds)
+    }
+
+    private func runBriefly(_ first: Taken?, roundCount: Int) {
+        var round = first
+        for left in (0..<roundCount).reversed() {
             guard let next = round else { return }
-            round = self.run(next, mayContinue: left > 0)
+            round = self.run(next, mayContinue: left > 0).next
         }
     }
 
-    /// A scheduling round that a thread has claimed, and the conditions under which the round runs.
-    private struct Taken: Sendable {
-        let round: ShardSchedule.Round
+    /// Busy-waits for a runnable shard while other threads are running rounds, for at most ``pollNanoseconds``.
+    ///
+    /// Waking a thread takes longer than a short round.
+    private func poll() -> Taken? {
+        let end = self.timer.nanoseconds + Self.pollNanoseconds
+        var seen: Int?
+        self.board.state.withLock { $0.pollerCount += 1 }
+        defer { self.board.state.withLock { $0.pollerCount -= 1 } }
+        repeat {
+            let count = self.board.handoffCount.load(ordering: .relaxed)
+            if exchange(&seen, with: count) != count {
+                let (round, isIdle) = self.board.state.withLock {
+                    (self.take(isBrief: false, &$0), $0.schedule.takenCount == 0)
+                }
+                if round != nil || isIdle { return round }
+            }
+            Processors.yield()
+        } while self.timer.nanoseconds < end
+        return nil
+    }
+
+    /// The conditions under which a round runs.
+    private struct Terms {
         let version: UInt64
         let isOverloaded: Bool
         let isBrief: Bool
     }
 
-    private func take(isBrief: Bool, _ state: inout ShardBoard.State) -> Taken? {
-        guard !state.isClosed, let round = state.schedule.take(isBrief: isBrief) else { return nil }
-        let bytes = state.schedule.waitingBytes + state.links.waitingBytes + self.writer.pendingBytes
-        return Taken(
-            round: round,
-            version: state.version ?? 0,
-            isOverloaded: bytes > ActorLimits.waitingBytes,
-            isBrief: isBrief
-        )
+    /// A scheduling round that a thread has claimed.
+    private struct Taken: Sendable {
+        let round: ShardSchedule.Round
+        let terms: Terms
     }
 
-    /// Runs a round and returns this thread's next round, if any.
-    private func run(_ taken: Taken, mayContinue: Bool) -> Taken? {
+    private func terms(isBrief: Bool, _ state: borrowing ShardBoard.State) -> Terms {
+        let bytes = state.schedule.waitingBytes + state.links.waitingBytes + self.writer.pendingBytes
+        return Terms(version: state.version ?? 0, isOverloaded: bytes > ActorLimits.waitingBytes, isBrief: isBrief)
+    }
+
+    private func world(_ terms: Terms) -> ClauseContext {
         var world = ClauseContext()
-        (world.isOverloaded, world.isBrief) = (taken.isOverloaded, taken.isBrief)
+        (world.isOverloaded, world.isBrief) = (terms.isOverloaded, terms.isBrief)
         world.millisecondsSince1970 = self.clock.millisecondsSince1970
-        let moment = TransientActors.Moment(now: self.now, version: taken.version, world)
+        return world
+    }
+
+    private func take(isBrief: Bool, preferring shard: Int? = nil, _ state: inout ShardBoard.State) -> Taken? {
+        guard !state.isClosed, let round = state.schedule.take(isBrief: isBrief, preferring: shard) else { return nil }
+        return Taken(round: round, terms: self.terms(isBrief: isBrief, state))
+    }
+
+    /// Runs a round.
+    ///
+    /// - Returns: This thread's next round, if any, and whether the round has sent a few messages to other shards.
+    private func run(_ taken: Taken, mayContinue: Bool) -> (next: Taken?, feedsOtherShards: Bool) {
+        let moment = TransientActors.Moment(now: self.now, version: taken.terms.version, self.world(taken.terms))
         let shard = taken.round.shard
         let (effects, status) = self.shards[shard].actors.withLock { actors in
             (
@@ -283,24 +360,39 @@ package final class TransientSystem: Sendable {
                 actors.status
             )
         }
+        let next = self.end(shard, effects, status, isBrief: taken.terms.isBrief, mayContinue: mayContinue)
+        return (next, status.feedsOtherShards)
+    }
+
+    /// Performs the effects of a round, and returns this thread's next round, if any.
+    private func end(
+        _ shard: Int,
+        _ effects: [TransientActors.Effect],
+        _ status: ShardSchedule.Status,
+        isBrief: Bool,
+        mayContinue: Bool
+    ) -> Taken? {
         // The result of a task must not overtake the messages that the task has sent.
         let sendsFirst = effects.contains(where: \.isForTasks) && !effects.allSatisfy(\.isForTasks)
         var hasReplies = sendsFirst && self.board.state.withLock { self.dispatch(effects, &$0) }
         for effect in effects { self.perform(effect, of: shard) }
-        let (next, sleeper, isSooner) = self.board.state.withLock { state in
+        let (next, sleeper, isSooner, hasPoller) = self.board.state.withLock { state in
             if !sendsFirst { hasReplies = self.dispatch(effects, &state) }
             state.schedule.end(shard, status)
-            let next = mayContinue ? self.take(isBrief: taken.isBrief, &state) : nil
+            // A shard stays in the cache of its processor if a polling thread can take the other shards.
+            let hasPoller = state.pollerCount > 0
+            let next = mayContinue ? self.take(isBrief: isBrief, preferring: hasPoller ? shard : nil, &state) : nil
             let isSooner = status.deadline.map { $0 < state.alarm } ?? false
             if isSooner { state.alarm = .min }
             // One thread is enough for all shards as long as their rounds are short.
-            let needsHelp = status.hasWork || (taken.isBrief && next == nil)
-            return (next, needsHelp ? state.takeSleeper() : nil, isSooner)
+            let needsHelp = status.hasWork || (isBrief && next == nil)
+            return (next, needsHelp ? state.takeSleeper() : nil, isSooner, hasPoller)
         }
+        if hasPoller { self.board.handoffCount.wrappingAdd(1, ordering: .relaxed) }
         if let sleeper { self.board.wakeups[sleeper].signal() }
         if isSooner { self.board.timer.signal() }
         // No signal is needed after a brief round, which is run by the client itself or by a node without a client.
-        if hasReplies, !taken.isBrief { self.client.withLock { $0 }?.signal() }
+        if hasReplies, !isBrief { self.client.withLock { $0 }?.signal() }
         return next
     }
 
@@ -349,11 +441,15 @@ package final class TransientSystem: Sendable {
         case .shard(let shard, let batch): state.schedule.add(batch, to: shard)
         case .node(let node, let batch): self.link(.send(batch, to: node), &state)
         case .write(let operations): self.writer.enqueue(operations)
-        case .reply(let request, let reply):
-            if state.replies.add(reply, to: request) { return true }
-            self.writer.enqueue(request.operations(giving: reply, in: self.program))
+        case .reply(let request, let reply): return self.dispatch(reply, to: request, &state)
         case .line, .span, .commit, .dueFailureNotice, .call, .finish: break
         }
+        return false
+    }
+
+    private func dispatch(_ reply: ActorReply, to request: ActorRequest, _ state: inout ShardBoard.State) -> Bool {
+        if state.replies.add(reply, to: request) { return true }
+        self.writer.enqueue(request.operations(giving: reply, in: self.program))
         return false
     }
 }

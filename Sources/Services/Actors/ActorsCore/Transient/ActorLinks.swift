@@ -122,9 +122,11 @@ package struct ActorLinks: Sendable {
     }
 
     private mutating func change(_ node: UInt32, _ body: (inout ActorLinks, inout Link) -> Void) {
-        guard var link = self.links.removeValue(forKey: node) else { return }
+        guard let place = self.links.index(forKey: node) else { return }
+        // A placeholder keeps the link's buffers uniquely referenced.
+        var link = exchange(&self.links.values[place], with: Link(token: 0))
         body(&self, &link)
-        self.links[node] = link
+        self.links.values[place] = link
     }
 
     private mutating func receive(_ frame: ActorFrame, from node: UInt32, _ hasCapacity: Bool, _ link: inout Link) {

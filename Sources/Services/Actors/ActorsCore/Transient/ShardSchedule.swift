@@ -17,6 +17,9 @@ package struct ShardSchedule: Sendable {
     /// The status of a shard after a round.
     package struct Status: Sendable {
         package fileprivate(set) var hasWork = false
+
+        /// Whether the round has sent a few messages to other shards.
+        package fileprivate(set) var feedsOtherShards = false
         fileprivate var isIdle = true
         package fileprivate(set) var deadline: Int64?
         fileprivate var queuedBytes = 0
@@ -79,7 +82,8 @@ package struct ShardSchedule: Sendable {
 
     package var shardCount: Int { self.shards.count }
     package var hasFree: Bool {
-        self.shards.contains { $0.isFree } || (self.hasNewTasks && self.takenCount < self.shards.count)
+        self.shards.indices.contains { self.shards[$0].isFree }
+            || (self.hasNewTasks && self.takenCount < self.shards.count)
     }
     private var hasNewTasks: Bool { self.knowsHomes && !self.newTasks.isEmpty }
     package var isIdle: Bool {
@@ -161,20 +165,19 @@ package struct ShardSchedule: Sendable {
     /// Claims the next runnable shard.
     ///
     /// If `isBrief` is true, the calling thread has other work to do, and claims only a shard whose sole work is new
-    /// messages.
-    package mutating func take(isBrief: Bool) -> Round? {
+    /// messages. The search starts at `preferred`, which only a caller that leaves the other shards to other threads
+    /// may pass.
+    package mutating func take(isBrief: Bool, preferring preferred: Int? = nil) -> Round? {
         for offset in self.shards.indices {
-            let shard = (self.next + offset) % self.shards.count
+            let shard = ((preferred ?? self.next) + offset) % self.shards.count
             guard self.shards[shard].isFree || (self.hasNewTasks && !self.shards[shard].isTaken) else { continue }
             guard !isBrief || (self.shards[shard].inputs.isEmpty && !self.shards[shard].status.hasWork) else {
                 continue
             }
             let batches = exchange(&self.shards[shard].batches, with: [])
             for batch in batches { self.shards[shard].status.queuedBytes += batch.count }
-            (self.shards[shard].isTaken, self.shards[shard].takenBatches) = (true, batches)
-            self.shards[shard].roundCount += 1
-            (self.next, self.takenCount) = (shard + 1, self.takenCount + 1)
-            self.roundCount += 1
+            (self.next, self.shards[shard].takenBatches) = (shard + 1, batches)
+            self.begin(shard)
             var events = exchange(&self.shards[shard].events, with: [])
             let taskCount = self.knowsHomes ? min(self.newTasks.count, Self.tasksPerRound) : 0
             if taskCount > 0 { events.reserveCapacity(events.count + taskCount) }
@@ -187,6 +190,28 @@ package struct ShardSchedule: Sendable {
             )
         }
         return nil
+    }
+
+    /// Claims a shard for a request that bypasses the queue.
+    ///
+    /// Returns false if the shard has any other work, which the request must not overtake, or if the sender must wait.
+    package mutating func takeIfIdle(_ shard: Int) -> Bool {
+        guard !self.shards[shard].isTaken, !self.shards[shard].isFree, !self.isCrowded else { return false }
+        self.begin(shard)
+        return true
+    }
+
+    private mutating func begin(_ shard: Int) {
+        self.shards[shard].isTaken = true
+        self.shards[shard].roundCount += 1
+        self.takenCount += 1
+        self.roundCount += 1
+    }
+
+    /// Ends a round that has changed nothing in the shard's status except its total number of messages.
+    package mutating func end(_ shard: Int, messageCount: Int) {
+        (self.shards[shard].status.messageCount, self.shards[shard].isTaken) = (messageCount, false)
+        self.takenCount -= 1
     }
 
     package mutating func end(_ shard: Int, _ status: Status) {
@@ -202,6 +227,7 @@ extension TransientActors {
     package var status: ShardSchedule.Status {
         ShardSchedule.Status(
             hasWork: self.hasWork,
+            feedsOtherShards: self.feedsOtherShards,
             isIdle: self.isIdle,
             deadline: self.deadline,
             queuedBytes: self.shard.waitingBytes,

@@ -118,6 +118,9 @@ package struct TransientActors: ~Copyable {
 
     package private(set) var roundCount = 0
 
+    /// Whether the last round has sent messages to other shards, but too few to keep them busy.
+    private(set) var feedsOtherShards = false
+
     /// The number of messages that failed or matched no clause.
     package internal(set) var refusalCount = 0
 
@@ -201,6 +204,7 @@ package struct TransientActors: ~Copyable {
         for batch in batches { self.shard.add(batch) }
         for input in inputs { self.take(input) }
         if !moment.world.isBrief {
+            self.shortenRoundIfShared()
             self.fireTimers()
             self.checkWaitingActors()
             self.expireTasks()
@@ -215,26 +219,87 @@ package struct TransientActors: ~Copyable {
         return self.takeEffects()
     }
 
+    /// The number of steps in a short round for each shard of the node.
+    ///
+    /// The budget grows with the number of shards so that the batch for each of them keeps a useful size.
+    private static var shortRoundSteps: Int { 1 << 11 }
+
+    /// The queue size from which a shard runs full rounds.
+    private static var longQueueBytes: Int { 32 << 10 }
+
+    /// Ends the round early if other shards are likely to be waiting for its messages.
+    ///
+    /// A full round would empty a short queue, so all messages in circulation would collect in one shard at a time.
+    private mutating func shortenRoundIfShared() {
+        guard self.feedsOtherShards, self.shard.waitingBytes < Self.longQueueBytes else { return }
+        self.shard.stepsLeft = min(self.shard.stepsLeft, Self.shortRoundSteps * self.shard.setting.shardCount)
+    }
+
+    /// The result of a direct round.
+    package enum DirectOutcome {
+        /// The clause has only replied to the request and changed its state.
+        case replied([UInt8], messageCount: Int)
+        case other([Effect], ShardSchedule.Status)
+    }
+
+    /// Runs a brief round whose only input is a request of the in-process client.
+    ///
+    /// The shard must have no other work. The monotonic clock is read only if the clause waits, fails or has effects
+    /// other than sending messages.
+    package mutating func step(
+        _ row: Bytes,
+        asking request: ActorRequest,
+        version: UInt64,
+        _ world: ClauseContext,
+        now: () -> Int64
+    ) -> DirectOutcome {
+        self.roundCount += 1
+        self.begin(at: Moment(now: self.moment.now, version: version, world))
+        self.shard.send(row)
+        switch self.shard.run() {
+        case .empty:
+            var content: [UInt8]?
+            var others: [Effect] = []
+            self.shard.takeReplies { reply in
+                guard content == nil, reply.request == request else {
+                    return others.append(.reply(reply.request, .value(reply.content)))
+                }
+                content = reply.content
+            }
+            let rest = self.takeEffects()
+            guard let content else { return .other(others + rest, self.status) }
+            if others.isEmpty, rest.isEmpty { return .replied(content, messageCount: self.messageCount) }
+            return .other([.reply(request, .value(content))] + others + rest, self.status)
+        case let halt:
+            self.moment = Moment(now: now(), version: version, world)
+            if self.handle(halt) { self.deliverQueuedMessages() }
+            return .other(self.takeEffects(), self.status)
+        }
+    }
+
     private mutating func deliverQueuedMessages() {
-        let moment = self.moment
-        while true {
-            while !moment.world.isBrief, !self.shard.isRoundOver, let actor = self.ready.popFirst() {
+        repeat {
+            while !self.moment.world.isBrief, !self.shard.isRoundOver, let actor = self.ready.popFirst() {
                 self.advance(actor)
             }
-            let halt = self.shard.run()
-            self.takeReplies()
-            switch halt {
-            case .empty:
-                // Migrating actors are sent after all messages that have arrived.
-                guard !moment.world.isBrief, self.sendLeavingActors() else { return }
-            case .busy:
-                if !moment.world.isBrief { self.sendLeavingActors(isBusy: true) }
-                return
-            case .message(let message): self.deliver(message)
-            case .clause(let message, let outcome):
-                self.conclude(outcome, Resident.Delivery(content: message.content), of: message.receiver)
-            }
+        } while self.handle(self.shard.run())
+    }
+
+    /// Handles the reason why the shard has halted, and returns whether the round continues.
+    private mutating func handle(_ halt: ActorShard.Halt) -> Bool {
+        self.takeReplies()
+        switch halt {
+        case .empty:
+            // Migrating actors are sent after all messages that have arrived.
+            return !self.moment.world.isBrief && self.sendLeavingActors()
+        case .busy:
+            if !self.moment.world.isBrief { self.sendLeavingActors(isBusy: true) }
+            return false
+        case .message(let message): self.deliver(message)
+        case .clause(let message, let outcome):
+            self.conclude(outcome, Resident.Delivery(content: message.content), of: message.receiver)
         }
+        return true
     }
 
     package mutating func begin(at moment: Moment) {
@@ -256,8 +321,17 @@ package struct TransientActors: ~Copyable {
         self.takeReplies()
         var effects = exchange(&self.effects, with: [])
         var remote: [Effect] = []
-        self.shard.takeBatches(forShard: { effects.append(.shard($0, $1)) }, forNode: { remote.append(.node($0, $1)) })
-        return remote.isEmpty ? effects : effects + remote
+        var sharedBytes = 0
+        self.shard.takeBatches(
+            forShard: { shard, batch in
+                sharedBytes += batch.count
+                effects.append(.shard(shard, batch))
+            },
+            forNode: { remote.append(.node($0, $1)) }
+        )
+        self.feedsOtherShards = sharedBytes > 0 && sharedBytes < Self.longQueueBytes
+        guard !remote.isEmpty else { return effects }
+        return effects.isEmpty ? remote : effects + remote
     }
 
     package mutating func take(_ input: Input) {
