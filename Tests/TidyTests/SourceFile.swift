@@ -32,12 +32,19 @@ struct SourceFile: Sendable, CustomStringConvertible {
 
     /// Returns the path of every file under the folders.
     static func paths(in folders: [String]) throws -> [String] {
-        try folders.flatMap { folder -> [String] in
-            let below = FileManager.default.enumerator(atPath: self.root.appending(path: folder).path)
-            let names = (below?.allObjects as? [String] ?? []).filter { !$0.split(separator: "/").contains(".build") }
-            return try names.map { "\(folder)/\($0)" }.filter(self.isFile)
-        }
-        .sorted()
+        try folders.flatMap(self.paths(below:)).sorted()
+    }
+
+    /// A cache of file paths by folder.
+    private static let listings = Mutex<[String: [String]]>([:])
+
+    private static func paths(below folder: String) throws -> [String] {
+        if let paths = self.listings.withLock({ $0[folder] }) { return paths }
+        let below = FileManager.default.enumerator(atPath: self.root.appending(path: folder).path)
+        let names = (below?.allObjects as? [String] ?? []).filter { !"/\($0)/".has("/.build/") }
+        let paths = try names.map { "\(folder)/\($0)" }.filter(self.isFile)
+        self.listings.withLock { $0[folder] = paths }
+        return paths
     }
 
     /// Returns the names in a folder that do not start with a dot, or an empty list if the folder does not exist.

@@ -25,11 +25,13 @@ struct SourceText {
     }
 
     private mutating func add(_ line: String) {
-        let isPlain = self.modes.count == 1 && !line.hasAny(of: "\"/`")
-        self.code.append(isPlain ? line : "")
-        self.comments.append("")
-        guard !isPlain else { return }
-        (self.characters, self.index) = (Array(line), 0)
+        // Most lines are plain code followed by at most a comment, and need no character-by-character scan.
+        let (plain, rest) = self.modes.count == 1 ? line.divided(atFirstOf: "\"#/`") : ("", line)
+        let isComment = self.modes.count == 1 && rest.hasPrefix("//")
+        self.code.append(plain)
+        self.comments.append(isComment ? rest : "")
+        guard !isComment, !rest.isEmpty else { return }
+        (self.characters, self.index) = (Array(rest), 0)
         while self.index < self.characters.count { self.step() }
         while case .string(_, isMultiline: false) = self.modes[self.modes.count - 1] { self.modes.removeLast() }
     }
@@ -84,6 +86,10 @@ struct SourceText {
     }
 
     private mutating func stepString(_ hashes: Int, _ isMultiline: Bool) {
+        guard self.characters[self.index] == "\\" || self.characters[self.index] == "\"" else {
+            self.index += 1
+            return
+        }
         let pounds = String(repeating: "#", count: hashes)
         let end = (isMultiline ? "\"\"\"" : "\"") + pounds
         if self.starts(with: "\\" + pounds + "(") {

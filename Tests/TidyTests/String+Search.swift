@@ -4,7 +4,11 @@ import Glibc
 extension String {
     func has(_ text: String) -> Bool { unsafe strstr(self, text) != nil }
 
-    func hasAny(of characters: String) -> Bool { unsafe strpbrk(self, characters) != nil }
+    /// Splits the string before the first occurrence of any of the ASCII characters.
+    func divided(atFirstOf characters: String) -> (String, String) {
+        let index = self.utf8.index(self.startIndex, offsetBy: unsafe Int(strcspn(self, characters)))
+        return index == self.endIndex ? (self, "") : (String(self[..<index]), String(self[index...]))
+    }
 
     /// The lines, including an empty one after the last newline.
     var lines: [String] {
