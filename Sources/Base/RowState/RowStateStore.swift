@@ -8,7 +8,7 @@
 /// store or of one of its cursors. It must not be an argument of that call, so copy it first. Arguments are never
 /// retained.
 ///
-/// Isolation: one thread at a time. The contents of frozen pieces may be encoded on any thread.
+/// Isolation: one thread. The contents of frozen pieces may be encoded on any thread.
 @safe package final class RowStateStore {
     /// The maximum size of a key, and of an entry key together with its value.
     package static var entryByteLimit: Int { 16 << 20 }

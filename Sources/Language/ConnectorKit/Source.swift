@@ -60,8 +60,8 @@ extension Source {
 /// A reader for one split.
 ///
 /// ## Call sequence
-/// `poll` is called until it returns `.end` or throws, and then `close` is called exactly once. Calls are made one at a
-/// time, possibly from different threads, and must not block on anything except a local disk.
+/// `poll` is called until it returns `.end` or throws, and then `close` is called exactly once. All calls come from one
+/// thread, one at a time, and must not block on anything except a local disk.
 public protocol SourceReader: AnyObject {
     /// Replaces the block's contents with the next bytes of the split.
     ///

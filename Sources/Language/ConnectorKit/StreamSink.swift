@@ -72,8 +72,8 @@ public enum OutputForm: Hashable, Sendable {
 /// A writer that delivers the records of one subtask.
 ///
 /// ## Call sequence
-/// `write` and `flush` may be called in any order, and `close` is called last, exactly once. Calls are made one at a
-/// time, possibly from different threads, and must not block on anything except a local disk.
+/// `write` and `flush` may be called in any order, and `close` is called last, exactly once. All calls come from one
+/// thread, one at a time, and must not block on anything except a local disk.
 public protocol StreamWriter: AnyObject {
     /// Accepts records in order, starting at index `first`.
     ///

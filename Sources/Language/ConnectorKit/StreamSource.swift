@@ -107,8 +107,8 @@ public protocol StreamWitness: AnyObject {
 /// A reader of any number of splits for one subtask.
 ///
 /// ## Call sequence
-/// `add` and `poll` may be called in any order, and `close` is called last, exactly once. Calls are made one at a
-/// time, possibly from different threads, and must not block on the external system.
+/// `add` and `poll` may be called in any order, and `close` is called last, exactly once. All calls come from one
+/// thread, one at a time, and must not block on the external system.
 public protocol StreamReader: AnyObject {
     /// Starts reading the given splits, each from its position.
     ///

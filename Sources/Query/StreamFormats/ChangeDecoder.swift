@@ -30,7 +30,7 @@ package struct DecodedChanges {
 ///
 /// A block must remain unchanged until ``next()`` returns nil. A checkpoint may be taken between any two results.
 ///
-/// Isolation: one thread at a time.
+/// Isolation: one thread.
 package final class ChangeDecoder {
     private enum Input {
         case lines(SourceBlock)

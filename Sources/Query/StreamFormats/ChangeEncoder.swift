@@ -6,7 +6,7 @@ internal import TableFormats
 
 /// An encoder that turns the output of a sink stage into the records of its destination.
 ///
-/// Isolation: one thread at a time.
+/// Isolation: one thread.
 package final class ChangeEncoder {
     /// The encoded rows of a batch.
     private struct Records {

@@ -9,7 +9,7 @@ package import Columns
 /// those calls, so a slow consumer never makes output accumulate. `freeze` follows a completed `flush`. `restore` and
 /// `finishRestoring` precede all other calls.
 ///
-/// Isolation: one thread at a time.
+/// Isolation: one thread.
 package protocol StreamOperator: AnyObject {
     /// Accepts between 1 and `ColumnBatch.rowLimit` rows for one of the operator's inputs.
     func take(_ batch: ChangeBatch, input: Int) throws(QueryError)

@@ -1,6 +1,6 @@
 /// The elements that one subtask has produced for an external edge, in the order in which they must be sent.
 ///
-/// Isolation: one worker thread at a time.
+/// Isolation: one worker thread.
 package final class ExternalChannel {
     private var ready: [RoutedElement] = []
     private var hasSentIdle = false

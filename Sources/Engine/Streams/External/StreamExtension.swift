@@ -5,7 +5,7 @@ package import WireFormat
 ///
 /// Sources and stages are identified by their positions in the stream's graph.
 ///
-/// Isolation: any thread. Each object that it creates is used by one thread at a time.
+/// Isolation: any thread. Each object that it creates is used by one thread.
 package protocol StreamExtension: Sendable {
     /// The interval in milliseconds at which stages receive the time, or nil if they do not need it.
     var tickMilliseconds: Int64? { get }

@@ -5,7 +5,7 @@ package import ConnectorKit
 /// The members have the meaning and the order of calls of those of ``StreamMapStage``. They are called for each block
 /// or step, and never for each record.
 ///
-/// Isolation: one worker thread at a time.
+/// Isolation: one worker thread.
 package protocol SourceStage: AnyObject {
     func addSplit(named name: String, latest: Int64, origin: SplitOrigin?, isOfMessages: Bool) -> Int
     func splitName(_ number: Int) -> String

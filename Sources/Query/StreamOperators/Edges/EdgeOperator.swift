@@ -11,7 +11,7 @@ package import StreamQuery
 /// batch, so call `advance` before a watermark is sent. Call `flush` before a barrier, before the channels are marked
 /// as idle, at the end of the input, and when the input pauses.
 ///
-/// Isolation: one thread at a time.
+/// Isolation: one thread.
 package final class EdgeOperator {
     /// The column types that are sent on the channels.
     ///

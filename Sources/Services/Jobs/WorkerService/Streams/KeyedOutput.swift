@@ -2,7 +2,7 @@ internal import Engine
 
 /// The consumer of the records that a stage emits.
 ///
-/// Isolation: one worker thread at a time.
+/// Isolation: one worker thread.
 protocol KeyedOutput: AnyObject {
     /// Starts processing records, which must remain unchanged until ``step()`` returns false.
     func begin(_ records: EmittedRecords) throws(EngineError)

@@ -5,7 +5,7 @@ internal import Platform
 
 /// The part of a source subtask that reads one source of the graph, with its own format, event time and watermark.
 ///
-/// Isolation: one worker thread at a time.
+/// Isolation: one worker thread.
 final class SourceFeed {
     let stage: any SourceStage
     let input: any StreamInput

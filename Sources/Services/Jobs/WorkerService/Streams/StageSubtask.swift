@@ -5,7 +5,7 @@ internal import Engine
 /// It passes the input from its channels to the stage, writes the results to sinks, and snapshots the state at
 /// checkpoints.
 ///
-/// Isolation: one worker thread at a time.
+/// Isolation: one worker thread.
 final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
     let id: StreamSubtaskID
     private var stage: Stage

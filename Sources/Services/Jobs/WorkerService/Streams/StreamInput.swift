@@ -4,7 +4,7 @@ internal import Engine
 
 /// The input of a source subtask: blocks of files or messages of a stream.
 ///
-/// Isolation: one worker thread at a time.
+/// Isolation: one worker thread.
 protocol StreamInput: AnyObject {
     /// Adds splits to this input and registers them with the stage.
     func add(_ splits: [AssignedSplit], to stage: any SourceStage) throws(EngineError)

@@ -39,7 +39,7 @@ final class StreamMailbox: Sendable {
 
 /// A subtask that reads splits, applies the map to their records and sends the aggregated results downstream.
 ///
-/// Isolation: one worker thread at a time.
+/// Isolation: one worker thread.
 final class StreamSourceSubtask: StreamSubtask {
     let id: StreamSubtaskID
     private let feeds: [SourceFeed]

@@ -86,7 +86,7 @@ package struct StreamStart: Sendable {
 
 /// Runs the subtasks of one stream that are assigned to this process.
 ///
-/// Each thread runs one subtask of every stage in turn, and helps other threads if it has no work.
+/// Each thread runs one subtask of every stage in turn.
 ///
 /// ## Order of calls
 /// Call `start` once, then `join` once. In between, any thread may call `post` and `cancelAll`.
@@ -101,7 +101,7 @@ package final class StreamWorker: StreamExecution {
 
     /// The indices of this process's subtasks in each stage.
     ///
-    /// Thread `i` owns the `i`-th subtask.
+    /// Thread `i` runs the `i`-th subtask.
     private let subtasks: Range<Int>
     let channels: StreamChannels
 
@@ -168,13 +168,12 @@ package final class StreamWorker: StreamExecution {
     package func cancelAll() { self.threads.cancelAll() }
 
     package func start(_ tables: [LookupTable]) throws(EnvironmentError) {
-        let scheduler = SubtaskScheduler(self.threads)
-        try self.threads.start { self.runThread($0, tables, scheduler) }
+        try self.threads.start { self.runThread($0, tables) }
     }
 
     package func join() { self.threads.join() }
 
-    private func runThread(_ thread: Int, _ tables: [LookupTable], _ scheduler: SubtaskScheduler) {
+    private func runThread(_ thread: Int, _ tables: [LookupTable]) {
         let number = self.subtasks.lowerBound + thread
         let subtasks: [any StreamSubtask]
         do {
@@ -185,20 +184,25 @@ package final class StreamWorker: StreamExecution {
             return
         }
         let parallelism = self.stream.parallelism
-        let clock = SystemMonotonicClock()
-        let entries = subtasks.map { subtask in
-            let meter = self.counters.meters[subtask.id.position(in: self.stream) * parallelism + subtask.id.index]
-            return SubtaskScheduler.Entry {
-                let began = clock.nanoseconds
-                let step = subtask.step()
-                if step != .waiting { meter.addBusy(nanoseconds: clock.nanoseconds - began) }
-                return step
-            } cancel: {
-                subtask.cancel()
-                self.report.cancelled(subtask.id)
-            }
+        let metered = subtasks.map { subtask in
+            let position = subtask.id.position(in: self.stream)
+            return (subtask: subtask, meter: self.counters.meters[position * parallelism + subtask.id.index])
         }
-        scheduler.run(entries, thread: thread)
+        let clock = SystemMonotonicClock()
+        self.threads.run(
+            metered,
+            thread: thread,
+            step: { member in
+                let began = clock.nanoseconds
+                let step = member.subtask.step()
+                if step != .waiting { member.meter.addBusy(nanoseconds: clock.nanoseconds - began) }
+                return step
+            },
+            cancel: { member in
+                member.subtask.cancel()
+                self.report.cancelled(member.subtask.id)
+            }
+        )
     }
 
     /// Creates the subtasks of one thread.

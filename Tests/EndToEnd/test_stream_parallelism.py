@@ -1,4 +1,4 @@
-"""Compares streams over one split on one thread, where no subtask moves, and on several, where idle threads help."""
+"""Compares the results of a stream over one split on one thread and on several."""
 
 import collections
 import json
@@ -40,7 +40,7 @@ def generate():
     return lines, {(*key, len(seen), len(set(seen))) for key, seen in pages.items()}, odd["late"], odd["dead"]
 
 
-class SharedSubtasks(harness.WithDirectory):
+class StreamParallelism(harness.WithDirectory):
     def outputs(self, parallelism, lines):
         """Runs the job with two kills, and returns the sorted lines of each sink."""
         folder = self.write(f"{parallelism}/job.fl", JOB).parent
