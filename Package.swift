@@ -273,6 +273,7 @@ let services: [Target] = [
         "Services/Jobs/Storage",
         [
             "CoreTypes", "WireFormat", "JobsCore", "Environment", "Compression", "ConnectorKit", "Engine", "CRocksdb",
+            "RowState",
         ]
     ),
     target(
