@@ -33,6 +33,7 @@ package final class InMemoryColdTier: ColdTier {
         self.made = FaultyCalls(Calls(), fault: fault)
     }
 
+    package var directory: String { "/tmp" }
     package var calls: Calls { self.made.metrics }
 
     package func makeTable(memoryBytes: Int) throws(SpillError) -> any ColdTable {

@@ -26,7 +26,7 @@ import Testing
         #expect(run.stateBytes < 500 * 500)
     }
 
-    @Test func `an active key discards its expired records when it is accessed`() throws {
+    @Test func `an active key discards its expired records`() throws {
         let run = try KeyedRun(.join(from: 0, to: 10), parallelism: 1)
         var sizes: [Int] = []
         for round in 0..<2_000 {
@@ -89,16 +89,32 @@ import Testing
         #expect(run.largestStep <= 256)
     }
 
-    @Test func `a key that exceeds its limit is reported and keeps its buffered records`() throws {
+    @Test func `a record that is too large to be buffered is reported`() throws {
         let run = try KeyedRun(.join(from: 0, to: 10), parallelism: 1)
-        try run.read((0..<18).map { _ in Self.left(at: 5) }, padding: 1 << 20)
+        try run.read([Self.left(at: 5)], padding: 16 << 20)
+        try run.read([Self.left(at: 5), Self.right(at: 7)])
 
-        #expect(run.rejectedCount == 3)
-        let example = try #require(run.rejectedExamples.first)
-        #expect("\(example.place)".contains("a"))
-        #expect(example.reason.contains("the limit is 16777216: shorten the interval"))
-        try run.read([Self.right(at: 7)])
-        #expect(run.takeOutputs()["a"]?.count == 15)
+        #expect(run.rejectedExamples.first?.reason.contains("drop fields before the join") == true)
+        #expect(run.takeOutputs()["a"]?.count == 1)
+    }
+
+    @Test(arguments: [StoreWorld.memory, .tiers(bytes: 8_000)])
+    func `the matches of a hot key are emitted in order of arrival, also after rescaling`(world: StoreWorld) throws {
+        var random = SplitMix64(seed: 1)
+        let shape = KeyedShape.join(from: 0, to: 300)
+        // Even values are left records. The small budget sorts 64 matches at a time.
+        let events = (0..<1_000).map { StreamEvent(key: "a", value: 2 * $0, time: Int64(random.next(in: -200..<200))) }
+        let later = events[500...] + [Self.right(at: 150), Self.right(at: -100)]
+        var model = KeyedModel(shape)
+        let first = try KeyedRun(shape, parallelism: 3, in: world)
+        try first.read(Array(events[..<500]))
+        _ = model.read(Array(events[..<500]))
+
+        let run = try KeyedRun(shape, parallelism: 2, from: try first.takeCheckpoint(isStored: true), in: world)
+        try run.read(Array(later))
+
+        #expect(run.takeOutputs() == model.read(Array(later)))
+        #expect(run.sequence.count > 800 && (run.spilledBytes > 0) == (world != .memory))
     }
 
     @Test(arguments: 0..<UInt64(200))

@@ -2,6 +2,8 @@ import ConnectorKit
 import CoreTypes
 import FluentSyntax
 import JobPlan
+import Platform
+import Storage
 import Testing
 import WireFormat
 
@@ -191,8 +193,17 @@ final class KeyedRun {
         self.reader = Reader(stream.makeMapStage())
         _ = self.reader.stage.addSplit(named: "split", latest: WatermarkTracker.none)
         for subtask in 0..<parallelism {
-            var stage = stream.makeKeyedStage(0, subtask: subtask, form: .lines, cold: spill?.tier)
+            var stage = stream.makeKeyedStage(0, subtask: subtask, form: .lines, cold: spill?.tier) {
+                RowJoinStore(
+                    subtask: subtask,
+                    parallelism: parallelism,
+                    budgetBytes: stream.stateBytesLimit,
+                    disk: LocalDisk(),
+                    directory: spill?.tier.directory
+                )
+            }
             for snapshot in snapshots { try stage.restore(snapshot) }
+            try stage.finishRestoring(keeping: [])
             self.keepers.append(Keeper(stage))
         }
     }
@@ -210,22 +221,22 @@ final class KeyedRun {
         guard checkpoint.subtasks.count == parallelism else {
             for keeper in self.keepers {
                 for chunk in checkpoint.subtasks.joined().flatMap(\.chunks) { try keeper.stage.restore(chunk) }
+                try keeper.stage.finishRestoring(keeping: [])
             }
             return
         }
         self.checkpointNumber = checkpoint.number
         for (subtask, pieces) in checkpoint.subtasks.enumerated() {
             for chunk in pieces.flatMap(\.chunks) { try self.keepers[subtask].stage.restore(chunk) }
-            for piece in pieces {
-                try self.keepers[subtask].stage.noteStored(piece.id, name: piece.name, keyCount: piece.keyCount)
-                self.storedPieces[subtask][piece.id] = piece.chunks
-            }
+            let kept = pieces.map { StatePiece(name: $0.name, id: $0.id, keyCount: $0.keyCount, content: nil) }
+            try self.keepers[subtask].stage.finishRestoring(keeping: kept)
+            for piece in pieces { self.storedPieces[subtask][piece.id] = piece.chunks }
         }
     }
 
-    var keyCount: Int { self.keepers.reduce(0) { $0 + $1.stage.keyCount } }
-    var spilledBytes: Int64 { self.keepers.reduce(0) { $0 + $1.stage.spills.bytes } }
-    var stateBytes: Int { self.keepers.reduce(0) { $0 + $1.stage.stateBytes } }
+    var keyCount: Int { self.keepers.reduce(0) { $0 + $1.stage.storeMetrics.keyCount } }
+    var spilledBytes: Int64 { self.keepers.reduce(0) { $0 + $1.stage.storeMetrics.spills.bytes } }
+    var stateBytes: Int { self.keepers.reduce(0) { $0 + $1.stage.storeMetrics.memoryBytes } }
     var duplicateCount: Int { self.keepers.reduce(0) { $0 + $1.stage.duplicateCount } }
     var lateCount: Int { self.keepers.reduce(0) { $0 + $1.stage.lateCount } }
     var rejectedCount: Int { self.keepers.reduce(0) { $0 + $1.stage.rejectedCount } }

@@ -250,7 +250,6 @@ private struct StoreTimer: Hashable, Comparable {
 private struct StoreChange {
     enum Kind {
         case set([UInt8])
-        case append([UInt8])
         case removal
         case timer
     }
@@ -267,8 +266,7 @@ private struct StoreChange {
         self.time = Int64(random.next(in: -50..<50))
         let value = (0..<random.next(in: 0..<90)).map { _ in UInt8(random.next(in: 0..<256)) }
         switch random.next(in: 0..<10) {
-        case 0..<2: self.kind = .set(value)
-        case 2..<4: self.kind = .append(value)
+        case 0..<4: self.kind = .set(value)
         case 4..<6: self.kind = .removal
         default: self.kind = .timer
         }
@@ -279,8 +277,6 @@ private struct StoreChange {
             try store.fetch(key)
             switch self.kind {
             case .set(let value): Self.withBytes(value) { store.setState(of: key, to: $0, writtenAt: self.time) }
-            case .append(let value):
-                Self.withBytes(value) { store.appendState(of: key, $0, writtenAt: self.time) }
             case .removal: store.removeState(of: key)
             case .timer: store.addTimer(at: self.time, of: key)
             }
@@ -322,9 +318,6 @@ private struct StoreModel {
     mutating func apply(_ change: StoreChange, _ number: Int) {
         switch change.kind {
         case .set(let value): self.states[number] = State(value: value, writtenAt: change.time)
-        case .append(let value):
-            let whole = (self.states[number]?.value ?? []) + value
-            self.states[number] = State(value: whole, writtenAt: change.time)
         case .removal: self.states[number] = nil
         case .timer: self.timers[number, default: []].insert(change.time)
         }

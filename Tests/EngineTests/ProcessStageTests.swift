@@ -114,7 +114,9 @@ import Testing
         for fault in [InMemoryColdTier.Fault.making(call: 1), .committing(call: 3), .reading(call: 5)] {
             let tier = InMemoryColdTier(fault: fault)
             let stream = try KeyedShape.deduplicate(within: 10).compiled(parallelism: 1, tableBytes: 1)
-            var stage = stream.makeKeyedStage(0, subtask: 0, form: .lines, cold: tier)
+            var stage = stream.makeKeyedStage(0, subtask: 0, form: .lines, cold: tier) {
+                preconditionFailure("the stage is not a join")
+            }
             let state = try Self.snapshotOfKeys(100)
 
             // In the second pass, every key already exists.

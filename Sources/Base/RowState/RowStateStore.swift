@@ -71,6 +71,8 @@
     package var memoryBytes: Int { unsafe self.pool.memoryBytes }
     /// The size of the scratch file.
     package var diskBytes: Int64 { unsafe Int64(self.pool.log?.fileBytes ?? 0) }
+    /// The number and the total size of all writes to the scratch file.
+    package var writes: (count: Int, bytes: Int64) { unsafe self.pool.log?.writes ?? (0, 0) }
 
     /// Evicts pages if the budget is exceeded, which invalidates all pointers into pages.
     @inline(__always) func makeRoom() throws(RowStateError) {

@@ -89,11 +89,11 @@ extension Closure {
 }
 
 extension ProcessOperation {
-    /// Whether the operation's state expires.
+    /// Whether the operation's state in the ``KeyedStateStore`` expires.
     fileprivate var expires: Bool {
         switch self {
-        case .pass, .process(_, _, nil): false
-        case .deduplicate, .process, .join: true
+        case .pass, .process(_, _, nil), .join: false
+        case .deduplicate, .process: true
         }
     }
 
@@ -173,13 +173,14 @@ extension CompiledStream {
     /// Creates a keyed stage.
     ///
     /// `form` is the record form that the sink expects. `cold` receives state that does not fit in memory; if it is
-    /// nil, all state stays in memory.
+    /// nil, all state stays in memory. `makeJoinStore` is called if the stage is a join.
     package func makeKeyedStage(
         _ stage: Int,
         subtask: Int,
         form: OutputForm,
         tables: [LookupTable] = [],
-        cold: (any ColdTier)? = nil
+        cold: (any ColdTier)? = nil,
+        makeJoinStore: () -> any JoinStore
     ) -> KeyedStage {
         guard case .keyed(let operation) = self.stages[stage], let keyed = self.graph.stages[stage].keyed else {
             preconditionFailure("the stage is a window")
@@ -209,6 +210,7 @@ extension CompiledStream {
                 expires: operation.expires,
                 spill: cold.map { KeyedSpill($0, bytesLimit: self.stateBytesLimit) }
             ),
+            joinStore: { if case .join = operation { makeJoinStore() } else { nil } }(),
             routing: self.routing,
             subtask: subtask,
             deadLetters: self.makeDeadLetters()

@@ -23,6 +23,8 @@
     @exclusivity(unchecked) private var searchStart = 0
     @exclusivity(unchecked) private var liveBytes = 0
 
+    private(set) var writes: (count: Int, bytes: Int64) = (0, 0)
+
     /// The extent that `buffer` mirrors, or -1.
     @exclusivity(unchecked) private var current = -1
     @exclusivity(unchecked) private var filledBytes = 0
@@ -110,6 +112,7 @@
         do { unsafe try self.file.write(UnsafeRawBufferPointer(start: start, count: count), at: Int64(offset)) } catch {
             throw .scratchFile("\(error)")
         }
+        self.writes = (self.writes.count + 1, self.writes.bytes + Int64(count))
     }
 
     /// Reads the spilled bytes of a page.

@@ -1,5 +1,6 @@
 internal import ConnectorKit
 internal import FluentSyntax
+internal import WireFormat
 
 /// A compiled interval join of two sources.
 ///
@@ -22,13 +23,16 @@ struct JoinOperation: Sendable {
     /// The source location of the join clause.
     let range: SourceRange
 
-    fileprivate func joins(left: Int64, right: Int64) -> Bool { (self.from...self.to).contains(right - left) }
+    /// Returns the event times that a matching record from the other side can have.
+    fileprivate func times(matching record: JoinRecord) -> ClosedRange<Int64> {
+        record.isRight
+            ? (record.time - self.to)...(record.time - self.from) : (record.time + self.from)...(record.time + self.to)
+    }
 
     /// Returns the latest event time that a matching record from the other side can have.
-    fileprivate func lastMatch(of entry: JoinEntry) -> Int64 {
-        let time = entry.isRight ? entry.time - self.from : entry.time + self.to
+    fileprivate func lastMatch(of record: JoinRecord) -> Int64 {
         // No record has a time outside this range.
-        return min(max(time, -SliceGrid.timeLimit), SliceGrid.timeLimit)
+        min(max(self.times(matching: record).upperBound, -SliceGrid.timeLimit), SliceGrid.timeLimit)
     }
 
     /// Returns whether the watermark has passed the given time by at least the allowed lateness.
@@ -37,214 +41,152 @@ struct JoinOperation: Sendable {
     }
 }
 
-/// A record from one side of a join, as received from the preceding map stage and as stored in keyed state.
-///
-/// The state is a sequence of entries, each with an i64 event time, a u32 length and an encoded two-element list. The
-/// list contains a boolean that is true for the right side, and the record.
-private struct JoinEntry {
-    let time: Int64
-    let encoding: Bytes
-    let isRight: Bool
-
+extension JoinRecord {
     /// The size of the list header and the boolean's tag.
     private static let prefixBytes = 6
 
-    init(_ encoding: Bytes, at time: Int64) throws(ValueDecodingError) {
-        guard encoding.count > Self.prefixBytes, encoding[0] == ValueCodec.Mark.list,
-            encoding.littleEndian(UInt32.self, at: 1) == 2
-        else { throw .impossible(offset: 0) }
-        switch encoding[Self.prefixBytes - 1] {
-        case ValueCodec.Mark.false: self.isRight = false
-        case ValueCodec.Mark.true: self.isRight = true
-        default: throw .impossible(offset: Self.prefixBytes - 1)
-        }
-        self.time = time
-        self.encoding = encoding
-    }
+    /// The maximum size of a buffered record or key, which leaves room for the store's own fields.
+    fileprivate static let bytesLimit = ProcessLimits.stateBytes - 18
 
-    init(_ reader: inout StateReader) throws(ValueDecodingError) {
-        let time = try reader.number(Int64.self)
-        guard (-SliceGrid.timeLimit...SliceGrid.timeLimit).contains(time) else {
-            throw .impossible(offset: reader.offset)
-        }
-        try self.init(try reader.bytes(), at: time)
-    }
-
-    /// The encoded record without the prefix.
-    var record: Bytes { self.encoding.slice(Self.prefixBytes, self.encoding.count) }
-
-    /// The size of the entry in the state.
-    var byteCount: Int { self.encoding.count + 12 }
-
-    func append(to buffer: inout ByteBuffer) {
-        buffer.append(littleEndian: self.time)
-        buffer.append(littleEndian: UInt32(self.encoding.count))
-        buffer.append(self.encoding)
-    }
-
-    /// Decodes the record.
+    /// Reads the output of the preceding map stage.
     ///
-    /// Its text points into the encoding.
-    func value(in arena: inout Arena) throws(ValueDecodingError) -> Value {
-        let pair = try ValueCodec.decode(self.encoding, in: &arena, text: .borrowed)
-        guard pair.has(.list), pair.count == 2 else { throw .impossible(offset: 0) }
-        return pair.elements[1]
+    /// It is a list of a boolean that is true for the right side, and the record.
+    fileprivate init(pair: Bytes, at time: Int64) throws(EngineError) {
+        guard pair.count > Self.prefixBytes, pair[0] == ValueCodec.Mark.list,
+            pair.littleEndian(UInt32.self, at: 1) == 2,
+            case let side = pair[Self.prefixBytes - 1], side == ValueCodec.Mark.true || side == ValueCodec.Mark.false
+        else { throw .corrupt("cannot decode a record of a join") }
+        self.init(isRight: side == ValueCodec.Mark.true, time: time, encoding: pair.slice(Self.prefixBytes, pair.count))
     }
 }
 
 /// The progress of joining one record, which may take several steps.
-struct JoinProgress: ~Copyable {
-    /// The size in bytes of the key's unexpired state, including the current record if it will be buffered.
-    fileprivate var neededBytes = 0
-    fileprivate var neededUntil = WatermarkTracker.none
-
-    /// A buffer for the bytes to be written to the state.
-    fileprivate var buffer = ByteBuffer()
-
-    /// The offset in the key's state of the next record to examine, or nil if no join is in progress.
-    fileprivate var offset: Int?
-
+struct JoinProgress {
     /// Whether a record has been only partially joined.
-    var isOpen: Bool { self.offset != nil }
+    fileprivate(set) var isOpen = false
 
     /// The remaining number of joined pairs that the current step may produce.
     var pairsLeft = 0
+
+    /// The offset in the batch of the first row whose key has not been prefetched.
+    var prefetchedOffset = 0
+    fileprivate var hashes: [UInt64] = []
 }
 
 extension ProcessStage where Store: ~Copyable {
+    /// Prefetches the buffered records of the keys in the next rows, if the operation is a join.
+    mutating func prefetchJoinKeys(of batch: RecordBatch, from start: Int) {
+        guard let store = self.joinStore else { return self.joining.prefetchedOffset = .max }
+        self.joining.hashes.removeAll(keepingCapacity: true)
+        var offset = start
+        while offset < batch.count, self.joining.hashes.count < 32 {
+            let row = unsafe RecordRow(batch.base + offset)
+            self.joining.hashes.append(KeyWords(a: row.a, b: row.b).hash)
+            offset += row.size
+        }
+        self.joining.prefetchedOffset = offset
+        store.prefetch(self.joining.hashes)
+    }
+
     /// Joins a record with the buffered records of the other side, and buffers it for as long as matches may still
     /// arrive.
     ///
     /// - Returns: False if the record needs another step. The key's state is unchanged until the record is finished.
     mutating func join(
-        _ record: Bytes,
+        _ pair: Bytes,
         at time: Int64,
         of key: StateKey,
         _ operation: JoinOperation
     ) throws(EngineError) -> Bool {
+        guard let store = self.joinStore else { preconditionFailure("a join has a store") }
         // The records that it would match may already have expired.
         guard !operation.isOver(time, at: self.watermark) else {
             self.lateCount += 1
             return true
         }
-        do {
-            let entry = try JoinEntry(record, at: time)
-            let state = self.store.state(of: key)
-            if self.joining.offset == nil {
-                try self.measure(entry, state: state?.value, operation)
-                guard self.joining.neededBytes <= ProcessLimits.stateBytes else {
-                    try self.refuse(entry, of: key, operation)
-                    return true
-                }
-                self.joining.offset = 0
+        let record = try JoinRecord(pair: pair, at: time)
+        let lastMatch = operation.lastMatch(of: record)
+        let isNeeded = !operation.isOver(lastMatch, at: self.watermark)
+        if !self.joining.isOpen {
+            let byteCount = max(self.select(key, in: store), record.encoding.count)
+            guard !isNeeded || byteCount <= JoinRecord.bytesLimit else {
+                try self.refuse(record, of: key, byteCount: byteCount, operation)
+                return true
             }
-            if let state, try !self.makePairs(with: entry, of: key, state.value, operation) { return false }
-            self.joining.offset = nil
-            try self.keep(entry, of: key, state: state?.value, operation)
-            return true
-        } catch let error as ValueDecodingError {
-            throw .corrupt("cannot decode the state of a join: \(error)")
-        } catch let error as EngineError {
-            throw error
-        } catch {
-            throw .corrupt("\(error)")
-        }
-    }
-
-    /// Computes the size and expiry time that the key's state will have after this record is added.
-    private mutating func measure(
-        _ entry: JoinEntry,
-        state: Bytes?,
-        _ operation: JoinOperation
-    ) throws(ValueDecodingError) {
-        self.joining.neededBytes = 0
-        self.joining.neededUntil = WatermarkTracker.none
-        if let state {
-            var reader = StateReader(state)
-            while reader.offset < state.count { self.need(try JoinEntry(&reader), operation) }
-        }
-        self.need(entry, operation)
-    }
-
-    private mutating func need(_ entry: JoinEntry, _ operation: JoinOperation) {
-        let lastMatch = operation.lastMatch(of: entry)
-        guard !operation.isOver(lastMatch, at: self.watermark) else { return }
-        self.joining.neededBytes += entry.byteCount
-        self.joining.neededUntil = max(self.joining.neededUntil, lastMatch)
-    }
-
-    /// Adds the record to the key's state if it can still be matched, and compacts the state if much of it has expired.
-    private mutating func keep(
-        _ entry: JoinEntry,
-        of key: StateKey,
-        state: Bytes?,
-        _ operation: JoinOperation
-    ) throws(ValueDecodingError) {
-        guard self.joining.neededBytes > 0 else {
-            if state != nil { self.store.removeState(of: key) }
-            return
-        }
-        let isNeeded = !operation.isOver(operation.lastMatch(of: entry), at: self.watermark)
-        let byteCount = (state?.count ?? 0) + (isNeeded ? entry.byteCount : 0)
-        self.joining.buffer.removeAll(capacityLimit: ProcessLimits.stateBytes)
-        if byteCount <= min(2 * self.joining.neededBytes, ProcessLimits.stateBytes) {
-            guard isNeeded else { return }
-            entry.append(to: &self.joining.buffer)
-            let bytes = self.joining.buffer.bytes
-            return self.store.appendState(of: key, bytes, writtenAt: self.joining.neededUntil)
-        }
-        if let state {
-            var reader = StateReader(state)
-            while reader.offset < state.count {
-                let other = try JoinEntry(&reader)
-                guard !operation.isOver(operation.lastMatch(of: other), at: self.watermark) else { continue }
-                other.append(to: &self.joining.buffer)
+            do { try store.findMatches(isRight: !record.isRight, times: operation.times(matching: record)) } catch {
+                throw .spill(error)
             }
+            self.joining.isOpen = true
         }
-        if isNeeded { entry.append(to: &self.joining.buffer) }
-        self.store.setState(of: key, to: self.joining.buffer.bytes, writtenAt: self.joining.neededUntil)
+        guard try self.makePairs(with: record, of: key, in: store, operation.function) else { return false }
+        self.joining.isOpen = false
+        do { if isNeeded { try store.add(record, expiry: lastMatch) } } catch { throw .spill(error) }
+        return true
     }
 
-    /// Rejects a record because it would make the key's state too large.
+    /// Selects a key in the store, and returns its size.
+    @discardableResult
+    private mutating func select(_ key: StateKey, in store: any JoinStore) -> Int {
+        self.keyEncoding.removeAll(capacityLimit: ProcessLimits.stateBytes)
+        key.append(to: &self.keyEncoding)
+        store.select(self.keyEncoding.bytes, hash: key.words.hash)
+        return self.keyEncoding.count
+    }
+
+    /// Restores a key from a checkpoint of an earlier release, which kept all records of a key in one state.
+    ///
+    /// The state lists the records in order of arrival, each with an i64 event time, a u32 length and the output of the
+    /// map stage. It replaces the key's state in earlier chunks.
+    mutating func migrate(_ entry: ProcessSnapshotReader.Entry, _ operation: JoinOperation) throws {
+        guard let store = self.joinStore else { preconditionFailure("a join has a store") }
+        self.select(entry.key, in: store)
+        try store.removeAll()
+        guard let state = entry.state else { return }
+        var reader = StateReader(state.value)
+        while reader.remainingCount > 0 {
+            let time = try reader.number(Int64.self)
+            guard (-SliceGrid.timeLimit...SliceGrid.timeLimit).contains(time) else {
+                throw ValueDecodingError.impossible(offset: reader.offset)
+            }
+            let record = try JoinRecord(pair: try reader.bytes(), at: time)
+            try store.add(record, expiry: operation.lastMatch(of: record))
+        }
+    }
+
+    /// Rejects a record that is too large to be buffered.
     private mutating func refuse(
-        _ entry: JoinEntry,
+        _ record: JoinRecord,
         of key: StateKey,
+        byteCount: Int,
         _ operation: JoinOperation
     ) throws(EngineError) {
         let reason =
-            "the records buffered for one key would take \(self.joining.neededBytes) bytes, but the limit is "
-            + "\(ProcessLimits.stateBytes): shorten the interval, drop fields before the join, or split the key"
+            "a buffered record or its key would take \(byteCount) bytes, but the limit is \(JoinRecord.bytesLimit): "
+            + "drop fields before the join"
         let code = EvaluationError.Code.invalidArgument(operation: "join", reason: reason)
         let error = EvaluationError(code, at: operation.range)
         let mark = (emitted: self.emitted.count, alerts: self.alerts.count)
-        try self.reject(key, error, mark, at: entry.time, [entry.record])
+        try self.reject(key, error, mark, at: record.time, [record.encoding])
     }
 
-    /// Calls the join function for the given record and each matching record from the other side, and emits the
-    /// results.
+    /// Calls the join function for the given record and each of its matches, and emits the results.
     ///
-    /// - Returns: False if the step ended before all records were examined.
+    /// - Returns: False if the step ended before the last match.
     private mutating func makePairs(
-        with entry: JoinEntry,
+        with record: JoinRecord,
         of key: StateKey,
-        _ state: Bytes,
-        _ operation: JoinOperation
-    ) throws -> Bool {
-        let start = self.joining.offset ?? 0
-        var reader = StateReader(state.slice(start, state.count))
-        while start + reader.offset < state.count {
-            guard self.joining.pairsLeft > 0, self.emitted.byteCount <= Self.emittedBytesPerStep else {
-                self.joining.offset = start + reader.offset
-                return false
-            }
-            let other = try JoinEntry(&reader)
-            guard other.isRight != entry.isRight else { continue }
-            let (left, right) = entry.isRight ? (other, entry) : (entry, other)
-            guard operation.joins(left: left.time, right: right.time) else { continue }
+        in store: any JoinStore,
+        _ function: FunctionIndex
+    ) throws(EngineError) -> Bool {
+        while self.joining.pairsLeft > 0, self.emitted.byteCount <= Self.emittedBytesPerStep {
+            let match: JoinRecord?
+            do { match = try store.nextMatch() } catch { throw .spill(error) }
+            guard let match else { return true }
+            let (left, right) = record.isRight ? (match, record) : (record, match)
             self.joining.pairsLeft -= 1
-            try self.makePair(left, right, at: max(left.time, right.time), of: key, operation.function)
+            try self.makePair(left, right, at: max(left.time, right.time), of: key, function)
         }
-        return true
+        return false
     }
 
     /// Calls the join function for an unmatched record, passing nil for the other side.
@@ -254,10 +196,7 @@ extension ProcessStage where Store: ~Copyable {
         of key: StateKey,
         _ operation: JoinOperation
     ) throws(EngineError) {
-        let entry: JoinEntry
-        do { entry = try JoinEntry(record, at: time) } catch {
-            throw .corrupt("cannot decode a join record: \(error)")
-        }
+        let entry = try JoinRecord(pair: record, at: time)
         try self.makePair(
             entry.isRight ? nil : entry,
             entry.isRight ? entry : nil,
@@ -268,8 +207,8 @@ extension ProcessStage where Store: ~Copyable {
     }
 
     private mutating func makePair(
-        _ left: JoinEntry?,
-        _ right: JoinEntry?,
+        _ left: JoinRecord?,
+        _ right: JoinRecord?,
         at time: Int64,
         of key: StateKey,
         _ function: FunctionIndex
@@ -289,14 +228,14 @@ extension ProcessStage where Store: ~Copyable {
             let value = try self.machine.call(function, first, second)
             if !value.has(.nil) { try self.machine.host.emit(key: .nil, value: value) }
         } catch {
-            try self.reject(key, error, mark, at: time, [left, right].compactMap { $0?.record })
+            try self.reject(key, error, mark, at: time, [left, right].compactMap { $0?.encoding })
         }
     }
 
-    private mutating func value(of entry: JoinEntry?) throws(EvaluationError) -> Value {
+    private mutating func value(of entry: JoinRecord?) throws(EvaluationError) -> Value {
         guard let entry else { return .nil }
         do {
-            return try entry.value(in: &self.machine.workspace.arena)
+            return try ValueCodec.decode(entry.encoding, in: &self.machine.workspace.arena, text: .borrowed)
         } catch {
             let code: EvaluationError.Code =
                 error == .outOfMemory

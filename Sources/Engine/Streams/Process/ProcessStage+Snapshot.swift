@@ -3,7 +3,7 @@ internal import WireFormat
 
 /// The checkpoint format of a keyed stage's state.
 ///
-/// Numbers are little-endian.
+/// A join writes only the stage chunk, which is followed by the chunks of its ``JoinStore``. Numbers are little-endian.
 ///
 /// | bytes      | field                                                                                           |
 /// | ---------- | ----------------------------------------------------------------------------------------------- |
@@ -207,8 +207,10 @@ extension ProcessStage where Store: ~Copyable {
             content: EncodedState([ProcessSnapshot.chunk(ofStageAt: self.watermark)])
         )
         do {
-            let keys = try self.pieces.freeze(&self.store, checkpoint, firstIndex: 1)
-            return StageSnapshot(pieces: [stage] + keys, keyCount: self.keyCount, watermark: self.watermark)
+            let rows = try self.joinStore?.freeze(checkpoint, firstIndex: 1)
+            let keys = if let rows { rows } else { try self.pieces.freeze(&self.store, checkpoint, firstIndex: 1) }
+            let keyCount = self.storeMetrics.keyCount
+            return StageSnapshot(pieces: [stage] + keys, keyCount: keyCount, watermark: self.watermark)
         } catch {
             throw .spill(error)
         }
@@ -217,10 +219,13 @@ extension ProcessStage where Store: ~Copyable {
     /// Releases the snapshot of a checkpoint that has completed or been aborted.
     package mutating func settle(_ checkpoint: Int64, isStored: Bool) {
         self.pieces.settle(checkpoint, isStored: isStored)
+        self.joinStore?.settle(checkpoint, isStored: isStored)
     }
 
     /// Reserves capacity in the state store for the approximate number of keys that this subtask will restore.
-    package mutating func expect(keyCount: Int) { self.store.expect(keyCount: keyCount) }
+    package mutating func expect(keyCount: Int) {
+        if self.joinStore == nil { self.store.expect(keyCount: keyCount) }
+    }
 
     /// Restores this subtask's keys from a snapshot, which may have been written by any subtask at any parallelism.
     ///
@@ -228,6 +233,8 @@ extension ProcessStage where Store: ~Copyable {
     package mutating func restore(_ snapshot: [UInt8]) throws(EngineError) {
         try StateReader.read(snapshot, of: "keys") { bytes in
             do {
+                let hasMagic = bytes.count >= 4 && bytes.littleEndian(UInt32.self, at: 0) == ProcessSnapshot.magic
+                if let joinStore = self.joinStore, !hasMagic { return try joinStore.restore(snapshot) }
                 try self.read(bytes)
             } catch let error as SpillError {
                 throw EngineError.spill(error)
@@ -235,14 +242,15 @@ extension ProcessStage where Store: ~Copyable {
         }
     }
 
-    /// Marks a state piece as reusable by later incremental checkpoints.
+    /// Ends a restore, with the stored pieces that later incremental checkpoints may refer to.
     ///
-    /// This subtask must have been the only one to restore that piece and all earlier pieces, and must have restored
-    /// them in full.
-    package mutating func noteStored(_ id: PieceID, name: String, keyCount: Int) throws(EngineError) {
-        guard name == KeyedPieces.name else { return }
+    /// This subtask must have been the only one to restore these pieces, and must have restored them in full.
+    package mutating func finishRestoring(keeping pieces: [StatePiece]) throws(EngineError) {
         do {
-            try self.pieces.noteStored(id, keyCount: keyCount, in: &self.store)
+            if let joinStore = self.joinStore { return try joinStore.finishRestoring(keeping: pieces) }
+            for piece in pieces where piece.name == KeyedPieces.name {
+                try self.pieces.noteStored(piece.id, keyCount: piece.keyCount, in: &self.store)
+            }
         } catch {
             throw .spill(error)
         }
@@ -274,7 +282,8 @@ extension ProcessStage where Store: ~Copyable {
     /// The number of keys that are prefetched before the first one is restored.
     private static var prefetchCount: Int { 16 }
 
-    private mutating func restore(_ entry: ProcessSnapshotReader.Entry, replacing: Bool) throws(SpillError) {
+    private mutating func restore(_ entry: ProcessSnapshotReader.Entry, replacing: Bool) throws {
+        if case .join(let operation) = self.operation { return try self.migrate(entry, operation) }
         try self.store.fetch(entry.key)
         if replacing { self.store.removeAll(of: entry.key) }
         if let state = entry.state {

@@ -36,6 +36,9 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     var machine: Machine<ProcessHost>
     var store: Store
     var pieces = KeyedPieces()
+
+    /// The buffered records if the operation is a join, in which case `store` stays empty.
+    let joinStore: (any JoinStore)?
     let routing: Routing
     let subtask: Int
     private(set) var watermark = WatermarkTracker.none
@@ -94,6 +97,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
         settings: ProcessSettings,
         machine: consuming Machine<ProcessHost>,
         store: consuming Store,
+        joinStore: (any JoinStore)?,
         routing: Routing,
         subtask: Int,
         deadLetters: OutputBlock?
@@ -104,6 +108,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
         self.settings = settings
         self.machine = machine
         self.store = store
+        self.joinStore = joinStore
         self.routing = routing
         self.subtask = subtask
     }
@@ -115,12 +120,16 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     package var alerts: OutputBlock { self.machine.host.alerts }
 
     package var rejectedExamples: [RejectedRecord] { self.examples.records }
-    package var stateBytes: Int { self.store.bytes }
-    package var spilledBytes: Int64 { self.store.diskBytes }
 
-    /// Statistics on the state that was spilled to disk because memory was full.
-    package var spills: StateSpills { self.store.spills }
-    package var keyCount: Int { self.store.keyCount }
+    package var storeMetrics: StoreMetrics {
+        if let joinStore = self.joinStore { return joinStore.metrics }
+        return StoreMetrics(
+            keyCount: self.store.keyCount,
+            memoryBytes: self.store.bytes,
+            diskBytes: self.store.diskBytes,
+            spills: self.store.spills
+        )
+    }
 
     package var currentWatermark: Int64 { self.watermark }
 
@@ -130,6 +139,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     package mutating func receive(_ batch: RecordBatch) {
         self.batch = batch
         self.offset = 0
+        self.joining.prefetchedOffset = 0
     }
 
     /// Whether the stage is between two records, so that the remaining input can be checkpointed separately.
@@ -175,6 +185,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
                 self.batch = nil
                 return
             }
+            if self.offset >= self.joining.prefetchedOffset { self.prefetchJoinKeys(of: batch, from: self.offset) }
             let row = unsafe RecordRow(batch.base + self.offset)
             let payload = unsafe Bytes(start: row.payload.assumingMemoryBound(to: UInt8.self), count: row.payloadBytes)
             let (time, record, trailer): (Int64, Bytes, Bytes)
@@ -315,7 +326,10 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
         let time: Int64
         switch self.operation {
         case .pass, .process(_, _, nil): return false
-        case .join(let operation): time = self.watermark - operation.lateness
+        case .join(let operation):
+            do { return try self.joinStore?.dropSome(upTo: self.watermark - operation.lateness) ?? false } catch {
+                throw .spill(error)
+            }
         case .process(_, _, .some(let ttl)), .deduplicate(_, let ttl): time = self.watermark - ttl + 1
         }
         return try self.spilling { store throws(SpillError) in try store.dropSome(writtenUpTo: time) }

@@ -1,5 +1,8 @@
 /// The disk storage to which keyed stages spill states and timers that do not fit in memory.
 package protocol ColdTier: Sendable {
+    /// The directory for temporary files.
+    var directory: String { get }
+
     /// Creates an empty table on disk, which is deleted when its last reference is released or the process exits.
     ///
     /// `memoryBytes` is the approximate memory limit for its write buffer and read cache, which it may slightly exceed.

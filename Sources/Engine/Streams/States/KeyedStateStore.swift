@@ -28,11 +28,6 @@ package protocol KeyedStateStore: ~Copyable {
     /// earlier than that of the previous state.
     mutating func setState(of key: StateKey, to value: Bytes, writtenAt: Int64)
 
-    /// Appends bytes to the state of a key, creating the state if necessary.
-    ///
-    /// `value` must not point into the store.
-    mutating func appendState(of key: StateKey, _ value: Bytes, writtenAt: Int64)
-
     mutating func removeState(of key: StateKey)
 
     /// Sets a timer.
@@ -88,15 +83,6 @@ package protocol KeyedStateStore: ~Copyable {
 
     /// The number of keys that have a state or a timer.
     var keyCount: Int { get }
-}
-
-extension KeyedStateStore where Self: ~Copyable {
-    package mutating func appendState(of key: StateKey, _ value: Bytes, writtenAt: Int64) {
-        var whole = ByteBuffer()
-        if let state = self.state(of: key) { whole.append(state.value) }
-        whole.append(value)
-        self.setState(of: key, to: whole.bytes, writtenAt: writtenAt)
-    }
 }
 
 /// A non-owning reference to a key.

@@ -274,17 +274,6 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         self.entries[number].valueCount = Int32(value.count)
     }
 
-    package mutating func appendState(of key: StateKey, _ value: Bytes, writtenAt: Int64) {
-        let number = self.findOrAdd(key)
-        let count = Int(self.entries[number].valueCount)
-        self.grow(number, to: count + value.count)
-        if let target = unsafe self.entries[number].value {
-            unsafe (target + count).copyMemory(from: value.start, byteCount: value.count)
-        }
-        self.entries[number].valueCount = Int32(count + value.count)
-        self.wrote(number, at: writtenAt)
-    }
-
     private mutating func wrote(_ number: Int, at writtenAt: Int64) {
         self.entries[number].writtenAt = writtenAt
         guard self.expiries != nil, !self.entries[number].isExpiring, !self.entries[number].isExpiryStored else {
@@ -307,22 +296,6 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         self.free(number)
         let capacity = unsafe max(count + (entry.value == nil ? 0 : count / 2), 8)
         unsafe self.entries[number].value = .allocate(byteCount: capacity, alignment: 8)
-        self.entries[number].valueCapacity = Int32(capacity)
-        self.heldBytes += Self.allocated(capacity)
-    }
-
-    /// Grows the allocation of a value, preserving its contents.
-    private mutating func grow(_ number: Int, to count: Int) {
-        let entry = self.entries[number]
-        guard unsafe entry.value == nil || Int(entry.valueCapacity) < count else { return }
-        let capacity = unsafe max(count + (entry.value == nil ? 0 : count / 2), 8)
-        let value = UnsafeMutableRawPointer.allocate(byteCount: capacity, alignment: 8)
-        if let old = unsafe entry.value {
-            unsafe value.copyMemory(from: old, byteCount: Int(entry.valueCount))
-            unsafe old.deallocate()
-            self.heldBytes -= Self.allocated(Int(entry.valueCapacity))
-        }
-        unsafe self.entries[number].value = unsafe value
         self.entries[number].valueCapacity = Int32(capacity)
         self.heldBytes += Self.allocated(capacity)
     }

@@ -100,10 +100,6 @@ package struct TieredStateStore: ~Copyable, KeyedStateStore {
         self.upper.setState(of: key, to: value, writtenAt: writtenAt)
     }
 
-    package mutating func appendState(of key: StateKey, _ value: Bytes, writtenAt: Int64) {
-        self.upper.appendState(of: key, value, writtenAt: writtenAt)
-    }
-
     package mutating func removeState(of key: StateKey) { self.upper.removeState(of: key) }
     package mutating func removeAll(of key: StateKey) { self.upper.removeAll(of: key) }
 

@@ -1,9 +1,11 @@
 internal import Columns
 internal import ConnectorKit
 internal import Engine
+internal import Platform
 internal import QueryEngine
 internal import QueryExecution
 internal import QueryPlan
+internal import Storage
 internal import StreamFormats
 internal import StreamOperators
 internal import StreamQuery
@@ -130,7 +132,8 @@ struct QueryExtension: StreamExtension, JoiningExtension {
             parallelism: self.resources.parallelism,
             memoryBytes: memoryBytes,
             batch: OperatorContext(memory: MemoryBudget(limitBytes: memoryBytes, threadCount: 1), spill: self.spill)
-        ) { [directory = self.resources.spillDirectory] in try DiskScratchFile(directory: directory) }
+        ) { [directory = self.resources.spillDirectory] in try DiskScratchFile(disk: LocalDisk(), directory: directory)
+        }
     }
 }
 

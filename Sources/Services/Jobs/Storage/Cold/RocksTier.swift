@@ -8,7 +8,7 @@ private import Synchronization
 /// durability.
 package final class RocksTier: ColdTier {
     private let scratch: any ScratchSpace
-    private let directory: String
+    package let directory: String
     private let library = Mutex<RocksLibrary?>(nil)
 
     /// Creates a tier that puts each database in its own subdirectory of `directory`.

@@ -5,6 +5,7 @@ internal import Environment
 internal import Platform
 internal import QueryExecution
 internal import RowState
+internal import Storage
 internal import StreamOperators
 internal import StreamQuery
 
@@ -148,13 +149,8 @@ final class QueryStageOperator: ExternalOperator {
     // MARK: State
 
     func freeze(_ checkpoint: Int64) throws(EngineError) -> [StatePiece] {
-        try self.errors.catching { () throws(QueryError) in try self.operation.freeze(checkpoint) }.map { piece in
-            StatePiece(
-                name: piece.name,
-                id: PieceID(checkpoint: piece.checkpoint, index: piece.index),
-                keyCount: piece.keyCount,
-                content: piece.content.map { FrozenRows(content: $0) }
-            )
+        try self.errors.catching { () throws(QueryError) in try self.operation.freeze(checkpoint) }.map {
+            StatePiece($0)
         }
     }
 
@@ -165,15 +161,7 @@ final class QueryStageOperator: ExternalOperator {
     }
 
     func finishRestoring(keeping pieces: [StatePiece]) throws(EngineError) {
-        let kept = pieces.map {
-            RowStatePiece(
-                name: $0.name,
-                checkpoint: $0.id.checkpoint,
-                index: $0.id.index,
-                keyCount: $0.keyCount,
-                content: nil
-            )
-        }
+        let kept = pieces.map { RowStatePiece($0) }
         try self.errors.catching { () throws(QueryError) in try self.operation.finishRestoring(keeping: kept) }
     }
 
@@ -190,13 +178,6 @@ final class QueryStageOperator: ExternalOperator {
     }
 
     var rejectedExamples: [RejectedRecord] { self.examples.records }
-}
-
-/// The frozen rows of an operator as the content of a checkpoint.
-private struct FrozenRows: FrozenState {
-    let content: any FrozenRowState
-
-    func encode(_ write: ([UInt8]) throws -> Void) throws { try self.content.encode(write) }
 }
 
 /// A converter of the errors of a query into those of the engine, with their position in the SQL text.

@@ -57,11 +57,7 @@ struct ExternalStage: StageOperator {
             self.restoring = chunks
             return true
         }
-        let pieces = chunks.pieces.map { piece in
-            let id = PieceID(checkpoint: piece.checkpoint, index: piece.index)
-            return StatePiece(name: piece.name, id: id, keyCount: Int(piece.keyCount), content: nil)
-        }
-        try self.operation.finishRestoring(keeping: pieces)
+        try self.operation.finishRestoring(keeping: chunks.pieces.map { StatePiece($0) })
         return false
     }
 

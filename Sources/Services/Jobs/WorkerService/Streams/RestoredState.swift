@@ -103,6 +103,14 @@ package struct RestoredState: Sendable {
     }
 }
 
+extension StatePiece {
+    /// Creates a reference to a piece that a checkpoint contains.
+    init(_ piece: CheckpointManifest.Piece) {
+        let id = PieceID(checkpoint: piece.checkpoint, index: piece.index)
+        self.init(name: piece.name, id: id, keyCount: Int(piece.keyCount), content: nil)
+    }
+}
+
 /// The chunks that a subtask must read from a checkpoint.
 struct RestoredChunks {
     /// The pieces that the subtask's later checkpoints may refer to.
@@ -155,10 +163,7 @@ struct RestoringKeys {
             try stage.restore(next.chunk)
             return true
         }
-        for piece in self.chunks.pieces {
-            let id = PieceID(checkpoint: piece.checkpoint, index: piece.index)
-            try stage.noteStored(id, name: piece.name, keyCount: Int(piece.keyCount))
-        }
+        try stage.finishRestoring(keeping: self.chunks.pieces.map { StatePiece($0) })
         return false
     }
 }
@@ -171,10 +176,7 @@ struct AwaitedPieces: LazilyRestoredState {
 
     init(of owner: StateOwner, in manifest: CheckpointManifest, of store: any CheckpointStore) {
         self.reader = CheckpointReader(of: owner, in: manifest, of: store)
-        self.pieces = manifest.pieces.filter { $0.owner == owner }.map { piece in
-            let id = PieceID(checkpoint: piece.checkpoint, index: piece.index)
-            return StatePiece(name: piece.name, id: id, keyCount: Int(piece.keyCount), content: nil)
-        }
+        self.pieces = manifest.pieces.filter { $0.owner == owner }.map { StatePiece($0) }
     }
 
     mutating func next(

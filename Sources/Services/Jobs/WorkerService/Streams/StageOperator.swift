@@ -196,13 +196,14 @@ struct KeyedOperator: StageOperator, ~Copyable {
         findings.takenCount = Int64(self.stage.takenCount)
         findings.nilKeyCount = Int64(self.stage.nilKeyCount)
         findings.steps = self.output.flow
+        let store = self.stage.storeMetrics
         return StageMetrics(
             firings: self.stage.firingCount,
             late: self.stage.lateCount,
             rejected: self.stage.rejectedCount + self.output.rejectedCount,
-            spills: self.stage.spills,
-            bytes: (self.stage.stateBytes, self.stage.spilledBytes),
-            keyCount: self.stage.keyCount,
+            spills: store.spills,
+            bytes: (store.memoryBytes, store.diskBytes),
+            keyCount: store.keyCount,
             findings: findings
         )
     }

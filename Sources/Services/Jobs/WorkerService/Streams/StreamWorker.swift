@@ -276,7 +276,15 @@ package final class StreamWorker: StreamExecution {
             form: self.form(after: number),
             tables: tables,
             cold: self.endpoints.cold
-        )
+        ) {
+            RowJoinStore(
+                subtask: index,
+                parallelism: self.stream.parallelism,
+                budgetBytes: self.stream.stateBytesLimit,
+                disk: LocalDisk(),
+                directory: self.endpoints.cold?.directory
+            )
+        }
         let restoring = try self.restore(&stage, number, index)
         var outlets = SinkWriters(self.wakeup(index))
         let output: any KeyedOutput

@@ -1,24 +1,22 @@
-internal import Environment
-internal import Platform
+package import Environment
 internal import RowState
 
 /// An unnamed file to which an operator spills its state.
 ///
 /// It is deleted even if the process is killed.
-final class DiskScratchFile: ScratchFile {
+package final class DiskScratchFile: ScratchFile {
     private struct Truncated: Error, CustomStringConvertible {
         var description: String { "the file of spilled state is shorter than the data that was written to it" }
     }
 
     private let file: any DiskFile
 
-    init(directory: String) throws(EnvironmentError) {
-        let disk = LocalDisk()
+    package init(disk: any Disk, directory: String) throws(EnvironmentError) {
         try disk.createDirectory(directory)
         self.file = try disk.createUnnamedFile(in: directory)
     }
 
-    func read(into bytes: UnsafeMutableRawBufferPointer, at offset: Int64) throws {
+    package func read(into bytes: UnsafeMutableRawBufferPointer, at offset: Int64) throws {
         var filled = 0
         while filled < bytes.count {
             let rest = unsafe UnsafeMutableRawBufferPointer(rebasing: bytes[filled...])
@@ -28,7 +26,7 @@ final class DiskScratchFile: ScratchFile {
         }
     }
 
-    func write(_ bytes: UnsafeRawBufferPointer, at offset: Int64) throws {
+    package func write(_ bytes: UnsafeRawBufferPointer, at offset: Int64) throws {
         try unsafe self.file.write(bytes, at: offset)
     }
 }

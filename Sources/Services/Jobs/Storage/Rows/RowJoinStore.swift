@@ -1,0 +1,253 @@
+package import Engine
+package import Environment
+internal import RowState
+
+/// The buffered records of an interval join, as ordered entries of a `RowStateStore`.
+///
+/// An entry key is a *prefix*, which consists of a byte for the side and the event time, followed by a sequence number
+/// that records the order of arrival. Numbers are big-endian, and the sign bit of the time is inverted. Each prefix has
+/// a timer for its expiry, whose key is the record's key followed by the prefix. The header of a checkpoint is the last
+/// sequence number.
+package final class RowJoinStore: JoinStore {
+    /// A record that a scan has found.
+    private struct Match {
+        let sequence: UInt64
+        let time: Int64
+
+        /// The position of the record in `copies`, which is empty if the record must be read again.
+        let copy: Range<Int32>
+    }
+
+    private static var prefixBytes: Int { 9 }
+    private static var timersPerStep: Int { 256 }
+
+    private let rows: RowStateStore
+    private let cursor: RowCursor
+    private var lastSequence: UInt64 = 0
+
+    /// The selected key, followed by entry keys.
+    private var key = ByteBuffer()
+    private var keyBytes = 0
+    private var hash: UInt64 = 0
+
+    /// The number of matches that are sorted at a time.
+    ///
+    /// If a record has more, its range is scanned again for each further group.
+    private let matchLimit: Int
+    private var matches: [Match] = []
+    private var nextIndex = 0
+
+    /// The range of the current iteration, and whether it has matches after those in `matches`.
+    private var range: (isRight: Bool, times: ClosedRange<Int64>) = (false, 0...0)
+    private var hasMore = false
+
+    /// The number of bytes that a scan copies, which saves a lookup for each of these matches.
+    private let copyLimit: Int
+    private var copies = ByteBuffer()
+
+    /// Creates an empty store that spills to `directory` beyond `budgetBytes`, or never if `directory` is nil.
+    package init(subtask: Int, parallelism: Int, budgetBytes: Int, disk: any Disk, directory: String?) {
+        // An eighth of the budget is reserved for the matches of one record.
+        self.matchLimit = min(max(budgetBytes / 512, 64), 1 << 22)
+        self.copyLimit = min(budgetBytes / 32, 16 << 20)
+        self.rows = RowStateStore(
+            subtask: subtask,
+            parallelism: parallelism,
+            budgetBytes: directory == nil ? .max : budgetBytes / 8 * 7
+        ) { try DiskScratchFile(disk: disk, directory: directory ?? "") }
+        self.cursor = RowCursor(self.rows)
+    }
+
+    package var metrics: StoreMetrics {
+        var spills = StateSpills()
+        (spills.tables, spills.bytes) = self.rows.writes
+        return StoreMetrics(
+            keyCount: self.rows.keyCount,
+            memoryBytes: self.rows.memoryBytes,
+            diskBytes: self.rows.diskBytes,
+            spills: spills
+        )
+    }
+
+    // MARK: Keys
+
+    package func prefetch(_ hashes: [UInt64]) {
+        unsafe hashes.withUnsafeBufferPointer { unsafe self.rows.prefetch($0) }
+    }
+
+    package func select(_ key: Bytes, hash: UInt64) {
+        self.key.removeAll()
+        self.key.append(key)
+        (self.keyBytes, self.hash) = (key.count, hash)
+    }
+
+    private var selected: RowKey { unsafe RowKey(self.bytes(0, self.keyBytes), hash: self.hash) }
+
+    private func bytes(_ start: Int, _ count: Int) -> UnsafeRawBufferPointer {
+        unsafe UnsafeRawBufferPointer(start: self.key.bytes.start + start, count: count)
+    }
+
+    private func appendPrefix(isRight: Bool, time: Int64) {
+        self.key.append(isRight ? 1 : 0)
+        self.key.append(littleEndian: (time ^ .min).byteSwapped)
+    }
+
+    /// Returns an entry key of the selected key, which is valid until `key` changes.
+    private func entry(isRight: Bool, time: Int64, sequence: UInt64) -> UnsafeRawBufferPointer {
+        self.key.truncate(to: self.keyBytes)
+        self.appendPrefix(isRight: isRight, time: time)
+        self.key.append(littleEndian: sequence.byteSwapped)
+        return unsafe self.bytes(self.keyBytes, Self.prefixBytes + 8)
+    }
+
+    // MARK: Records
+
+    package func add(_ record: JoinRecord, expiry: Int64) throws(SpillError) {
+        self.lastSequence &+= 1
+        let entry = unsafe self.entry(isRight: record.isRight, time: record.time, sequence: self.lastSequence)
+        do {
+            unsafe try self.rows.put(self.selected, entry, UnsafeRawBufferPointer(record.encoding.buffer))
+            unsafe try self.rows.setTimer(
+                RowKey(self.bytes(0, self.keyBytes + Self.prefixBytes), hash: self.hash),
+                at: expiry
+            )
+        } catch {
+            throw SpillError(error)
+        }
+    }
+
+    package func removeAll() throws(SpillError) {
+        do { unsafe try self.rows.removeAll(self.selected) } catch { throw SpillError(error) }
+    }
+
+    package func dropSome(upTo time: Int64) throws(SpillError) -> Bool {
+        do throws(RowStateError) {
+            for _ in 0..<Self.timersPerStep {
+                guard let timer = try self.rows.popTimer(through: time)?.key else { return false }
+                let keyBytes = unsafe timer.bytes.count - Self.prefixBytes
+                guard keyBytes >= 0, let start = unsafe timer.bytes.baseAddress else { throw .invalidJoinEntry }
+                unsafe self.select(
+                    Bytes(start: start.assumingMemoryBound(to: UInt8.self), count: keyBytes),
+                    hash: timer.hash
+                )
+                let isRight = unsafe timer.bytes[keyBytes] != 0
+                let last = unsafe self.entry(isRight: isRight, time: Self.time(at: start + keyBytes), sequence: .max)
+                unsafe try self.rows.removeAll(self.selected, from: self.bytes(keyBytes, Self.prefixBytes), to: last)
+            }
+            return true
+        } catch {
+            throw SpillError(error)
+        }
+    }
+
+    private static func time(at prefix: UnsafeRawPointer) -> Int64 {
+        unsafe Int64(bigEndian: prefix.loadUnaligned(fromByteOffset: 1, as: Int64.self)) ^ .min
+    }
+
+    // MARK: Matches
+
+    package func findMatches(isRight: Bool, times: ClosedRange<Int64>) throws(SpillError) {
+        self.range = (isRight, times)
+        do { try self.scan(after: 0) } catch { throw SpillError(error) }
+    }
+
+    /// Collects the matches that were the first to arrive after the record with the given sequence number.
+    private func scan(after first: UInt64) throws(RowStateError) {
+        self.key.truncate(to: self.keyBytes)
+        self.appendPrefix(isRight: self.range.isRight, time: self.range.times.lowerBound)
+        self.appendPrefix(isRight: self.range.isRight, time: self.range.times.upperBound + 1)
+        unsafe self.cursor.open(
+            self.selected,
+            from: self.bytes(self.keyBytes, Self.prefixBytes),
+            to: self.bytes(self.keyBytes + Self.prefixBytes, Self.prefixBytes)
+        )
+        self.matches.removeAll(keepingCapacity: true)
+        self.copies.removeAll()
+        self.nextIndex = 0
+        var last = UInt64.max
+        var isSorted = true
+        while try self.cursor.next() {
+            let (entry, value) = unsafe (self.cursor.entry, self.cursor.value)
+            guard entry.count == Self.prefixBytes + 8, let start = entry.baseAddress else { throw .invalidJoinEntry }
+            let sequence = unsafe UInt64(
+                bigEndian: start.loadUnaligned(fromByteOffset: Self.prefixBytes, as: UInt64.self)
+            )
+            guard sequence > first, sequence < last else { continue }
+            if let previous = self.matches.last, sequence < previous.sequence { isSorted = false }
+            let offset = self.copies.count
+            if offset + value.count <= self.copyLimit { unsafe self.copy(value) }
+            let copy = Int32(offset)..<Int32(self.copies.count)
+            unsafe self.matches.append(Match(sequence: sequence, time: Self.time(at: start), copy: copy))
+            guard self.matches.count == 2 * self.matchLimit else { continue }
+            self.matches.sort { $0.sequence < $1.sequence }
+            last = self.matches[self.matchLimit].sequence
+            self.matches.removeLast(self.matchLimit)
+        }
+        if !isSorted { self.matches.sort { $0.sequence < $1.sequence } }
+        self.hasMore = last != .max
+    }
+
+    private func copy(_ value: UnsafeRawBufferPointer) {
+        guard let start = value.baseAddress else { return }
+        unsafe self.copies.append(Bytes(start: start.assumingMemoryBound(to: UInt8.self), count: value.count))
+    }
+
+    package func nextMatch() throws(SpillError) -> JoinRecord? {
+        do throws(RowStateError) {
+            if self.hasMore, self.nextIndex == self.matches.count, let last = self.matches.last {
+                try self.scan(after: last.sequence)
+            }
+            guard self.nextIndex < self.matches.count else { return nil }
+            let (match, isRight) = (self.matches[self.nextIndex], self.range.isRight)
+            self.nextIndex += 1
+            guard match.copy.isEmpty else {
+                let encoding = self.copies.slice(Int(match.copy.lowerBound), Int(match.copy.upperBound))
+                return JoinRecord(isRight: isRight, time: match.time, encoding: encoding)
+            }
+            let entry = unsafe self.entry(isRight: isRight, time: match.time, sequence: match.sequence)
+            guard let value = unsafe try self.rows.get(self.selected, entry), let start = value.baseAddress else {
+                throw .invalidJoinEntry
+            }
+            let encoding = unsafe Bytes(start: start.assumingMemoryBound(to: UInt8.self), count: value.count)
+            return JoinRecord(isRight: isRight, time: match.time, encoding: encoding)
+        } catch {
+            throw SpillError(error)
+        }
+    }
+
+    // MARK: Checkpoints
+
+    package func freeze(_ checkpoint: Int64, firstIndex: Int) throws(SpillError) -> [StatePiece] {
+        let header = unsafe withUnsafeBytes(of: self.lastSequence.bigEndian) { unsafe Array($0) }
+        do {
+            return try self.rows.freeze(checkpoint, header: header, firstIndex: firstIndex).map { StatePiece($0) }
+        } catch {
+            throw SpillError(error)
+        }
+    }
+
+    package func settle(_ checkpoint: Int64, isStored: Bool) { self.rows.settle(checkpoint, isStored: isStored) }
+
+    package func restore(_ chunk: [UInt8]) throws(SpillError) {
+        do { try self.rows.restore(chunk) } catch { throw SpillError(error) }
+    }
+
+    package func finishRestoring(keeping pieces: [StatePiece]) throws(SpillError) {
+        for header in self.rows.restoredHeaders {
+            self.lastSequence = max(self.lastSequence, header.reduce(0) { $0 << 8 | UInt64($1) })
+        }
+        do { try self.rows.finishRestoring(keeping: pieces.map { RowStatePiece($0) }) } catch {
+            throw SpillError(error)
+        }
+    }
+}
+
+extension RowStateError {
+    fileprivate static var invalidJoinEntry: Self { .damaged("the state of a join has an invalid entry") }
+}
+
+extension SpillError {
+    fileprivate init(_ error: RowStateError) {
+        self.init({ if case .damaged = error { .corrupt } else { .failed } }(), error.description)
+    }
+}
