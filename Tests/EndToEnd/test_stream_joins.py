@@ -9,6 +9,7 @@ import subprocess
 import sys
 import tarfile
 import tempfile
+import time
 
 import harness
 import nodes
@@ -91,6 +92,22 @@ class StreamJoins(harness.WithDirectory):
 
         # The pairs of a right record are in the order in which its left records arrived.
         self.assertEqual(sorted(written(folder), key=lambda pair: pair[1]), expected(folder))
+
+
+class IdleSources(harness.WithDirectory):
+    def test_the_output_of_a_keyed_stage_is_not_late_after_an_idle_period(self):
+        program = self.write("idle.fl", """(define-stream-processor counts :source (distributed-files "events.jsonl" :follow true)
+          :time :ts :watermark (bounded-out-of-orderness 0) :idle-after "20 ms"
+          (process :key (on-event (lambda (event) (emit event))))
+          (window (tumbling-window 1000) (group-by :padding (aggregate :count (count)))))""")
+        append(self.directory, "events", [(0, 0, 0)])
+        command = [harness.WEIR, "run", program, "--parallelism", "4", "--until-idle", "1500ms", "--drain"]
+        with subprocess.Popen(command, cwd=self.directory, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as stream:
+            for first in [1, 201]:
+                time.sleep(0.7)
+                append(self.directory, "events", [(n, n % 50, 100 * n) for n in range(first, first + 200)])
+            output, notes = stream.communicate(timeout=60)
+        self.assertEqual(sum(json.loads(line)["count"] for line in output.splitlines()), 401, notes)
 
 
 def record(folder, name):

@@ -9,11 +9,17 @@ package struct ChannelClock: Sendable {
     }
 
     private var channels: [Channel]
+    private let waitsForIdle: Bool
     package private(set) var current = WatermarkTracker.none
 
-    package init(channelCount: Int) {
+    /// Creates a clock.
+    ///
+    /// If `waitsForIdle` is set, idle channels also hold the watermark back. The subtasks of an upstream stage require
+    /// this: they all follow the same sources, so the first to resume would make the results of the others late.
+    package init(channelCount: Int, waitsForIdle: Bool = false) {
         precondition(channelCount >= 1, "a subtask must have at least one channel")
         self.channels = Array(repeating: Channel(), count: channelCount)
+        self.waitsForIdle = waitsForIdle
     }
 
     /// Updates a channel's watermark, marks the channel as active, and returns the combined watermark.
@@ -51,7 +57,7 @@ package struct ChannelClock: Sendable {
     package var isFullyIdle: Bool { self.channels.allSatisfy(\.isIdle) }
 
     private mutating func update() -> Int64 {
-        let active = self.channels.lazy.filter { !$0.isIdle }.map(\.watermark)
+        let active = self.channels.lazy.filter { [waitsForIdle] in waitsForIdle || !$0.isIdle }.map(\.watermark)
         // The final watermark of a channel that has ended does not apply to the other channels.
         let idle = self.channels.lazy.map(\.watermark).filter { $0 != WatermarkTracker.end }
         if let reached = active.min() ?? idle.max() { self.current = max(self.current, reached) }

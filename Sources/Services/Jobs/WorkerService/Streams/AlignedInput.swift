@@ -48,13 +48,20 @@ struct AlignedInput {
     private var takenNumber = Int64.min
 
     /// Creates an input whose elements are counted by `meter`.
-    init(_ inbox: StreamInbox, meter: SubtaskMeter = SubtaskMeter(), ports: PortClock? = nil, alignsTicks: Bool = false)
-    {
+    ///
+    /// `followsStage` is true if the senders in a chain are the subtasks of a stage and not of the source.
+    init(
+        _ inbox: StreamInbox,
+        meter: SubtaskMeter = SubtaskMeter(),
+        ports: PortClock? = nil,
+        followsStage: Bool = false,
+        alignsTicks: Bool = false
+    ) {
         self.alignsTicks = alignsTicks
         self.ports = ports
         self.inbox = inbox
         self.meter = meter
-        self.clock = ChannelClock(channelCount: inbox.channelCount)
+        self.clock = ChannelClock(channelCount: inbox.channelCount, waitsForIdle: followsStage)
         self.ended = Array(repeating: false, count: inbox.channelCount)
         self.aligned = self.ended
         self.ticks = Array(repeating: .min, count: inbox.channelCount)

@@ -42,6 +42,7 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
         stage: consuming Stage,
         inbox: StreamInbox,
         ports: PortClock? = nil,
+        followsStage: Bool = false,
         outcomes: CheckpointOutcomes,
         outlets: SinkWriters,
         lastNumber: Int64,
@@ -55,6 +56,7 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
             inbox,
             meter: wiring.counters.meter(slot: slot),
             ports: ports,
+            followsStage: followsStage,
             alignsTicks: wiring.alignsTicks
         )
         self.outcomes = outcomes

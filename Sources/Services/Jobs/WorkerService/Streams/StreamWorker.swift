@@ -350,6 +350,7 @@ package final class StreamWorker: StreamExecution {
             stage: stage,
             inbox: self.channels.inbox(number, index),
             ports: self.makePorts(of: number),
+            followsStage: number > 0,
             outcomes: self.outcomes(number, index),
             outlets: outlets,
             lastNumber: self.begin.lastNumber,
