@@ -127,6 +127,7 @@ extension StreamRunner {
         let now = self.job.now
         self.job.state.withLock { state in
             state.checkpoint = (number, now - began, 0, now)
+            state.checkpointProblem = nil
             state.metrics.completedCheckpoints += 1
         }
         self.deliver(outputs, checkpoint: number)
