@@ -52,7 +52,7 @@ package struct KeyValueCommand: Hashable, Sendable {
         static let set: UInt8 = 1
         static let remove: UInt8 = 2
 
-        /// A prefix that is followed by a fingerprint and a command with one of the other tags.
+        /// A wrapper tag that is followed by a request fingerprint and then by a command with one of the other tags.
         static let fingerprinted: UInt8 = 3
     }
 

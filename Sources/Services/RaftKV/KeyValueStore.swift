@@ -21,7 +21,7 @@ package struct KeyValueStore: StateMachine {
 
     /// The maximum total size of keys and values.
     ///
-    /// A write that would exceed it is refused.
+    /// A write that would exceed it is rejected.
     package static let storeBytesLimit = 8 << 30
 
     /// The maximum number of outcomes that are retained to deduplicate retried requests.
@@ -97,8 +97,8 @@ package struct KeyValueStore: StateMachine {
 
     /// Evaluates a ``KeyValueQuery``.
     ///
-    /// A value query returns the version followed by the value, or no bytes if the key does not exist. An items query
-    /// returns a ``KeyValuePage``.
+    /// A value query returns the version followed by the value, or an empty array if the key does not exist. An items
+    /// query returns a ``KeyValuePage``.
     package func reply(_ query: [UInt8]) -> [UInt8] {
         switch KeyValueQuery(query) {
         case .value(let key): self.reply(for: key)

@@ -10,7 +10,7 @@ struct RememberedOutcomes: Sendable {
 
     private var entries: [IdempotencyKey: Entry] = [:]
 
-    /// A map from each fingerprint's idempotency key to the request that used that key.
+    /// A map from the idempotency key in each fingerprint to the request that first used that key.
     private var owners: [IdempotencyKey: IdempotencyKey] = [:]
 
     /// The requests in order of arrival.
@@ -50,7 +50,9 @@ struct RememberedOutcomes: Sendable {
         if let fingerprint { self.owners[fingerprint.key] = request }
     }
 
-    /// Writes the entries, oldest first; each has a flag and an optional fingerprint if ``hasFingerprints`` is true.
+    /// Writes the entries, oldest first.
+    ///
+    /// If ``hasFingerprints`` is true, each entry includes a flag and an optional fingerprint.
     func append(to writer: inout ByteWriter) {
         for place in self.order.indices {
             let request = self.order[(self.oldest + place) % self.order.count]

@@ -4,7 +4,7 @@ package import Telemetry
 
 /// The services that the hosting process provides to actors.
 package struct ActorContext: Sendable {
-    /// The callback that receives the lines that actors print and log, once their turn has committed.
+    /// The callback that receives an actor's printed output and log lines after its turn commits.
     ///
     /// It is called from any thread and must return immediately.
     let notify: @Sendable (ActorStep.Line) -> Void
@@ -24,14 +24,14 @@ package struct ActorContext: Sendable {
     /// This is nil if this process runs all transient actors.
     package var transmit: (@Sendable (_ frame: [UInt8], _ node: UInt32) -> Void)?
 
-    /// The eventually consistent data of this process.
+    /// This process's replica of the eventually consistent data.
     package var eventual: (any EventualStore)?
 
-    /// Whether other nodes may have started the actors before this node, in which case some actors are about to move
-    /// here.
+    /// Whether this node joined late, so that the actors may already be running on other nodes and some are about to
+    /// migrate here.
     package var isLate = false
 
-    /// The host that starts the program's tasks and performs the external calls of clauses and tasks.
+    /// The host that starts the program's tasks and performs external calls for message handlers and tasks.
     package var environment: (any TaskHosting)?
 
     package init(notify: @escaping @Sendable (ActorStep.Line) -> Void) { self.notify = notify }
@@ -45,7 +45,7 @@ package struct ActorContext: Sendable {
 package struct ActorMetrics: Sendable {
     package internal(set) var messageCount = 0
 
-    /// The number of messages that failed or matched no clause.
+    /// The number of messages that failed or matched no handler clause.
     package internal(set) var refusalCount = 0
 
     /// The number of actor turns that were discarded because the data they read had changed.

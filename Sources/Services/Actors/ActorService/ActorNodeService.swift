@@ -10,20 +10,20 @@ internal import Platform
 internal import Synchronization
 package import Telemetry
 
-/// A service that runs this node's share of the actors of every program whose job has not ended.
+/// A service that runs this node's share of the actors for all active jobs.
 ///
 /// Isolation: any thread.
 package final class ActorNodeService: NodeService, DataFollower {
     package typealias Compiler = @Sendable (ActorProgram) throws -> (actors: CompiledActors, limits: MachineLimits)
 
     private struct State {
-        /// The cluster's programs that have actors, by program name.
+        /// The stored rows of all programs that define actors, by program name.
         var programs: [String: DataStore.Row] = [:]
 
         /// The version of the last log entry processed, or nil if none has been processed yet.
         var seen: UInt64?
 
-        /// The jobs that have not ended.
+        /// The IDs of the active jobs.
         var jobs: Set<UInt64> = []
 
         /// The node's incarnation, as reported by ``DataPlaces``.
@@ -38,11 +38,11 @@ package final class ActorNodeService: NodeService, DataFollower {
 
         /// The node incarnation that this host belongs to.
         ///
-        /// In-memory actor state ends with the incarnation, because watchers have been notified of the loss and
+        /// In-memory actor state ends with the incarnation, because by then watchers have been notified of the loss and
         /// replacement actors have started.
         let incarnation: UInt64?
 
-        /// The version of the program row that the host runs.
+        /// The row version of the stored program that this host runs.
         let version: UInt64
 
         /// The running actors, or nil if this node cannot run the program.
@@ -75,7 +75,7 @@ package final class ActorNodeService: NodeService, DataFollower {
 
     /// Creates the service.
     ///
-    /// `output` receives the lines that a job's actors print and log.
+    /// `output` receives the printed output and log lines of a job's actors.
     package init(
         node: ClusterNode,
         data: ClusterDataLog,
@@ -95,7 +95,7 @@ package final class ActorNodeService: NodeService, DataFollower {
         self.outbox = FrameOutbox(node)
         self.thread = try WorkThread(name: "weir-actors")
         data.add(self)
-        // Released versions address actor messages to the store's message kind, which the store itself does not use.
+        // Earlier releases send actor messages with the store's message kind, which the store itself does not use.
         node.post { $0.attach(self, observing: nil, receiving: .data) }
     }
 
@@ -112,7 +112,7 @@ package final class ActorNodeService: NodeService, DataFollower {
         for host in hosts.values { host.system?.close() }
     }
 
-    /// Sets the jobs that have not ended.
+    /// Sets the active jobs.
     package func follow(_ jobs: Set<UInt64>) {
         let isNew = self.state.withLock { state in
             defer { state.jobs = jobs }

@@ -11,7 +11,7 @@ package struct ActorProgram: Hashable, Sendable {
         let name: String
         let range: SourceRange
 
-        /// The option values, encoded by ``OptionValues``.
+        /// The values of the program's options, encoded by ``OptionValues``.
         let values: [UInt8]
     }
 
@@ -67,12 +67,12 @@ package struct ActorProgram: Hashable, Sendable {
         self.source == other.source && self.progress >= other.progress
     }
 
-    /// The progress of evaluating the program's top level.
+    /// How far the program's top-level code has been evaluated.
     ///
-    /// The first definition covers all functions, and its range is that of the next form to evaluate.
+    /// The first definition covers all functions, and its source range marks the next form to evaluate.
     private var progress: (Int, Int) { (self.definitions.count, self.definitions.first?.range.start ?? 0) }
 
-    /// A revision number that increases whenever the program's top level adds definitions.
+    /// A revision number that increases whenever the program's top-level code adds definitions.
     package var revision: Int64 { Int64(self.progress.0) << 32 | Int64(self.progress.1) }
 
     package var sourceFile: SourceFile { SourceFile(name: self.sourceName, bytes: self.source) }
@@ -125,7 +125,7 @@ package struct ActorProgram: Hashable, Sendable {
         writer.write(self.outlines) { outline, writer in outline.write(to: &writer) }
         writer.write(self.outlines) { outline, writer in writer.write(outline.isDurable) }
         writer.write(self.outlines) { outline, writer in writer.write(outline.placement?.rawValue ?? "") }
-        // Older versions reject further bytes, but they cannot run services either.
+        // Older versions reject trailing bytes, but they cannot run services either.
         if !self.services.isEmpty { writer.write(self.services) { name, writer in writer.write(name) } }
         return writer.bytes
     }

@@ -26,14 +26,14 @@ package final class ActorSystem: DataFollower {
 
         /// The version of the running program.
         ///
-        /// `newestVersion` is the newest version in the log.
+        /// `newestVersion` is the latest program version in the log.
         var version: UInt64 = 0
         var newestVersion: UInt64 = 0
 
         /// The system for transient actors, or nil if all actors are durable.
         var transients: TransientSystem?
 
-        /// The membership from which ``homes`` was computed, or nil if it must be recomputed.
+        /// The cluster membership from which ``homes`` was computed, or nil if it must be recomputed.
         var places: DataPlaces?
         var homes = TransientPlacement.alone
         var nodeNames: [String: ReplicaID] = [:]
@@ -41,10 +41,10 @@ package final class ActorSystem: DataFollower {
         /// The queue of prepared actor turns that are waiting for a thread.
         var turns: [TurnScheduler.Turn] = []
 
-        /// The idle threads.
+        /// The indices of the idle threads.
         var idle: [Int] = []
 
-        /// Whether a call to `changed` has been requested from the log and is still pending.
+        /// Whether a requested `changed` callback from the log is still pending.
         var isShowing = false
         var isClosed = false
 
@@ -63,18 +63,18 @@ package final class ActorSystem: DataFollower {
     private let marks: StepMarks?
     private let state: Mutex<State>
 
-    /// One wakeup for each thread.
+    /// The wakeup signals, one for each thread.
     private let wakeups: [Wakeup]
     private let workers = Mutex<PinnedThreads?>(nil)
 
     /// The maximum number of turns to prepare in advance.
     ///
-    /// More would be stale by the time they ran.
+    /// Additional turns would be stale by the time they ran.
     private static let preparedLimit = 64
 
-    /// The maximum number of turns that a thread takes and commits together.
+    /// The maximum number of turns that a thread runs and commits as one batch.
     ///
-    /// It commits earlier once `batchTime` has elapsed.
+    /// The thread commits a smaller batch if `batchTime` elapses first.
     private static let batchLimit = 16
     private static let batchTime = Duration.milliseconds(1)
 
@@ -87,8 +87,8 @@ package final class ActorSystem: DataFollower {
     /// no leader.
     private static let pause = Duration.milliseconds(100)
 
-    /// The delay before reporting blocked actors, because a new version of the program or more definitions may be about
-    /// to arrive.
+    /// The grace period before blocked actors are reported, because a new program version or the missing definitions
+    /// may arrive shortly.
     private static let timeout = Duration.seconds(1)
     private static let obstaclesLimit = 100
 
@@ -121,7 +121,7 @@ package final class ActorSystem: DataFollower {
         self.clock = clock
         self.entropy = entropy
         self.context = context
-        // If the disk is full, actors run without step marks.
+        // If the disk is full, actors run without the file that records their current message.
         self.marks = context.directory.flatMap { try? StepMarks(of: program, in: $0, threadCount: threadCount) }
         self.state = Mutex(State(scheduler: TurnScheduler(program: program)))
         self.wakeups = (0..<threadCount).map { _ in Wakeup() }
@@ -253,7 +253,7 @@ package final class ActorSystem: DataFollower {
 
     // MARK: Threads
 
-    /// The private state of a worker thread.
+    /// The thread-local state of a worker.
     private struct Worker: ~Copyable {
         let thread: Int
         let actors: CompiledActors
@@ -396,7 +396,7 @@ package final class ActorSystem: DataFollower {
                 state.scheduler.ended(turn, outcome, beganAt: begin)
             }
         case .full:
-            // Space may be freed later, and nothing is lost in the meantime.
+            // Storage may be freed later, and no message is lost in the meantime.
             self.noteFull()
             self.pause { self.release(turn, outcome) }
         default: self.pause { self.release(turn, nil) }

@@ -1,7 +1,7 @@
 /// An encoded `ActorFrame` that is addressed to the actors of a specific job.
 ///
-/// Nodes switch to the next version of a program at different times. The new version must not connect to the old
-/// version on another node, because it would mistake that node's later switch for a node failure. A rejected frame is
+/// Nodes switch to the next version of a program at different times. The new version must not connect to a node that
+/// still runs the old version, because it would mistake that node's upgrade for a failure. A rejected frame is
 /// retransmitted.
 struct JobFrame {
     let job: UInt64
@@ -25,7 +25,7 @@ struct JobFrame {
 extension JobFrame {
     /// Decodes a job frame.
     ///
-    /// Returns nil for a plain frame, which nodes send while any node in the cluster runs an earlier release.
+    /// Returns nil for a plain frame, which is the format used as long as any node runs an earlier release.
     init?(_ bytes: [UInt8]) {
         guard bytes.first == Self.marker, bytes.count >= Self.headerBytes else { return nil }
         self.job = bytes[1..<Self.headerBytes].reduce(0) { $0 << 8 | UInt64($1) }

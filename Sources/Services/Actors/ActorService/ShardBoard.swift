@@ -3,7 +3,7 @@ internal import Engine
 internal import Platform
 internal import Synchronization
 
-/// The state that the threads of a ``TransientSystem`` share, and the wakeups with which they signal each other.
+/// The shared state of a ``TransientSystem``'s threads, and the signals that they use to wake each other.
 ///
 /// Isolation: any thread. Neither the log nor a shard is called while the lock is held.
 final class ShardBoard: Sendable {
@@ -13,7 +13,7 @@ final class ShardBoard: Sendable {
         var failureNotices: FailureNoticeExecutor
         var types: [ActorType]
 
-        /// The assignment of actors to nodes, or nil until this node knows the other nodes.
+        /// The assignment of actors to nodes, or nil until this node has learned the cluster membership.
         var homes: TransientPlacement?
 
         /// The version of the last log entry processed.
@@ -34,7 +34,7 @@ final class ShardBoard: Sendable {
 
     let state: Mutex<State>
 
-    /// One wakeup for each thread that runs shards.
+    /// The wakeup signals, one for each shard worker thread.
     let wakeups: [Wakeup]
     let timer = Wakeup()
 
@@ -76,7 +76,7 @@ extension ShardBoard.State {
 
     /// Distributes a batch of messages among the shards.
     ///
-    /// The batch is dropped unless it consists of messages for the program's actors.
+    /// The batch is dropped unless all of its messages are addressed to the program's actors.
     mutating func add(_ batch: [UInt8]) {
         let shards = TransientMessage.divide(batch, for: self.types, shardCount: self.schedule.shardCount) ?? []
         for (shard, rows) in shards.enumerated() { self.schedule.add(rows, to: shard) }

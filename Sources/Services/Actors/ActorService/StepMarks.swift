@@ -10,7 +10,7 @@ struct StepMarks: Sendable {
     private let path: String
     private let words: MappedWords
 
-    /// The spacing that gives each thread its own cache line.
+    /// The number of words per thread, chosen so that each thread has its own cache line.
     private static let wordsPerThread = 8
 
     init(of program: String, in directory: String, threadCount: Int) throws(EnvironmentError) {

@@ -3,12 +3,12 @@ package import Engine
 package import FluentSyntax
 package import Telemetry
 
-/// The code of a program that this process has started to run.
+/// A version of a program's code that this process has started to run.
 package struct Deployment: Sendable {
     package let program: String
     package let job: UInt64
 
-    /// A revision number that increases whenever the program's top level adds definitions.
+    /// A revision number that increases whenever the program's top-level code adds definitions.
     package let revision: Int64
     package let actors: CompiledActors
     package let source: SourceFile
@@ -19,7 +19,7 @@ package struct Deployment: Sendable {
     package let output: @Sendable (ActorStep.Line) -> Void
 }
 
-/// A host that starts the tasks of one program and performs the external calls of its clauses and tasks.
+/// A host that starts the tasks of one program and performs external calls for its message handlers and tasks.
 package protocol TaskHosting: ServiceEnvironment {
     /// Called when the actors have started, and again whenever the program adds definitions.
     func deploy(_ deployment: Deployment)

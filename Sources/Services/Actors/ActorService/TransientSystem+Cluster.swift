@@ -21,7 +21,7 @@ extension TransientSystem {
 
     /// Applies new restart commands from the store.
     ///
-    /// The log calls this.
+    /// This is a callback from the log.
     func inspect(at store: DataStore) {
         let version = self.board.state.withLock { exchange(&$0.version, with: store.changes.newest) }
         guard let version else { return }

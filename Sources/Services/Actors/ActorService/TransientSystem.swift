@@ -23,7 +23,7 @@ package final class TransientSystem: Sendable {
 
         init(_ actors: CompiledActors, _ setting: ActorShard.Setting, seed: UInt64, source: LogCopy, board: ShardBoard)
         {
-            // Other shards must not wait for a long-running clause.
+            // A long-running message handler must not block other shards.
             self.actors = Mutex(TransientActors(actors, setting, seed: seed) { board.summon() })
             self.actors.withLock { $0.read(from: source) }
         }
@@ -39,7 +39,8 @@ package final class TransientSystem: Sendable {
     private let timer = SystemMonotonicClock()
     private let threads = Mutex<PinnedThreads?>(nil)
 
-    /// The wakeup that is signalled when the in-process client has a reply or can send more messages.
+    /// The wakeup that is signalled when a reply arrives for the in-process client or when the client can resume
+    /// sending.
     private let client = Mutex<Wakeup?>(nil)
 
     /// The number of scheduling rounds that a thread outside the pool may run.
@@ -57,7 +58,7 @@ package final class TransientSystem: Sendable {
 
     /// Creates the system and starts its threads.
     ///
-    /// `warn` is called if the store is full or refuses what the actors send.
+    /// `warn` is called if the store is full or rejects the actors' writes.
     init(
         _ actors: CompiledActors,
         _ setting: ActorShard.Setting,
@@ -123,13 +124,13 @@ package final class TransientSystem: Sendable {
     /// The monotonic time in milliseconds.
     var now: Int64 { self.timer.milliseconds }
 
-    /// Whether there is capacity for more messages from the log.
+    /// Whether the system can accept more messages from the log.
     var hasCapacity: Bool { self.board.state.withLock { $0.schedule.hasCapacity } }
 
-    /// Whether the in-process client must wait before it sends more.
+    /// Whether backpressure requires the in-process client to pause sending.
     package var isCrowded: Bool { self.board.state.withLock { $0.schedule.isCrowded } }
 
-    /// An idle token, or nil while work is pending or scheduled.
+    /// A token that identifies the current idle period, or nil while work is pending or scheduled.
     ///
     /// If two reads return the same token, no work was done between them.
     package var rest: UInt64? {
@@ -162,7 +163,7 @@ package final class TransientSystem: Sendable {
     package func send(_ message: MailboxMessage, to actor: TransientID, asking request: ActorRequest?) {
         let (row, shard) = (Signal.message(message).message(to: actor).row, actor.shard(of: self.shards.count))
         guard let request else { return self.board.change { $0.schedule.add(row, to: shard) } }
-        // A caller that sends a request usually waits next, so its thread has time to run the clause.
+        // A caller that sends a request usually waits next, so the handler can run on its thread.
         self.runBriefly { state in
             state.replies.expect(request)
             state.schedule.add(row, to: shard)
@@ -173,7 +174,7 @@ package final class TransientSystem: Sendable {
 
     /// Sends an encoded plain message to the given shard.
     ///
-    /// - Returns: False, without sending anything, if the client must wait.
+    /// - Returns: False, without sending anything, if backpressure requires the client to wait.
     package func offer(_ row: Bytes, to shard: Int) -> Bool { self.board.change { $0.schedule.offer(row, to: shard) } }
 
     /// Sends an encoded request to the given shard, and keeps its reply for ``takeReply(to:)``.
@@ -248,7 +249,8 @@ package final class TransientSystem: Sendable {
 
     package func start(_ task: TaskRequest) { self.start([task]) }
 
-    /// Adds work and wakes a thread even if one is already running, because the running thread may be in a long clause.
+    /// Adds work and wakes a thread even if one is already running, because the running thread may be running a slow
+    /// message handler.
     private func summoning(_ add: (inout ShardBoard.State) -> Void) {
         self.board.state.withLock { add(&$0) }
         self.board.summon()
@@ -277,7 +279,7 @@ package final class TransientSystem: Sendable {
         }
     }
 
-    /// Calls `add` to enqueue work, then runs that work on the caller's thread as long as it is short.
+    /// Calls `add` to enqueue work, then runs the work inline on the caller's thread if it is short.
     ///
     /// This is faster than waking another thread.
     func runBriefly(_ add: (inout ShardBoard.State) -> Void) {
@@ -396,7 +398,7 @@ package final class TransientSystem: Sendable {
         return next
     }
 
-    /// Performs the effects that need no lock.
+    /// Performs the side effects that do not require the lock.
     private func perform(_ effect: TransientActors.Effect, of shard: Int) {
         switch effect {
         case .line(let line): self.context.notify(line)

@@ -2,12 +2,12 @@ internal import ActorsCore
 internal import DataCore
 internal import Engine
 
-/// A human-readable trace of a simulation, which shows who received each message and what the result was.
+/// A human-readable simulation trace that shows the receiver and the outcome of each message.
 package struct ActorStory: Sendable {
     package struct Event: Hashable, Sendable {
         package let text: String
 
-        /// Descriptions of everything else that happened in the same step.
+        /// Descriptions of the other events in the same step.
         package let details: [String]
     }
 
@@ -25,9 +25,9 @@ package struct ActorStory: Sendable {
     package private(set) var events: [Event] = []
     private let hostCount: Int
 
-    /// The author of each log entry, by version.
+    /// The writer of each log entry, by version.
     ///
-    /// The author is also the sender of any messages that the entry added to mailboxes.
+    /// The writer is also the sender of any messages that the entry added to mailboxes.
     private var authors: [UInt64: String] = [:]
 
     init(hostCount: Int) {
@@ -38,7 +38,7 @@ package struct ActorStory: Sendable {
         self.events.append(Event(text: text, details: details))
     }
 
-    /// Records a transaction of the program's top level, committed as log entry `version`.
+    /// Records a transaction from the program's top-level code, committed as log entry `version`.
     mutating func add(_ transaction: DataTransaction, as version: UInt64, before: DataStore) {
         self.authors[version] = StoryText.program
         let actions = transaction.operations.compactMap { self.text($0, of: nil, before) }
@@ -125,7 +125,7 @@ package struct ActorStory: Sendable {
 
     /// Describes an operation, or returns nil if it is of no interest to the user.
     ///
-    /// `turn` is the turn of the actor that performs the operation, or nil if the program performs it.
+    /// `turn` is the actor turn that performs the operation, or nil if top-level code performs it.
     private func text(_ operation: DataTransaction.Operation, of turn: Turn?, _ before: DataStore) -> String? {
         switch operation {
         case .set(let key, let value, _), .replace(let key, let value): self.text(setting: key, value, of: turn, before)

@@ -9,7 +9,7 @@ final class InvariantChecker {
     private let program: String
     private var machine: ActorMachine
 
-    /// A second machine, which computes the initial states of actors while `machine` is running.
+    /// A second virtual machine, which computes the initial states of actors while `machine` is running.
     private var initialStateMachine: ActorMachine
     private var firstStates: [ActorAddress: [UInt8]] = [:]
 

@@ -15,7 +15,7 @@ extension SimulatedActors {
         _ = self.transients?.collect(called: author)
     }
 
-    /// Delivers a message or a commit outcome to an actor, which then runs until its clause ends or waits.
+    /// Delivers a message or a commit outcome to an actor, which then runs until its handler returns or suspends.
     mutating func deliver(_ choice: Int) {
         guard let transients = self.transients, transients.choiceCount > 0 else { return }
         let place = choice % transients.choiceCount
@@ -35,7 +35,7 @@ extension SimulatedActors {
         let reads = self.story?.reads(in: commit.transaction, of: self.log.store) ?? []
         var (outcome, details) = self.commit(commit.transaction, of: name)
         if case .done = outcome { details = reads + details } else { details = ["has a transaction conflict"] }
-        // Invariants must also hold between the transactions of a clause.
+        // Invariants must also hold between the transactions of a single message handler.
         self.changed()
         if self.failure == nil {
             details += self.round(of: commit.actor) { $0.take(.committed(ticket: commit.ticket, outcome, reason: "")) }
@@ -44,7 +44,7 @@ extension SimulatedActors {
         self.changed()
     }
 
-    /// Applies an event to an actor and returns a human-readable description of what the actor does.
+    /// Applies an event to an actor and returns a human-readable description of the actor's response.
     private mutating func round(of actor: TransientID?, _ event: (inout TransientActors) -> Void) -> [String] {
         guard let transients = self.transients else { return [] }
         let address = actor.map { transients.address(of: $0) }
@@ -58,7 +58,8 @@ extension SimulatedActors {
         return details
     }
 
-    /// Discards all transient actors and their messages, and notifies external callers and watchers.
+    /// Simulates a crash by discarding all transient actors and their messages, and notifies external callers and
+    /// watchers.
     mutating func loseMemory() {
         guard let lost = self.transients else { return }
         self.transients = lost.makeSuccessor()
@@ -77,7 +78,7 @@ extension SimulatedActors {
         return times.compactMap(\.self).min().map { max(0, $0 - self.log.store.time) }
     }
 
-    /// Whether there is no message to deliver.
+    /// Whether no messages are pending delivery.
     private var isQuiet: Bool {
         (self.transients?.choiceCount ?? 0) == 0
             && self.log.store.filledQueues(in: ActorAddress.space(of: self.program)).isEmpty

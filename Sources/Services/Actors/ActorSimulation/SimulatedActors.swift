@@ -11,9 +11,9 @@ internal import FluentSyntax
 /// Hosts lag behind the log, stop and restart, take over from each other, and lose commit acknowledgements. The
 /// program's invariants are checked after each change.
 ///
-/// ## Order of calls
-/// Call ``use(_:of:limits:)`` before actors receive messages. Before each of its actions, the program's top level calls
-/// ``advance(isProgramWaiting:)`` until the result allows it to continue. It calls ``finish()`` when it ends.
+/// ## Order of calls Call ``use(_:of:limits:)`` before actors receive messages. Before each action of the program's
+/// top-level code, call ``advance(isProgramWaiting:)`` until the result allows the program to continue. Call
+/// ``finish()`` when the program ends.
 package struct SimulatedActors: ~Copyable {
     /// A defect that a simulation found.
     package enum Failure: Hashable, Sendable {
@@ -21,16 +21,16 @@ package struct SimulatedActors: ~Copyable {
         ///
         /// `reason` is set if evaluating it raised an error.
         case broken(invariant: String, reason: String?)
-        /// The program waits for something that never happens.
+        /// The program is blocked forever.
         case stuck
-        /// The top level of the program fails.
+        /// The program's top-level code fails.
         case program(String)
         /// An actor appears to be in an infinite loop while handling a message.
         case endless(actor: String, steps: Int64)
     }
 
     package enum Progress: Hashable, Sendable {
-        /// The simulation made progress, but the program's top level may not continue yet.
+        /// The simulation made progress, but the program's top-level code must keep waiting.
         case moved
         /// The program may perform its next action.
         case program
@@ -43,9 +43,9 @@ package struct SimulatedActors: ~Copyable {
         var turns: [TurnScheduler.Turn] = []
         var isUp = true
 
-        /// Whether a real host would scan the log again even without new entries.
+        /// Whether a real host would rescan the log even without new entries.
         ///
-        /// That happens when a host starts or stops, a turn ends, or the actor definitions change.
+        /// A rescan follows a host starting or stopping, the end of a turn, or a change to the actor definitions.
         var needsScan = true
     }
 
@@ -54,7 +54,9 @@ package struct SimulatedActors: ~Copyable {
     /// It is high enough to prepare all of them, because a real host may start them in any order.
     private static let turnsLimit = 4_096
 
-    /// The number of changes after which a run is stopped, because programs may run forever.
+    /// The maximum number of state changes in a run.
+    ///
+    /// The limit is needed because programs may run forever.
     package static let changesLimit = 2_000
     private static let drawsLimit = 50_000
 
@@ -88,13 +90,13 @@ package struct SimulatedActors: ~Copyable {
     /// The timeout of the program's current wait, or nil if it waits indefinitely.
     private var timeout: Int64?
 
-    /// The simulation moves made so far, which can be replayed.
+    /// The moves performed so far, recorded for replay.
     package private(set) var moves: [SimulatedMove] = []
     package private(set) var failure: Failure?
 
-    /// The reason why the first failed message failed.
+    /// The error text of the first message that failed.
     ///
-    /// The program may have intended the failure.
+    /// The failure may be intentional.
     package private(set) var refusal: String?
 
     /// The trace of the run, if one was requested.
@@ -130,7 +132,7 @@ package struct SimulatedActors: ~Copyable {
     /// The simulated time in milliseconds since 1970.
     package var now: Int64 { Self.firstMoment + self.log.store.time }
 
-    /// The store as the program sees it.
+    /// The program's view of the store.
     package var store: DataStore { self.log.store }
 
     /// Whether the run should stop because it has failed or reached its length limit.
@@ -141,12 +143,12 @@ package struct SimulatedActors: ~Copyable {
     /// Whether the run was stopped at its length limit.
     package var isCut: Bool { self.failure == nil && self.isOver }
 
-    /// Advances the simulation until the program's top level may perform its next action.
+    /// Advances the simulation until the program's top-level code may perform its next action.
     package mutating func letOthersAct() {
         while self.advance(isProgramWaiting: false) == .moved {}
     }
 
-    /// Commits a transaction on behalf of the program's top level.
+    /// Commits a transaction on behalf of the program's top-level code.
     package mutating func commit(_ transaction: DataTransaction) -> DataOutcome {
         // Copying the store costs more than the transaction, so copy it only for a trace.
         let before = self.story.map { _ in self.log.store }
@@ -164,21 +166,21 @@ package struct SimulatedActors: ~Copyable {
     /// Records the given failure unless one has already been recorded.
     package mutating func fail(_ failure: Failure) { self.failure = self.failure ?? failure }
 
-    /// Runs the actors until none has work left.
+    /// Runs the actors until all are idle.
     package mutating func finish() {
         while self.advance(isProgramWaiting: true) == .moved {}
     }
 
     // MARK: Moves
 
-    /// Performs one move while the program waits with a timeout of `milliseconds`.
+    /// Performs one simulation move while the program is blocked with a timeout of `milliseconds`.
     package mutating func advance(waitingAtMost milliseconds: Int64) {
         self.timeout = milliseconds
         _ = self.advance(isProgramWaiting: true)
         self.timeout = nil
     }
 
-    /// Performs one move.
+    /// Performs one simulation move.
     package mutating func advance(isProgramWaiting: Bool) -> Progress {
         guard !self.isOver else { return .idle }
         self.drawCount += 1
@@ -196,7 +198,7 @@ package struct SimulatedActors: ~Copyable {
             self.moves.append(planned[place])
             return planned[place]
         }
-        // Only the fault-free move can show that there is nothing left to do.
+        // Only a fault-free move can establish that the simulation is idle.
         guard let calm = self.calmMove(isProgramWaiting) else { return nil }
         let isForced = isProgramWaiting ? calm == .pass : calm == .program && !self.log.store.hasDeadlines
         let turnCounts = self.hosts.map { $0.isUp ? $0.turns.count : nil }
@@ -208,8 +210,8 @@ package struct SimulatedActors: ~Copyable {
 
     /// Returns the next move of a fault-free schedule.
     ///
-    /// Such a schedule first delivers messages in the order they were sent, then runs the program's top level, and then
-    /// advances time.
+    /// Such a schedule first delivers messages in the order they were sent, then runs the program's top-level code, and
+    /// then advances time.
     private func calmMove(_ isProgramWaiting: Bool) -> SimulatedMove? {
         if self.actors != nil {
             if let host = self.hosts.firstIndex(where: { !$0.isUp }) { return .start(host: host) }
@@ -323,7 +325,7 @@ package struct SimulatedActors: ~Copyable {
                 host: host,
                 lines: endless == nil ? actor.lines : []
             )
-            // The trace omits how a real host would handle the endless step.
+            // The trace omits a real host's handling of a step that never terminates.
             let actions = endless == nil ? transaction : DataTransaction(operations: [])
             self.story?.add(told, actions, as: version, before: before)
         }

@@ -13,7 +13,7 @@ package struct SimulatedLog: Sendable {
 
     package mutating func commit(_ command: DataCommand) -> DataOutcome {
         var command = command
-        // Priorities only rule out some schedules, and the simulation must try all of them.
+        // Priorities would exclude some schedules, but the simulation must explore all of them.
         if case .transact(var transaction) = command, transaction.priority.take() != nil {
             command = .transact(transaction)
         }

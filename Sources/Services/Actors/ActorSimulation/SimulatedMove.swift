@@ -1,14 +1,12 @@
 internal import CoreTypes
 internal import Linearizability
 
-/// An action of an actor host or a fault that affects it.
+/// One step of a simulation schedule, which is either an action of an actor host or an injected fault.
 ///
-/// A schedule is a list of moves.
-///
-/// A move that is not possible when it is reached is skipped, so every subsequence of a schedule is also a valid
+/// A move that is impossible when its turn comes is skipped, so every subsequence of a schedule is also a valid
 /// schedule.
 package enum SimulatedMove: Hashable, Sendable {
-    /// The program's top level continues, unless it is waiting.
+    /// The program's top-level code continues, unless it is blocked.
     case program
     /// A host receives up to `count` more log entries and learns which hosts are up.
     case hear(host: Int, count: Int)
@@ -90,9 +88,9 @@ package struct SimulatedSchedule: Hashable, Sendable {
 ///
 /// The fault rates are also drawn from the seed, because a fixed mix would test only one kind of environment.
 struct FaultGenerator {
-    /// The percentage of moves that run the program's top level.
+    /// The percentage of moves that run the program's top-level code.
     ///
-    /// `passPercent` and `stopPercent` are the percentages that advance time and that stop a host.
+    /// `passPercent` is the percentage that advance time, and `stopPercent` is the percentage that stop a host.
     private let programPercent: Int
     private let passPercent: Int
     private let stopPercent: Int

@@ -4,8 +4,8 @@ internal import Engine
 
 /// The transient actors of a simulation, which run in one real shard.
 ///
-/// Messages arrive in any order that preserves the order of each sender. Other actors continue while a clause waits for
-/// the log.
+/// Messages arrive in any order that preserves per-sender FIFO order. Other actors continue while a handler waits for a
+/// commit.
 final class SimulatedTransients {
     /// A message in flight.
     struct Sent {
@@ -21,7 +21,7 @@ final class SimulatedTransients {
         let author: String?
     }
 
-    /// A transaction that a clause has submitted to the log and that has not yet committed.
+    /// A transaction that a message handler has submitted to the log but that has not yet committed.
     struct Commit {
         let ticket: Int64
         let transaction: DataTransaction
@@ -45,7 +45,7 @@ final class SimulatedTransients {
         (self.program, self.compiled, self.limits, self.seed) = (program, actors, limits, seed)
     }
 
-    /// Returns the empty set of transient actors with which the node restarts after a crash.
+    /// Returns the empty actor system that replaces this one after a node crash.
     func makeSuccessor() -> SimulatedTransients {
         SimulatedTransients(self.compiled, of: self.program, limits: self.limits, seed: self.seed &+ 1)
     }
@@ -60,10 +60,10 @@ final class SimulatedTransients {
     /// Commits are numbered first, then messages.
     var choiceCount: Int { self.commits.count + self.choices.count }
 
-    /// The indices of the messages that can be delivered next.
+    /// The indices of the messages that are eligible for delivery next.
     var choices: [Int] {
         var blocked: Set<Pair> = []
-        // In a real system, messages wait for an actor that is being spawned.
+        // In a real system, messages to an actor are held until it has been spawned.
         var unborn: Set<TransientID> = []
         return self.messages.indices.filter { place in
             let (sent, receiver) = (self.messages[place], self.messages[place].message.receiver)

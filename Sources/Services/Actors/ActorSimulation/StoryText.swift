@@ -21,8 +21,8 @@ enum StoryText {
         return key.key.isEmpty ? name : "\(name) \(self.text(Array(key.key)))"
     }
 
-    /// Returns the prefix of a key's space that precedes the name chosen by the program, such as `map`, `queue` or
-    /// `lock`.
+    /// Returns the kind prefix of a key's space, such as `map`, `queue` or `lock`, which precedes the user-defined
+    /// name.
     static func form(of key: DataKey) -> String {
         key.space.split(separator: ":", maxSplits: 1).first.map(String.init) ?? key.space
     }
@@ -75,7 +75,7 @@ enum StoryText {
 struct StoryMessage {
     enum Kind {
         case statement
-        /// The sender waits for a reply.
+        /// A request whose sender waits for a reply.
         case request
         /// A reply to the given request.
         case reply(String)

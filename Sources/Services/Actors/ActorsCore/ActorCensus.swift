@@ -23,7 +23,7 @@ package struct ActorCensus: Hashable, Sendable {
     /// The counts, sorted by program and type.
     package let counts: [Count]
 
-    /// Takes a census by scanning every actor, which is slow if there are many.
+    /// Counts actors with a full scan, which is slow if there are many.
     ///
     /// `transients` holds the counts for the transient actors in the nodes' memory.
     package init(_ store: DataStore, transients: [Count] = []) {

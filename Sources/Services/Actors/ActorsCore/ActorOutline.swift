@@ -9,14 +9,14 @@ package struct ActorOutline: Hashable, Sendable {
 
     /// Whether the type is durable.
     ///
-    /// This and `placement` are encoded at the end of the program, not in the outline. The earliest encodings had no
-    /// placements.
+    /// This property and `placement` are encoded at the end of the stored program, not in the outline. The oldest
+    /// formats omit placements.
     package var isDurable = true
     package var placement: ActorPlacement?
     private let version: Int64
     private let hasUpgrade: Bool
 
-    /// The shape of the initial state, or an empty string if no shape can be inferred from it.
+    /// The structural type of the initial state, or an empty string if it cannot be inferred.
     private let shape: String
 
     package static func all(of actors: CompiledActors, limits: MachineLimits) -> [ActorOutline] {
@@ -34,10 +34,11 @@ package struct ActorOutline: Hashable, Sendable {
         }
     }
 
-    /// Returns the reason why this type cannot take over the states of an earlier version, or nil if it can.
+    /// Returns the reason why this type is incompatible with the stored states of an earlier version, or nil if it is
+    /// compatible.
     ///
-    /// `newestState` returns the highest version among the stored states, or nil if there are none. That version is
-    /// lower than the type's until a state has been upgraded.
+    /// `newestState` returns the highest version among the stored states, or nil if there are none. That version stays
+    /// below the type's version until a state has been upgraded.
     package func objection<Failure>(
         toFollowing old: ActorOutline,
         newestState: () throws(Failure) -> Int64?

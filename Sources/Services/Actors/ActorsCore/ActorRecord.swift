@@ -49,7 +49,7 @@ package struct ActorRecord: Hashable, Sendable {
 
 /// An item in an actor's mailbox.
 package enum MailboxMessage: Hashable, Sendable {
-    /// The content of an ``ActorMessage``.
+    /// An ordinary message, which holds the content of an ``ActorMessage``.
     case message([UInt8], Envelope = Envelope())
 
     /// A request to create the actor with this state, or with the type's initial state if the value is nil.
@@ -64,7 +64,7 @@ package enum MailboxMessage: Hashable, Sendable {
     /// A supervisor's command to reset the actor to its initial state.
     case restart
 
-    /// A command for this actor to restart all other actors of the given types, continuing after the given key.
+    /// A command for this actor to restart all other actors of the given types, starting after the given key.
     case restartOthers([String], after: DataKey?)
 
     private enum Tag {
@@ -104,7 +104,7 @@ package enum MailboxMessage: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Decodes a mailbox item, ignoring the name of a timer.
+    /// Decodes a mailbox item, ignoring any timer name.
     package init(_ bytes: [UInt8]) throws(MessageError) {
         var reader = MessageReader(NamedItem.parts(of: bytes).map { Array($0.payload) } ?? bytes)
         switch try reader.read(UInt8.self) {

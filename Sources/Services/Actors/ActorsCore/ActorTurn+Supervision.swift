@@ -2,7 +2,7 @@ package import DataCore
 package import Engine
 package import FluentSyntax
 
-/// A source from which actors read data other than their own state.
+/// A data source from which actors read everything except their own state.
 package protocol ActorSource: DataSource {
     func row(_ key: DataKey) throws(EvaluationError.Code) -> DataStore.Row?
 
@@ -24,7 +24,7 @@ extension ActorTurn {
     /// The maximum number of actors that are restarted while handling a single message.
     static let restartedLimit = 500
 
-    /// Applies the verdict of the actor's supervisor, escalating if necessary.
+    /// Applies the decision of the actor's supervisor, escalating if necessary.
     ///
     /// Does nothing if the actor has no supervisor.
     ///
@@ -148,7 +148,7 @@ extension ActorTurn {
 
     /// A supervisor's restart history, including the changes made in this turn.
     struct Restarts {
-        /// The version of the history's row.
+        /// The version of the row that stores the history.
         let version: UInt64
         var history = RestartHistory()
 

@@ -5,7 +5,7 @@ internal import Engine
 extension ActorTurn {
     /// The timers that this turn has replaced or cancelled.
     ///
-    /// Their obsolete messages may still be in the turn's batch.
+    /// Their obsolete messages may still be in the turn's message batch.
     struct RevokedTimers: Sendable {
         var names: Set<[UInt8]> = []
         var includesAll = false

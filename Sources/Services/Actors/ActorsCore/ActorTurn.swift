@@ -10,8 +10,7 @@ internal import WireFormat
 /// Call ``take(_:by:at:)`` for each message in order while ``hasCapacity`` is true, and then call
 /// ``transaction(reading:)``.
 package struct ActorTurn: Sendable {
-    /// The maximum number of messages in a turn, which is also the most that one actor can handle per round trip to the
-    /// log.
+    /// The maximum number of messages in a turn, which also caps an actor's throughput per round trip to the log.
     package static let messageLimit = 512
 
     let address: ActorAddress
@@ -34,13 +33,13 @@ package struct ActorTurn: Sendable {
     var work: DataWork?
     let source: (any ActorSource)?
 
-    /// The most recently answered requests.
+    /// The requests that were most recently replied to, used to detect duplicate replies.
     ///
-    /// A few suffice, because a clause that replies twice does so in the same step.
+    /// A few are enough, because a handler that replies twice does so within one step.
     private var answered: [ActorRequest] = []
     private static let replyLimit = 4
 
-    /// The nodes that the actor has chosen for the actors it spawned.
+    /// The nodes on which the actor has explicitly placed the actors that it spawned.
     package private(set) var chosenNodes: Set<String> = []
 
     /// The supervisors' restart histories, by row key.
@@ -125,14 +124,14 @@ package struct ActorTurn: Sendable {
             && self.operations.count < DataTransaction.portionLimit / 2
     }
 
-    /// Whether the transaction has capacity for the effects of one more function.
+    /// Whether the transaction has capacity for the effects of one more function call.
     ///
-    /// Nested supervisors run several functions for one message.
+    /// With nested supervisors, one message can trigger several calls.
     var holdsAnotherFunction: Bool {
         self.byteCount < 2 * Self.bytesLimit && self.operations.count < DataTransaction.portionLimit
     }
 
-    /// Returns the transaction for the whole turn, which commits only if `reads` are still current.
+    /// Returns the transaction for the whole turn, which commits only if `reads` have not been invalidated.
     package func transaction(reading reads: [DataTransaction.Read] = []) -> DataTransaction {
         var operations = self.operations
         if self.isChanged, !self.isPassing, let record {
@@ -287,7 +286,7 @@ package struct ActorTurn: Sendable {
         if step.stops { self.end("stopped") }
     }
 
-    /// Handles a failed step by consuming its message and letting a supervisor decide what happens to the actor.
+    /// Handles a failed step by consuming its message and invoking the actor's supervisor.
     private mutating func fail(
         _ item: QueueItem,
         _ error: EvaluationError,
@@ -307,11 +306,11 @@ package struct ActorTurn: Sendable {
         }
     }
 
-    /// Performs the effects of a step other than the state change.
+    /// Performs a step's side effects, excluding the state change.
     mutating func carryOut(_ step: ActorStep) {
         self.lines += step.lines
-        // Spawns and watches come before sends, so that a new actor exists before it gets a message, and is watched
-        // before a message can end it.
+        // Process spawns and watches before sends, so that a new actor exists before it receives a message and is
+        // watched before a message can terminate it.
         for spawn in step.spawned {
             guard let operations = ActorAddress.operations(of: spawn) else {
                 self.note("cannot spawn \(spawn.address.type): its key is too long")
@@ -428,7 +427,7 @@ package struct ActorTurn: Sendable {
         } else {
             self.noteRefusal(of: nil, reason)
         }
-        // A dead letter that is sent again is an ordinary message, and not a timer.
+        // When a dead letter is resent, it must arrive as an ordinary message and not as a timer.
         let content = NamedItem.parts(of: item.content).map { Array($0.payload) } ?? item.content
         if let row = DeadLetter(of: self.address, content, reason).row([item.number]) {
             self.byteCount += item.content.count

@@ -2,7 +2,7 @@
 ///
 /// It prevents a poison message from crashing the process repeatedly.
 package struct CrashHistory: Sendable {
-    /// The message numbers, one entry for each crash, with the newest last.
+    /// The number of the in-progress message at each crash, oldest first.
     package let messages: [UInt64]
     private let fatal: Set<UInt64>
 

@@ -1,7 +1,7 @@
 package import DataCore
 package import Engine
 
-/// The ``DataStore`` keys of the data that functions read and write.
+/// The ``DataStore`` keys for the data that program functions access.
 extension DataPlace {
     package var dataKey: DataKey {
         let key =
@@ -44,7 +44,7 @@ extension DataWork {
         return transaction
     }
 
-    /// The queue reads, expressed as operations that check a condition and change nothing.
+    /// The queue reads, expressed as read-only condition checks.
     package var transactionChecks: [DataTransaction.Operation] {
         self.reads.compactMap { read in
             guard case .item(let queue, let after, let number) = read else { return nil }

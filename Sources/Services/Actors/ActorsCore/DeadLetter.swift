@@ -26,8 +26,7 @@ package struct DeadLetter: Hashable, Sendable {
 
     /// Returns the operation that stores the dead letter.
     ///
-    /// `numbers` form its unique key. The first must be a queue item number, or be ordered consistently with item
-    /// numbers.
+    /// `numbers` form its unique key. The first must be a queue item number or sort consistently with item numbers.
     func row(_ numbers: [UInt64]) -> DataTransaction.Operation? {
         let bytes = numbers.flatMap { number in
             (0..<8).reversed().map { UInt8(truncatingIfNeeded: number >> UInt64(8 * $0)) }

@@ -11,7 +11,7 @@ package struct Envelope: Hashable, Sendable {
     /// The span that sent the message, or nil if the message is not traced.
     package var parent: TraceContext?
 
-    /// The maximum number of trace spans for this message and all messages that it causes.
+    /// The maximum number of trace spans for this message and all downstream messages.
     ///
     /// A limit is needed because actors can exchange messages forever.
     package var spanBudget: UInt16

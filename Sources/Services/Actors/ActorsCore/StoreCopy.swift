@@ -40,7 +40,7 @@ package struct StoreCopy: ActorSource {
         return (Array(keys.prefix(limit)), page.isLast && keys.count <= limit)
     }
 
-    /// Compares keys in the order in which pages return them.
+    /// Compares keys in pagination order.
     private static func precedes(_ left: DataKey, _ right: DataKey) -> Bool {
         left.bucket == right.bucket ? left < right : left.bucket < right.bucket
     }

@@ -16,9 +16,9 @@ struct Supervision {
         return named.flatMap { named in self.supervisors.firstIndex { $0.name == named } }
     }
 
-    /// Returns the actor types that must be reset in full when `supervisor` restarts `child`.
+    /// Returns the actor types whose instances must all be reset when `supervisor` restarts `child`.
     ///
-    /// If `child` is an actor type, it stands for only the actor that failed.
+    /// If `child` is an actor type, it refers only to the instance that failed.
     func restarted(with child: String, by supervisor: Int) -> [String] {
         let children = self.children(of: supervisor)
         let own = self.supervisors.contains { $0.name == child } ? self.types(below: child) : []
@@ -30,7 +30,7 @@ struct Supervision {
         }
     }
 
-    /// Returns the children that the supervisor lists, followed by those that name it as their supervisor.
+    /// Returns a supervisor's explicitly listed children, followed by the children that declare it as their supervisor.
     private func children(of supervisor: Int) -> [String] {
         let itself = self.supervisors[supervisor]
         let others =

@@ -16,7 +16,7 @@ package struct TurnScheduler: Sendable {
         /// The actor's stored record, or nil if the actor does not exist yet.
         package let row: DataStore.Row?
 
-        /// The number of the actor's consecutive turns that ended in a conflict.
+        /// The number of consecutive turns of this actor that ended in a conflict.
         package let lostCount: Int
 
         /// The start time of the first conflicting turn, according to the caller's clock, or nil if there was no
@@ -25,7 +25,7 @@ package struct TurnScheduler: Sendable {
 
         package var isRepeated: Bool { self.lostCount > 0 }
 
-        /// The version of the last log entry on which the turn is based.
+        /// The log version of the snapshot that the turn reads.
         let seen: UInt64
     }
 
@@ -52,8 +52,8 @@ package struct TurnScheduler: Sendable {
     /// The mailboxes that have a turn in progress.
     private var busy: Set<DataKey> = []
 
-    /// The busy mailboxes whose turn has a known outcome, each with the log entry that this process must apply before
-    /// starting the next turn.
+    /// The busy mailboxes whose turn has completed, each with the index of the log entry that this process must apply
+    /// before starting the next turn.
     private var settling: [(mailbox: DataKey, index: UInt64)] = []
 
     /// The mailboxes whose last turn conflicted, with their ``Turn/lostCount`` and ``Turn/lostSince``.
@@ -64,7 +64,7 @@ package struct TurnScheduler: Sendable {
         self.placeSpace = ActorAddress.placeSpace(of: program)
     }
 
-    /// Whether no actor has work.
+    /// Whether all actors are idle.
     package var isIdle: Bool { self.waiting.isEmpty && self.busy.isEmpty }
 
     /// The number of actors that have messages.
@@ -117,7 +117,7 @@ package struct TurnScheduler: Sendable {
 
     /// Returns whether this process is responsible for running the given actor.
     ///
-    /// That is the case if the actor is explicitly assigned to this node, or if no assigned node is up and this node
+    /// It is responsible if the actor is explicitly assigned to this node, or if no assigned node is up and this node
     /// owns the actor's bucket.
     private func isOwn(_ mailbox: DataKey, _ store: DataStore) -> Bool {
         if let (types, homes) = self.transients, let address = ActorAddress(mailbox),
@@ -180,7 +180,7 @@ package struct TurnScheduler: Sendable {
         let index =
             switch outcome {
             case .done(let version, _): version
-            // This process had stale data, so it retries after it has seen a newer entry.
+            // This process read stale data, so retry only after a newer log entry has been applied.
             case .conflict, .missing: max(turn.seen + 1, self.seen)
             default: turn.seen
             }

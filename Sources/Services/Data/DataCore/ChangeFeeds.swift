@@ -6,7 +6,8 @@ package enum FeedAction: Hashable, Sendable {
     /// Registers a change feed for the map in the given key space, unless the feed already exists.
     case open(space: String, limitBytes: Int)
 
-    /// Appends the next buckets of the map's initial snapshot to the feed, unless the feed is at least half full.
+    /// Appends the next batch of buckets from the map's initial snapshot to the feed, unless the feed is at least half
+    /// full.
     case copy
 
     /// Discards the changes up to and including the given sequence number.
@@ -24,7 +25,7 @@ package struct FeedChange: Hashable, Sendable {
     var cost: Int { DataStore.cost(self.key, self.value ?? []) }
 }
 
-/// The changes to one map that a reader has not yet acknowledged, numbered from 1 without gaps.
+/// A buffer of unacknowledged changes to one map, numbered consecutively from 1.
 ///
 /// The initial snapshot is appended bucket by bucket. A change is recorded only if its bucket has already been copied,
 /// because otherwise the later copy includes it. Each key thus appears first with its value at the time of the copy,
@@ -36,7 +37,7 @@ struct ChangeFeed: Sendable {
 
     /// The store version at which the feed was opened.
     ///
-    /// It distinguishes the feed from one that a delayed request reopens.
+    /// It distinguishes this feed from a later feed with the same ID that a delayed request opens.
     let openedAt: UInt64
     var usedAt: UInt64
     var copiedBuckets = 0
@@ -44,7 +45,7 @@ struct ChangeFeed: Sendable {
     var changes = Deque<FeedChange>()
     var byteCount = 0
 
-    /// Whether more of the snapshot can be copied.
+    /// Whether the feed has capacity for more of the initial snapshot.
     ///
     /// Half of the quota is reserved for changes.
     var mayCopy: Bool { self.copiedBuckets < DataKey.bucketCount && self.byteCount < self.limitBytes / 2 }
@@ -122,9 +123,9 @@ package struct ChangeFeeds: Sendable {
         }
     }
 
-    /// Copies the next buckets into the feed.
+    /// Copies the next buckets of the initial snapshot into the feed.
     ///
-    /// It copies only about one page, because no other command can be applied in the meantime.
+    /// Each call copies only about one page, because copying blocks all other commands.
     private static func copy(from buckets: [DataStore.Bucket], to feed: inout ChangeFeed) {
         let (count, byteCount) = (feed.changes.count, feed.byteCount)
         while feed.mayCopy, DataQuery.fits(feed.changes.count - count, feed.byteCount - byteCount) {
@@ -138,7 +139,9 @@ package struct ChangeFeeds: Sendable {
 
     // MARK: Snapshots
 
-    /// Writes the feeds without their changes, which follow in separate parts.
+    /// Writes the feeds' metadata.
+    ///
+    /// Their changes follow in separate snapshot parts.
     func write(to writer: inout MessageWriter) {
         writer.write(self.all) { feed, writer in
             writer.write(feed.id)
@@ -203,13 +206,14 @@ package struct FeedPage: Sendable {
     /// The sequence number of the feed's most recent change.
     package let newest: UInt64
 
-    /// Whether the whole snapshot has been appended.
+    /// Whether the entire initial snapshot has been appended to the feed.
     ///
     /// `mayCopy` is whether the feed has capacity for more of it.
     package let hasSnapshot: Bool
     package let mayCopy: Bool
 
-    /// The changes after the requested number; empty if the first of them has been discarded.
+    /// The changes after the requested sequence number, or an empty array if the first of those changes has already
+    /// been discarded.
     package private(set) var changes: [FeedChange] = []
 
     init(_ feed: ChangeFeed, after number: UInt64) {

@@ -41,19 +41,19 @@ package struct ClockReading: Hashable, Sendable {
 /// A command that advances the store clock and carries the voters' clock readings, so that the store can account for
 /// periods without a leader.
 package struct ClockTick: Hashable, Sendable {
-    /// The version of the last tick.
+    /// The store version of the preceding tick.
     ///
-    /// The store ignores this tick if there has been another one since.
+    /// The store ignores this tick if another one has been applied in between.
     package var previous: UInt64
 
-    /// The time that the leader has measured since the previous tick, or nil if it was not the leader for that whole
+    /// The elapsed time since the previous tick as measured by the leader, or nil if leadership changed during that
     /// period.
     package var milliseconds: Int64?
 
-    /// The highest store version whose deadlines start running at this tick.
+    /// The store version up to which pending deadlines start counting down at this tick.
     package var seen: UInt64
 
-    /// The number of voters, including those without a reading.
+    /// The number of voters, including those that supplied no clock reading.
     package var voterCount: UInt8
 
     /// The clock readings, sorted by node number.

@@ -2,17 +2,17 @@ internal import WireFormat
 
 /// Several encoded commands in one log entry, each of which commits independently and has its own version.
 ///
-/// Batching matters because every entry, however small, costs a call, a slot in each log and a response.
+/// Batching amortises the fixed cost of an entry, which is one call, one slot in each replica's log and one response.
 package struct DataBatch: Sendable {
     package private(set) var commands: [[UInt8]] = []
     private var byteCount = 0
 
-    /// The proposer's clock reading, or nil while any member is too old to decode clock readings.
+    /// The proposer's clock reading, or nil while any member runs a version that cannot decode clock readings.
     package var clock: ClockReading?
 
     /// The maximum number of commands in a batch.
     ///
-    /// The limit is needed because a replica applies a log entry without pausing.
+    /// The limit is needed because a replica cannot yield while it applies a log entry.
     static let commandsLimit = 256
     private static let bytesLimit = 256 << 10
 
@@ -46,7 +46,7 @@ package struct DataBatch: Sendable {
 
     /// Encodes a batch of commands or outcomes.
     ///
-    /// Outcomes always use the first format, which every member can read.
+    /// Outcomes always use format 1, which every member can read.
     static func encoding(of parts: [[UInt8]], form: UInt8 = DataCommand.form, clock: ClockReading? = nil) -> [UInt8] {
         var writer = MessageWriter(capacity: parts.reduce(27) { $0 + 4 + $1.count })
         writer.write(form)

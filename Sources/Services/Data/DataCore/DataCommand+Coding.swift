@@ -5,16 +5,16 @@ internal import ClusterCore
 ///
 /// An unknown number means that a different version of Weir wrote the command.
 extension DataCommand {
-    /// The first format, used by outcomes, snapshots and most commands.
+    /// Format 1, which is used by outcomes, snapshots and most commands.
     ///
-    /// Each command uses the oldest format that can express it.
+    /// Each command is encoded in the oldest format that can express it.
     package static let form: UInt8 = 1
     package static let newestForm: UInt8 = 4
 
     /// The format for change feeds and lease renewals, which no earlier format can express.
     package static let feedForm: UInt8 = 3
 
-    /// The format for clocks, priorities, named items and skipped versions.
+    /// The format that adds clock readings, priorities, named items and version skipping.
     package static let clockForm: UInt8 = 4
 
     private var form: UInt8 {
@@ -27,7 +27,7 @@ extension DataCommand {
 
     /// Converts an encoded command to its closest equivalent in an older format, or returns nil if there is none.
     ///
-    /// Transactions lose their priority, versions are not skipped, and in the first format replaced rows lose their
+    /// The conversion drops transaction priorities and version skips. In format 1, replaced rows also lose their
     /// deadlines.
     package static func downgrade(_ command: [UInt8], toForm form: UInt8) -> [UInt8]? {
         guard command.first ?? 0 > form, case .transact(var transaction)? = DataCommand(command) else { return command }
@@ -35,7 +35,7 @@ extension DataCommand {
         transaction.operations = transaction.operations.compactMap { operation in
             switch operation {
             case .replace(let key, let value) where form < operation.form: .set(key, value, milliseconds: nil)
-            // No named item can exist yet.
+            // Named items cannot exist before the format that introduces them is in use.
             case .removeNamed(_, name: nil), .skipVersions: nil
             default: operation
             }
@@ -99,7 +99,7 @@ extension DataCommand {
         } catch {
             return nil
         }
-        // The format number must be exact, so that an older replica stops at the command instead of skipping it.
+        // The format number must match exactly, so that an older replica stops at the command instead of skipping it.
         guard bytes.first == self.form else { return nil }
     }
 

@@ -1,10 +1,10 @@
 package import ClusterCore
 
-/// A command in the log that a ``DataStore`` applies.
+/// A log command that is applied to a ``DataStore``.
 package enum DataCommand: Hashable, Sendable {
     case transact(DataTransaction)
 
-    /// Opens a session in which a client numbers its requests.
+    /// Opens a client session, which deduplicates requests by sequence number.
     ///
     /// Repeating the command with the same `birth` returns the same session.
     ///
@@ -13,11 +13,11 @@ package enum DataCommand: Hashable, Sendable {
     case renewSession(SessionID)
     case closeSession(SessionID)
 
-    /// Advances the store clock by the time that the leader has measured since the tick at `previous`, provided that no
-    /// other tick has followed it.
+    /// Advances the store clock by the time that the leader has measured since the tick at version `previous`, unless
+    /// another tick has been applied in between.
     ///
-    /// The tick starts the deadlines set by entries up to `seen`, because only those entries are known to predate the
-    /// leader's measurement.
+    /// The tick starts the countdown of the deadlines set by entries up to `seen`, because only those entries are known
+    /// to predate the leader's measurement.
     case tick(previous: UInt64, milliseconds: Int64, seen: UInt64)
 
     /// A tick that includes the voters' clock readings.
@@ -28,7 +28,7 @@ package enum DataCommand: Hashable, Sendable {
 
 /// A set of reads and writes that commits atomically.
 package struct DataTransaction: Hashable, Sendable {
-    /// A row version that the transaction read and that must still be current.
+    /// A row version that the transaction read, which must be unchanged at commit time.
     ///
     /// Version 0 means that the row did not exist.
     package struct Read: Hashable, Sendable {
@@ -42,7 +42,7 @@ package struct DataTransaction: Hashable, Sendable {
     }
 
     package enum Operation: Hashable, Sendable {
-        /// Sets a row.
+        /// Inserts or overwrites a row.
         ///
         /// `milliseconds` is its time to live, or nil to keep it until it is removed.
         case set(DataKey, [UInt8], milliseconds: Int64?)
@@ -102,12 +102,12 @@ package struct DataTransaction: Hashable, Sendable {
 
     package static let readsLimit = 4_096
 
-    /// The maximum number of operations, which is enough for all the effects that one message can have.
+    /// The maximum number of operations, which is enough for all the side effects of handling one message.
     package static let operationsLimit = 32_768
 
     /// The recommended number of operations per transaction for callers that can split their work.
     ///
-    /// Nothing else can be applied while a transaction is being applied.
+    /// A large transaction blocks all other commands while it is applied.
     package static let portionLimit = 4_096
 
     package init(request: SessionRequest? = nil, reads: [Read] = [], operations: [Operation]) {
@@ -133,7 +133,7 @@ package struct SessionRequest: Hashable, Sendable {
     package var session: SessionID
     package var number: UInt64
 
-    /// The first request whose outcome the client has not received.
+    /// The lowest request number whose outcome the client has not yet received.
     package var firstOpen: UInt64
 
     package init(_ session: SessionID, number: UInt64, firstOpen: UInt64) {
@@ -151,19 +151,22 @@ package enum DataOutcome: Hashable, Sendable {
     /// which
     /// is nil for an empty queue.
     case done(version: UInt64, items: [QueueItem?])
-    /// The read at this index in the transaction is no longer current.
+    /// A read conflict.
+    ///
+    /// The row of the transaction's read at this index has changed.
     case conflict(read: Int)
     /// The operation at the given index refers to a queue item that does not exist or has since been delivered to
     /// another consumer.
     case missing(operation: Int)
-    /// A space or the whole store has reached its quota.
+    /// A key space or the whole store has reached its quota.
     case full
-    /// The session has expired or never existed, so nothing was done.
+    /// The session has expired or never existed, so the command was not applied.
     case noSession
-    /// The client must acknowledge outcomes before it sends more requests.
+    /// The session has too many unacknowledged outcomes, so the client must acknowledge some before it sends more
+    /// requests.
     case tooManyOpen
     case opened(SessionID)
-    /// The entry at this index advanced the store clock.
+    /// The tick advanced the store clock and was applied at the given log index.
     case ticked(at: UInt64)
     /// The command is outdated, for example because another tick came first.
     case stale

@@ -1,13 +1,13 @@
 /// The key of a row or a queue in the ``DataStore``.
 ///
-/// It consists of a space, such as a map or the actors of a program, and a key within that space.
+/// It consists of a key space (a namespace, such as one map or one program's actors) and a key within that space.
 package struct DataKey: Sendable {
     package static let spaceBytesLimit = 128
     package static let keyBytesLimit = 4 << 10
 
-    /// The number of buckets.
+    /// The number of hash buckets.
     ///
-    /// The bucket of a key never changes.
+    /// A key always maps to the same bucket.
     package static let bucketCount = 1_024
 
     /// The encoded key, which consists of the length of the space's name, the name, and the key.

@@ -1,11 +1,11 @@
 package import CoreTypes
 
-/// The nodes that replicate a cluster's data and divide the work on that data among themselves.
+/// The membership of the nodes that replicate a cluster's data and share the work of processing it.
 package struct DataPlaces: Hashable, Sendable {
     /// The local replica.
     package let itself: ReplicaID
 
-    /// The replicas that are up, in ascending order, or none if this process is disconnected from the others.
+    /// The replicas that are up, in ascending order, or an empty array if this process is disconnected from the others.
     package let all: [ReplicaID]
 
     /// The replicas, indexed by the names that programs use for them: node numbers, addresses and labels.
@@ -13,7 +13,7 @@ package struct DataPlaces: Hashable, Sendable {
 
     /// The incarnation of this process, which changes whenever the other nodes declare it lost.
     ///
-    /// It is nil from then until the process rejoins.
+    /// It is nil between that declaration and the time when the process rejoins.
     package var incarnation: UInt64? = 0
 
     package init(itself: ReplicaID, all: [ReplicaID], names: [String: ReplicaID] = [:]) {
@@ -35,10 +35,10 @@ package struct DataPlaces: Hashable, Sendable {
         self.names[String(decoding: row.value, as: UTF8.self)].flatMap { self.all.contains($0) ? $0 : nil }
     }
 
-    /// A flag for each bucket that is true if this process owns the bucket.
+    /// A per-bucket flag that is true if this process owns the bucket.
     ///
     /// When a node joins or leaves, only that node's buckets change owner. While nodes disagree about which nodes are
-    /// up, two of them may do the same work, but the log accepts the work of only one.
+    /// up, two of them may do the same work, but only one of them can commit it.
     package var ownBuckets: [Bool] {
         (0..<DataKey.bucketCount).map { self.owner(of: $0) == self.itself }
     }

@@ -6,20 +6,20 @@ package enum DataQuery: Hashable, Sendable {
     case row(DataKey)
     /// A consistent snapshot of several rows, in the order of the keys.
     case these([DataKey])
-    /// The rows in a space whose keys start with the given prefix, in an unspecified order, continuing after the given
+    /// The rows in a space whose keys start with the given prefix, in an unspecified order, starting after the given
     /// key.
     case rows(space: String, prefix: [UInt8], after: DataKey?)
-    /// The available items in a queue that follow the given item number.
+    /// The available items in a queue, starting after the given item number.
     case items(DataKey, after: UInt64)
     /// The first available item after the given item number, returned as a page.
     case firstItem(DataKey, after: UInt64)
-    /// The queues in a space that have available items, continuing after the given key.
+    /// The queues in a space that have available items, starting after the given key.
     case queues(space: String, after: DataKey?)
     /// The number of items in a queue, and its first available item.
     case extent(of: DataKey)
     /// The ``MapChanges`` after the given version, if the responding replica still retains them.
     case changes(space: String, after: UInt64)
-    /// The ``FeedPage`` of a change feed that follows the given sequence number.
+    /// The next ``FeedPage`` of a change feed, starting after the given sequence number.
     case feed(UInt64, after: UInt64)
 
     /// The maximum size of a page in bytes, not counting its last element.
@@ -115,7 +115,7 @@ package struct DataPage<Element: Sendable>: Sendable {
 }
 
 extension DataStore {
-    /// Returns the encoded response to a query, or no bytes if the query is malformed.
+    /// Returns the encoded response to a query, or an empty array if the query is malformed.
     ///
     /// Decode it with ``row(from:)``, ``theseRows(from:)``, ``rows(from:)``, ``items(from:)``, ``queues(from:)`` or
     /// ``extent(from:)``.

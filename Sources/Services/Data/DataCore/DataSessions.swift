@@ -5,10 +5,10 @@ struct DataSessions: Sendable {
     struct Session: Sendable {
         let birth: IdempotencyKey
 
-        /// The time after which the session expires unless it is renewed.
+        /// The idle timeout, after which the session expires unless it is renewed.
         let milliseconds: Int64
 
-        /// The first request whose outcome the client has not received.
+        /// The lowest request number whose outcome the client has not yet received.
         var firstOpen: UInt64 = 1
         var outcomes: [UInt64: DataOutcome] = [:]
         var outcomeBytes = 0
@@ -69,7 +69,8 @@ struct DataSessions: Sendable {
 
     private mutating func forget(before number: UInt64, of id: SessionID) {
         guard let first = self.sessions[id]?.firstOpen, number > first else { return }
-        // Iterate over the stored outcomes, because a client may send an arbitrarily large number.
+        // Iterate over the stored outcomes rather than the number range, because a client may send an arbitrarily large
+        // number.
         let gone = self.sessions[id]?.outcomes.keys.filter { $0 < number } ?? []
         for request in gone {
             let outcome = self.sessions[id]?.outcomes.removeValue(forKey: request)

@@ -3,15 +3,14 @@ internal import WireFormat
 
 /// The snapshot encoding of the store.
 ///
-/// A snapshot consists of a header with the state outside the buckets, then the buckets, then the contents of the
-/// change feeds.
+/// A snapshot consists of a header with the global state, then the buckets, then the contents of the change feeds.
 extension DataStore {
     /// The part number shared by all snapshot parts that hold change feed contents.
     private static let feedPart = DataKey.bucketCount + 1
 
     /// The oldest format that can represent the snapshot header.
     ///
-    /// Using it lets older nodes read snapshots until a newer command is applied.
+    /// Using it lets older nodes read snapshots until a command in a newer format is applied.
     private var headForm: UInt8 {
         guard self.clock.isEmpty, self.reservations.isEmpty else { return DataCommand.clockForm }
         return self.feeds.all.isEmpty ? DataCommand.form : DataCommand.feedForm
@@ -116,7 +115,7 @@ extension DataStore.Bucket {
             let known = self.shards[key.space, default: DataStore.Shard()].queues.updateValue(queue, forKey: key)
             guard known == nil else { throw .invalid("a key", offset: reader.position) }
         }
-        // Deadlines that have not started yet must start in the order in which they were set.
+        // Deadlines whose countdown has not started must start in the order in which they were set.
         for (place, deadline) in deadlines.sorted(by: { $0.1.stamp < $1.1.stamp }) {
             self.timetable.insert(deadline, at: place)
         }

@@ -16,15 +16,15 @@ package struct QueueExtent: Hashable, Sendable {
 
     package var count: Int { self.freeCount + self.heldCount + self.delayedCount }
 
-    /// The number of items that are due, which excludes timers that have not fired.
+    /// The number of available and leased items, which excludes timers that have not fired.
     package var waitingCount: Int { self.freeCount + self.heldCount }
 
     package init() {}
 }
 
-/// The statistics and exports of the store, for reports and backups.
+/// Statistics and data export for reports and backups.
 extension DataStore {
-    /// The size of a space.
+    /// The size statistics of a key space.
     package struct SpaceSize: Hashable, Sendable {
         package var rowCount = 0
         package var itemCount = 0
@@ -44,7 +44,7 @@ extension DataStore {
         package let key: DataKey
         package let content: [UInt8]
 
-        /// The remaining lifetime of a row or delay of an item, or nil if it has no deadline.
+        /// The remaining time to live of a row or the remaining delay of an item, or nil if there is no deadline.
         package let milliseconds: Int64?
 
         package init(_ kind: Kind, _ key: DataKey, _ content: [UInt8], milliseconds: Int64?) {

@@ -42,7 +42,7 @@ extension DataStore {
         return .done(version: index, items: items)
     }
 
-    /// Returns the outcome that rejects a transaction, or nil if the whole transaction can be applied.
+    /// Validates a transaction and returns the reason for rejecting it, or nil if the whole transaction can be applied.
     private func refusal(of transaction: DataTransaction) -> DataOutcome? {
         if let read = transaction.reads.firstIndex(where: { (self[$0.key]?.version ?? 0) != $0.version }) {
             return .conflict(read: read)
@@ -66,7 +66,7 @@ extension DataStore {
         }
         if !self.reservations.isEmpty, self.reservations.blocks(transaction) { return .deferred }
         let quota = taken.isEmpty ? self.quota : self.quota.withReserve
-        // Well below the limits, there is no need to compute how much the transaction frees.
+        // If usage is well below the quota, skip computing how much space the transaction frees.
         guard self.byteCount + addedBytes > min(quota.spaceBytes, quota.storeBytes) else { return nil }
         return self.exceeds(quota, transaction) ? .full : nil
     }

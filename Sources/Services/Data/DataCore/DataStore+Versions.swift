@@ -6,14 +6,14 @@ extension DataStore {
     /// The average transaction rate that is assumed when computing how many versions to skip.
     private static let versionsPerMillisecond: UInt64 = 64
 
-    /// The highest version to skip to, regardless of what any clock reports.
+    /// The upper bound on version skipping, regardless of clock readings.
     ///
     /// It is half of the version range.
     private static let skipLimit = UInt64(Stamp.indexLimit / 2)
 
     /// The start of 2025 in milliseconds since 1970.
     ///
-    /// No store is older.
+    /// No store was created before this time.
     private static let epoch: Int64 = 1_735_689_600_000
 
     /// The minimum number of versions to skip beyond the version in the backup.

@@ -9,7 +9,7 @@ package struct DataStore: StateMachine {
     package struct Row: Hashable, Sendable {
         package var value: [UInt8]
 
-        /// The index of the command that wrote the row.
+        /// The version of the command that last wrote the row.
         package var version: UInt64
     }
 
@@ -21,7 +21,7 @@ package struct DataStore: StateMachine {
         var isEmpty: Bool { self.rows.isEmpty && self.queues.isEmpty }
     }
 
-    /// A partition of the keys, which is copied separately if it changes while a snapshot is being written.
+    /// A hash partition of the keys, which is the unit of copy-on-write while a snapshot is being written.
     struct Bucket: Sendable {
         var shards: [String: Shard] = [:]
         var timetable = Timetable()
@@ -41,7 +41,7 @@ package struct DataStore: StateMachine {
 
         /// The higher quota for transactions that remove queue items.
         ///
-        /// It lets full mailboxes be drained even after external writes are being refused.
+        /// It allows full mailboxes to drain even while external writes are rejected.
         var withReserve: Quota {
             Quota(spaceBytes: self.spaceBytes + self.spaceBytes / 8, storeBytes: self.storeBytes + self.storeBytes / 8)
         }
@@ -57,7 +57,7 @@ package struct DataStore: StateMachine {
 
     var buckets = Array(repeating: Bucket(), count: DataKey.bucketCount)
 
-    /// The buckets that have deadlines.
+    /// The buckets that contain pending deadlines.
     private(set) var timedBuckets: Set<Int> = []
     var sessions = DataSessions()
     var feeds = ChangeFeeds()
@@ -142,7 +142,7 @@ package struct DataStore: StateMachine {
     /// The version of the most recent change to any map.
     package var mapsVersion: UInt64 { self.history.newest }
 
-    /// Returns up to `limit` available items that follow the given item number in a queue.
+    /// Returns up to `limit` available items from a queue, starting after the given item number.
     package func items(of queue: DataKey, after number: UInt64 = 0, limit: Int) -> [QueueItem] {
         guard let queue = self.buckets[queue.bucket].shards[queue.space]?.queues[queue] else { return [] }
         return queue.ready(after: number, limit: limit)
@@ -157,10 +157,10 @@ package struct DataStore: StateMachine {
         self.buckets[queue.bucket].shards[queue.space]?.queues[queue]?.numbers(named: name).isEmpty == false
     }
 
-    /// Returns whether the consumer of the given delivery attempt may still hold the item.
+    /// Returns whether the lease from the given delivery attempt may still be valid.
     ///
-    /// The result is false if the item has been redelivered or removed. A lagging replica may not know of the attempt
-    /// yet.
+    /// The result is false if the item has been redelivered or removed. A lagging replica may not have applied the
+    /// attempt yet.
     package func mayHold(_ number: UInt64, attempt: UInt16, of queue: DataKey) -> Bool {
         guard let known = self.buckets[queue.bucket].shards[queue.space]?.queues[queue]?.attempt(of: number) else {
             return number >> 16 > self.changes.newest
@@ -206,7 +206,7 @@ package struct DataStore: StateMachine {
             || !self.reservations.isEmpty
     }
 
-    /// Starts the deadlines set by versions up to `seen`, and processes those that have expired.
+    /// Starts the countdown of the deadlines set by versions up to `seen`, and processes those that have expired.
     private mutating func expire(seen: UInt64, starts: [StoreClock.Start] = [], at index: UInt64) -> DataOutcome {
         self.reservations.expire(seen: seen, now: self.time)
         self.sessions.expire(seen: seen, now: self.time)

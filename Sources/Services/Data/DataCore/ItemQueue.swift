@@ -11,7 +11,7 @@ struct ItemQueue: Sendable {
     /// The delayed items, by number.
     private(set) var delayed: [UInt64: [UInt8]] = [:]
 
-    /// An index from each ``NamedItem`` name to the numbers of the available and delayed items with that name.
+    /// An index that maps each ``NamedItem`` name to the numbers of the matching available and delayed items.
     ///
     /// It is derived from the items' contents.
     private var named: [[UInt8]: Set<UInt64>] = [:]
@@ -46,7 +46,7 @@ struct ItemQueue: Sendable {
         return low
     }
 
-    /// Returns the available items that follow the given item number, in order.
+    /// Returns the available items after the given item number, in queue order.
     func ready(after number: UInt64, limit: Int) -> [QueueItem] {
         // A client may send any number, so guard against overflow.
         guard number < .max else { return [] }

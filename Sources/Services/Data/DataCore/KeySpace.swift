@@ -3,14 +3,14 @@
 /// A space's name is the raw value of its kind, followed by the name of its owner if it has one. The names are stored
 /// on disk, so a raw value must never change.
 package enum KeySpace: String, CaseIterable, Sendable {
-    // One space for each map, queue or lock.
+    // Each map, queue or lock has its own key space.
     case map = "map:"
     case queue = "queue:"
     /// The queue items that have exhausted their delivery attempts.
     case queueFailures = "failures:"
     case lock = "lock:"
 
-    // One space for the actors of each program.
+    // The actors of each program have their own key space.
     /// The states and mailboxes of durable actors.
     case actors = "actor:"
     case deadLetters = "dead:"
@@ -28,26 +28,26 @@ package enum KeySpace: String, CaseIterable, Sendable {
     /// There is one space for each job, named after the job number.
     case journal = "journal-"
 
-    // One space for the whole cluster.
-    /// The definitions of the actors of each program.
+    // There is one key space of each of these kinds for the whole cluster.
+    /// The actor definitions of each program.
     case programs = "program"
     /// The actor replies that callers have not yet collected.
     case replies = "answer"
-    /// The journal head rows of writers that are not jobs.
+    /// The head rows of journals whose writers are not jobs.
     case clients = "client"
     /// The outcomes of HTTP requests with an idempotency key.
     case requests = "request"
     /// The progress markers of jobs that write to maps, queues or actors.
     case sinkMarkers = "sink"
-    /// For each queue, the stream that reads it.
+    /// The registrations that record which stream reads each queue.
     case queueReaders = "reader"
 
-    /// The kinds of key space that together hold a program's actors.
+    /// The kinds of key space that store a program's actor data.
     package static let ofActors: [KeySpace] = [
         .actors, .deadLetters, .actorCopies, .supervisors, .actorPlacements, .failureNotices,
     ]
 
-    /// Returns the name of the space of this kind that belongs to `owner`.
+    /// Returns the name of `owner`'s key space of this kind.
     package func name(of owner: String) -> String { self.rawValue + owner }
 
     package func contains(_ space: String) -> Bool { space.hasPrefix(self.rawValue) }

@@ -1,4 +1,4 @@
-/// A size-limited cache of a map, which is kept up to date by following the map's changes.
+/// A size-limited cache of a map, which is kept up to date from the map's change stream.
 ///
 /// While the whole map fits, the cache applies changes and knows which keys are absent. Otherwise it holds only
 /// recently used keys, and a change invalidates the affected key.
@@ -61,7 +61,7 @@ package struct MapCache: Sendable {
         for bucket in self.invalidations.indices { self.invalidations[bucket] += 1 }
     }
 
-    /// Returns whether the cache can hold an entire map of the given size.
+    /// Returns whether an entire map of the given size fits in the cache.
     package func holds(bytes: Int) -> Bool { bytes <= self.generationBytes }
 
     package static func cost(_ key: DataKey, _ entry: Entry) -> Int { DataStore.cost(key, entry.value ?? []) }

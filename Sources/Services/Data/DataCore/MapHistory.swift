@@ -20,7 +20,7 @@ package struct MapChanges: Hashable, Sendable {
     /// A transaction is never split across pages.
     package let changes: [Change]?
 
-    /// The version after which to request the next changes.
+    /// The version to use as the cursor in the next request for changes.
     package let through: UInt64
 
     /// Whether the page is full, so that more changes may follow.
@@ -63,7 +63,7 @@ struct MapHistory: Sendable {
     private var changes = Deque<MapChanges.Change>()
     private var byteCount = 0
 
-    /// The version after which the history is complete.
+    /// The version after which the history contains every change.
     private var completeAfter: UInt64
 
     static let bytesLimit = 8 << 20

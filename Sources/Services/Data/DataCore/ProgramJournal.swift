@@ -1,15 +1,14 @@
 internal import WireFormat
 
-/// A journal that makes the effects of a program's top level happen exactly once, even if a response is lost or another
-/// node reruns the program.
+/// A journal that gives exactly-once semantics to the side effects of a program's top-level code, even if a response is
+/// lost or another node reruns the program.
 ///
-/// Each transaction checks and updates a head row. A duplicate of the transaction finds a different version, and so
-/// does a run that has been superseded. For a job, the transaction also appends a page of journal entries to a queue,
-/// from which the next run replays the results that this run received.
+/// Each transaction is conditional on the version of a head row and updates that row, which fences off both duplicate
+/// transactions and superseded runs. For a job, the transaction also appends a page of journal entries to a queue, so
+/// that the next run can replay the results that this run received.
 ///
-/// ## Order of calls
-/// A job starts with ``claim(_:)``. It then submits one ``transaction(_:noting:)`` at a time, followed by
-/// ``committed(as:)`` if that commits, or by ``resolve(_:)`` if its first read conflicts.
+/// ## Order of calls A job starts with ``claim(_:)``. It then submits one ``transaction(_:noting:)`` at a time,
+/// followed by ``committed(as:)`` if that commits, or by ``resolve(_:)`` if its first read conflicts.
 package struct ProgramJournal: Sendable {
     /// A journal entry, which holds the result of a call in the program's own encoding.
     package struct Note: Hashable, Sendable {
@@ -23,25 +22,25 @@ package struct ProgramJournal: Sendable {
     package enum Obstacle: Error, Hashable, Sendable {
         /// A later run has claimed the journal or has ended the job.
         case superseded
-        /// An earlier run had effects that the journal did not record.
+        /// An earlier run had side effects that the journal did not record.
         case incomplete
     }
 
     private struct Head: Hashable {
         let epoch: UInt64
 
-        /// A number that distinguishes the transactions of a run.
+        /// A serial number that identifies a transaction within a run.
         var serial: UInt64 = 0
         var noteCount: UInt64 = 0
         var noteBytes: UInt64 = 0
         var isComplete = true
     }
 
-    /// The key of both the head row and the queue of pages.
+    /// The key shared by the journal's head row and its queue of pages.
     package let key: DataKey
     package let isOfJob: Bool
 
-    /// The version of the head row, as last known to this run.
+    /// The latest version of the head row that this run has seen.
     package private(set) var version: UInt64 = 0
     private var head: Head
     private var proposed: Head
@@ -51,9 +50,10 @@ package struct ProgramJournal: Sendable {
     /// A program that exceeds it continues without journalling.
     package static let bytesLimit: UInt64 = 64 << 20
 
-    /// The time to live of the head row for a program that is not a job, measured from its last transaction.
+    /// The time to live of the journal's head row for a program that does not run as a job, measured from the last
+    /// transaction.
     ///
-    /// One day is longer than any wait for a reply.
+    /// One day exceeds the longest wait for a reply.
     private static let clientMilliseconds: Int64 = 86_400_000
     private static let spacePrefix = KeySpace.journal.rawValue
 
@@ -85,7 +85,7 @@ package struct ProgramJournal: Sendable {
 
     /// Returns the transaction that fences off earlier runs.
     ///
-    /// `row` is the journal's head row as the earlier runs left it.
+    /// `row` is the journal's current head row.
     package mutating func claim(_ row: DataStore.Row?) throws(Obstacle) -> DataTransaction {
         if let row {
             guard let last = Self.head(in: row), last.epoch <= self.head.epoch else { throw .superseded }
@@ -136,12 +136,12 @@ package struct ProgramJournal: Sendable {
         guard !self.isOfJob || found?.epoch == self.head.epoch else { throw .superseded }
         self.version = row?.version ?? 0
         if found == self.proposed { self.head = self.proposed }
-        // A transaction that the program abandoned has committed after all, and may have ended journalling.
+        // A transaction that the program abandoned has committed anyway and may have turned journalling off.
         if found?.isComplete == false { self.head.isComplete = false }
         return found == self.proposed
     }
 
-    /// Adds the entries of a page, replacing those of any transaction that the program had abandoned.
+    /// Appends a page's journal entries to `notes`, replacing the entries of any abandoned transaction.
     package static func read(_ page: QueueItem, into notes: inout [Note]) throws(Obstacle) {
         var reader = MessageReader(page.content)
         guard let first = try? reader.readCount(limit: notes.count),

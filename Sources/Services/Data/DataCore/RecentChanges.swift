@@ -1,6 +1,6 @@
 internal import DequeModule
 
-/// The keys that changed most recently in a store, for its observers.
+/// A list of the most recently changed keys in a store, for its observers.
 ///
 /// Each replica keeps its own list, and snapshots do not include it.
 package struct RecentChanges: Sendable {
@@ -23,7 +23,7 @@ package struct RecentChanges: Sendable {
 
     private var entries = Deque<Entry>()
 
-    /// The index after which the list is complete.
+    /// The log index after which the list contains every change.
     private var completeAfter: UInt64
 
     /// The index of the last command that the store has applied, or 0 if there is none.

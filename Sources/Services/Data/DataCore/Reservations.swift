@@ -1,7 +1,7 @@
 internal import WireFormat
 
 extension DataTransaction {
-    /// A priority request from a transaction that keeps failing because of conflicts.
+    /// A request for priority, which prevents the starvation of a transaction that keeps conflicting.
     ///
     /// If the transaction conflicts again, the store reserves the keys that it read.
     package struct Priority: Hashable, Sendable {
@@ -17,14 +17,14 @@ extension DataTransaction {
         private static let marginMilliseconds: Int64 = 250
         static let millisecondsLimit: Int64 = 30_000
 
-        /// Creates a priority request, or returns nil if the transaction has not yet had enough conflicts.
+        /// Creates a priority request, or returns nil if the transaction does not yet qualify for priority.
         ///
         /// `attempt` starts at 1. `elapsedMilliseconds` is the duration of the earlier attempts, and is used to make
         /// the reservation last long enough for the next attempt.
         package init?(owner: UInt64, attempt: Int, elapsedMilliseconds: Int64) {
             let timeout = attempt == 2 ? Self.delayMilliseconds.second : Self.delayMilliseconds.later
             guard attempt >= 2, elapsedMilliseconds >= timeout else { return nil }
-            // A single earlier attempt predicts the next one less well than several do.
+            // An estimate from a single earlier attempt is less reliable than one from several.
             let estimate = min(elapsedMilliseconds, Self.millisecondsLimit) * (attempt == 2 ? 2 : 1)
             self.owner = owner
             self.milliseconds = min(estimate + Self.marginMilliseconds, Self.millisecondsLimit)
@@ -57,7 +57,7 @@ extension DataTransaction {
     }
 }
 
-/// The keys that are reserved by transactions with priority
+/// The key reservations held by prioritised transactions
 /// (`docs/decisions/0103-starving-transactions-reserve-their-reads.md`).
 ///
 /// A transaction is deferred only by reservations that are older than its own, so the oldest one always proceeds.
@@ -66,10 +66,10 @@ struct Reservations: Sendable {
         var priority: DataTransaction.Priority
         var keys: Set<DataKey>
 
-        /// The version of the last attempt.
+        /// The store version of the transaction's most recent attempt.
         var version: UInt64
 
-        /// The time when the reservation expires, or nil until a tick has started its deadline.
+        /// The time when the reservation expires, or nil until a tick has started the countdown.
         var end: Int64?
     }
 
@@ -144,14 +144,14 @@ extension Reservations {
 extension DataKey {
     /// Whether the key can be reserved.
     ///
-    /// Rows that guard against duplicates, such as journals and actor states, cannot.
+    /// Rows used for deduplication, such as journals and actor states, cannot be reserved.
     fileprivate var isReservable: Bool {
         self.isOfMap || KeySpace.queue.contains(self.space) || KeySpace.queueFailures.contains(self.space)
     }
 }
 
 extension DataTransaction.Operation {
-    /// The row whose version the operation changes, or the queue whose order it changes or checks.
+    /// The key of the row that the operation modifies, or of the queue whose order it modifies or checks.
     fileprivate var key: DataKey? {
         switch self {
         case .set(let key, _, _), .replace(let key, _), .remove(let key), .append(let key, _, _), .take(let key, _, _),

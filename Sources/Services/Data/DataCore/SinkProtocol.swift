@@ -1,6 +1,7 @@
 internal import WireFormat
 
-/// The row that records how much of a job's output has been committed to the store, and which run may add to it.
+/// A progress marker row that records how much of a job's output has been committed to the store and which run may
+/// write more.
 package struct SinkMarker: Hashable, Sendable {
     /// The random identifier of the run that most recently opened the marker.
     var owner: UInt64
@@ -10,13 +11,13 @@ package struct SinkMarker: Hashable, Sendable {
     /// A run with an earlier epoch cannot take over the marker.
     var epoch: UInt64
 
-    /// The newest checkpoint whose last part has committed, or 0.
+    /// The newest fully committed checkpoint, or 0 if there is none.
     package internal(set) var completed: Int64 = 0
 
-    /// The checkpoint of which only some parts have committed, or 0.
+    /// The partially committed checkpoint, or 0 if there is none.
     package internal(set) var partial: Int64 = 0
 
-    /// The number of parts of the partial checkpoint that have committed.
+    /// The number of committed parts of the partially committed checkpoint.
     ///
     /// `recordCount` is the number of records in those parts.
     var partCount: Int64 = 0
@@ -62,9 +63,9 @@ package struct SinkPortion: Sendable {
     private var byteCount = 0
     private let recordLimit: Int
 
-    /// The size in bytes at which a portion is full.
+    /// The size limit of one sink transaction in bytes.
     ///
-    /// The limit is needed because a replica applies a transaction without pausing.
+    /// The limit is needed because a replica cannot yield while it applies a transaction.
     private static let bytesLimit = 512 << 10
 
     package init(recordLimit: Int) { self.recordLimit = recordLimit }
@@ -85,13 +86,13 @@ package struct SinkPortion: Sendable {
 /// The state machine that lets one run of a job write its output to the store exactly once.
 ///
 /// Every transaction is conditional on the version of the sink's marker row and updates that row. A transaction
-/// therefore commits at most once, however often it is sent, and a run whose marker has been taken over by another run
-/// can commit nothing.
+/// therefore commits at most once, even if it is resent, and a run is fenced off once another run takes over the
+/// marker.
 package struct SinkProtocol: Sendable {
     package enum Input: Sendable {
-        /// Reads the marker.
+        /// Reads the progress marker.
         ///
-        /// The first time, this also takes over the marker from earlier runs.
+        /// The first read also takes ownership of the marker, which fences off earlier runs.
         case open
 
         /// Writes the next records of a checkpoint.
@@ -115,7 +116,7 @@ package struct SinkProtocol: Sendable {
         /// A delayed transaction from this run has advanced the marker, so the caller must reopen it.
         case moved
 
-        /// Other runs changed the marker during every attempt to take it over.
+        /// Every attempt to take over the marker conflicted with another run.
         case contended
         case unreadable
         case refused(DataOutcome)
@@ -126,7 +127,7 @@ package struct SinkProtocol: Sendable {
     private let epoch: UInt64
     private var current: (marker: SinkMarker, version: UInt64)?
 
-    /// The marker that the transaction in flight writes.
+    /// The new marker value that the in-flight transaction writes.
     private var proposed: SinkMarker?
     private var takeoverCount = 0
 
@@ -172,7 +173,8 @@ package struct SinkProtocol: Sendable {
             let isExpected = self.proposed.take().map { $0 == found } ?? true
             return .finish(isExpected ? .success(found) : .failure(.moved))
         }
-        // A run takes over the marker only once. If it could reclaim the marker, two runs could alternate.
+        // A run takes over the marker only once. If it could reclaim the marker, two runs could keep taking it from
+        // each other.
         guard self.current == nil, found?.epoch ?? 0 <= self.epoch else { return .finish(.failure(.fenced)) }
         self.takeoverCount += 1
         guard self.takeoverCount <= Self.takeoverLimit else { return .finish(.failure(.contended)) }

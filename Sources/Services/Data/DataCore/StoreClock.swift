@@ -3,7 +3,7 @@ internal import WireFormat
 /// The replicated mapping between the clock of a ``DataStore`` and its voters' wall clocks
 /// (`docs/decisions/0102-deadlines-use-the-median-clock.md`).
 ///
-/// Each wall clock is compared only with its own earlier readings, so a constant error has no effect.
+/// Each wall clock is compared only with its own earlier readings, so constant clock skew has no effect.
 struct StoreClock: Sendable {
     /// The difference between a node's clock and the store clock, as of the node's last reading.
     private struct Offset: Sendable {
@@ -16,19 +16,19 @@ struct StoreClock: Sendable {
         var setback: Int64 = 0
     }
 
-    /// A range of versions whose deadlines have not started yet, with the clock reading of the node that proposed them.
+    /// A range of versions whose deadlines have not started counting down, with the proposing node's clock reading.
     private struct Proposal: Sendable {
         let versions: ClosedRange<UInt64>
         let reading: ClockReading
     }
 
-    /// The start time of the deadlines that were set by a range of versions.
+    /// A range of versions, with the time at which their deadlines start counting down.
     typealias Start = (versions: ClosedRange<UInt64>, time: Int64)
 
     private var offsets: [UInt32: Offset] = [:]
     private var proposals: [Proposal] = []
 
-    /// The difference below which a deviation is treated as measurement error rather than a clock step.
+    /// The threshold below which a clock deviation is treated as measurement error rather than as a clock jump.
     private static let toleranceMilliseconds: Int64 = 1_000
 
     /// The maximum number of recorded proposals.
@@ -36,12 +36,12 @@ struct StoreClock: Sendable {
     /// For proposals beyond this limit, deadlines start at the next tick.
     private static let proposalsLimit = 256
 
-    /// Whether the clock has no state from commands in the ``DataCommand/clockForm`` format.
+    /// Whether no state has been recorded from commands in the ``DataCommand/clockForm`` format.
     var isEmpty: Bool { self.offsets.isEmpty && self.proposals.isEmpty }
 
     /// Returns whether a reading is consistent with its clock's recorded offset at the given store time.
     ///
-    /// If not, the clock is new or has stepped.
+    /// If not, the clock is new or has jumped.
     func fits(_ reading: ClockReading, at time: Int64) -> Bool {
         guard let offset = self.offsets[reading.node] else { return false }
         return reading.latest - time >= offset.earliest - Self.toleranceMilliseconds
@@ -74,10 +74,11 @@ struct StoreClock: Sendable {
 
     /// Applies a tick that advances the store clock from `before` to `now`.
     ///
-    /// - Returns: The start times of the deadlines that an earlier leader had not started.
+    /// - Returns: The start times for the deadlines whose countdown an earlier leader never started.
     mutating func apply(_ tick: ClockTick, from before: Int64, to now: Int64) -> [Start] {
         let earlier = self.offsets
-        // Absent clocks must stay a minority. Otherwise they could add time later, and end new deadlines early.
+        // Clocks missing from the tick must remain a minority. Otherwise they could advance the store clock later and
+        // expire new deadlines early.
         if tick.readings.count < tick.majority || earlier.count + tick.readings.count > 2 * ClockTick.readingsLimit {
             self.offsets = [:]
         }
@@ -95,7 +96,7 @@ struct StoreClock: Sendable {
         defer { self.proposals.removeAll { $0.versions.upperBound <= tick.seen } }
         guard tick.milliseconds == nil else { return [] }
         return self.proposals.map { proposal in
-            // If the proposer's clock has stepped, the later of the two estimates is the safe one.
+            // If the proposer's clock has jumped, use the later of the two estimates, which is the safe choice.
             let offset = [earlier, self.offsets].compactMap { $0[proposal.reading.node]?.earliest }.min()
             return (proposal.versions, offset.map { min(max(proposal.reading.latest - $0, before), now) } ?? now)
         }
@@ -103,8 +104,8 @@ struct StoreClock: Sendable {
 
     /// Adjusts the offsets of the clocks that are missing from a tick.
     ///
-    /// Otherwise those clocks, together with one clock that jumps, could later form a majority that confirms time that
-    /// this tick did not count.
+    /// Otherwise those clocks, together with one clock that jumps, could later form a majority and add elapsed time
+    /// that this tick excluded.
     private mutating func discountAbsentClocks(_ tick: ClockTick, now: Int64) {
         let estimates = tick.readings.compactMap { reading in
             self.offsets[reading.node].map { reading.earliest - $0.latest }
@@ -118,9 +119,9 @@ struct StoreClock: Sendable {
         }
     }
 
-    /// Records the time when the given versions, which set deadlines, were proposed.
+    /// Records the proposal time of a range of versions that set deadlines.
     ///
-    /// This is needed if the leader is lost before its next tick.
+    /// The time is needed if the leader fails before its next tick.
     mutating func record(_ reading: ClockReading, for versions: ClosedRange<UInt64>) {
         guard self.proposals.count < Self.proposalsLimit else { return }
         self.proposals.append(Proposal(versions: versions, reading: reading))

@@ -16,7 +16,7 @@ package struct TickPolicy: Sendable {
         }
     }
 
-    /// A reading of another voter's clock, taken between two local times.
+    /// A reading of another voter's clock, with the local times of the request and the response.
     private struct Sample {
         let clock: Int64
         let askedAt: Int64
@@ -26,7 +26,7 @@ package struct TickPolicy: Sendable {
     /// The tick from which elapsed time is measured, with its local time, or nil if unknown.
     private var last: (tick: UInt64, at: Int64)?
 
-    /// The time at which the pending tick was proposed.
+    /// The time at which the in-flight tick was proposed.
     private var proposedAt: Int64?
 
     private var samples: [UInt32: Sample] = [:]
@@ -49,7 +49,9 @@ package struct TickPolicy: Sendable {
     /// The maximum time that requests are delayed while the leader processes overdue deadlines.
     private static let catchUpTimeout: Int64 = 3_000
 
-    /// The gap between checks after which the process is assumed to have been suspended and must catch up again.
+    /// The maximum gap between checks.
+    ///
+    /// After a longer gap, the process is assumed to have been suspended and must catch up again.
     private static let pauseLimit: Int64 = 1_000
 
     package init() {}
@@ -80,15 +82,17 @@ package struct TickPolicy: Sendable {
         let since = self.leading.flatMap { now - $0.checkedAt <= Self.pauseLimit ? $0.since : nil }
         if since == nil {
             self.hasCaughtUp = false
-            // Samples from before a pause are too imprecise to measure it.
+            // Samples taken before a process pause are too imprecise to measure the pause.
             self.samples = self.samples.filter { now - $0.value.askedAt <= Self.pauseLimit }
         }
         self.leading = (since ?? now, now)
         guard self.proposedAt == nil else { return nil }
-        // A pause is treated like an election, so that deadlines which were not started before it lose no time.
+        // Treat a process pause like an election, so that deadlines that had not started before the pause are not
+        // delayed by it.
         if let last, last.at < since ?? now, voters?.usesClocks == true { self.last = nil }
         let elapsed = self.last.flatMap { $0.tick == store.lastTick ? now - $0.at : nil }
-        // In a busy store the next tick is always due, so it is enough that one tick has left nothing overdue.
+        // In a busy store another tick is always due, so the leader counts as caught up once a single tick leaves no
+        // overdue deadlines.
         if !self.hasCaughtUp, elapsed != nil, let last, last.at >= since ?? now, !store.needsTick(after: 0) {
             self.hasCaughtUp = true
         }
@@ -99,7 +103,8 @@ package struct TickPolicy: Sendable {
             let isDue = store.needsTick(after: elapsed) || Self.isSilent(store, for: elapsed)
             tick = isDue ? .tick(previous: store.lastTick, milliseconds: elapsed, seen: store.changes.newest) : nil
         } else if voters != nil {
-            // The tick's outcome shows whether this replica has applied the whole log, which may contain clocks.
+            // The tick's outcome shows whether this replica has applied the whole log, which may contain clock
+            // readings.
             tick = .tick(previous: store.lastTick, milliseconds: 0, seen: 0)
         } else {
             self.last = (store.lastTick, now)

@@ -2,8 +2,8 @@ internal import HeapModule
 
 /// The deadlines of rows, queue items and sessions, in milliseconds of the ``DataStore`` clock.
 ///
-/// A deadline starts running at the first tick whose leader knew of it, so it never expires early. If the leader was
-/// lost before that tick, the deadline runs from the time it was proposed.
+/// A deadline starts counting down at the first tick proposed after the leader has seen it, so it never expires early.
+/// If the leader fails before that tick, the countdown starts at the time when the deadline was proposed.
 struct Timetable: Sendable {
     enum Place: Hashable, Sendable {
         case row(DataKey)
@@ -12,11 +12,11 @@ struct Timetable: Sendable {
     }
 
     struct Deadline: Hashable, Comparable, Sendable {
-        /// The deadline's duration until it starts running, and its expiry time after that.
+        /// The duration before the countdown has started, or the absolute expiry time afterwards.
         var milliseconds: Int64
 
-        /// The log position that set the deadline, which distinguishes deadlines of the same target and orders
-        /// simultaneous ones.
+        /// The log position that set the deadline, which distinguishes deadlines for the same target and breaks ties
+        /// between equal expiry times.
         var stamp: Stamp
         var isRunning = false
 
@@ -35,9 +35,9 @@ struct Timetable: Sendable {
 
     private var deadlines: [Place: Deadline] = [:]
 
-    /// The deadlines that have not started, in stamp order.
+    /// The deadlines whose countdown has not started, in log order.
     ///
-    /// Replaced entries are skipped.
+    /// Entries that have been replaced are skipped.
     private var waiting: [Entry] = []
     private var running = Heap<Entry>()
 
@@ -55,7 +55,7 @@ struct Timetable: Sendable {
     var isEmpty: Bool { self.deadlines.isEmpty }
     var hasWaiting: Bool { !self.waiting.isEmpty }
 
-    /// The earliest time at which a deadline may be due, or nil if none is running.
+    /// The earliest time at which a deadline may be due, or nil if no countdown is running.
     var next: Int64? { self.running.min?.deadline.milliseconds }
 
     subscript(place: Place) -> Deadline? { self.deadlines[place] }
@@ -74,9 +74,9 @@ struct Timetable: Sendable {
 
     mutating func remove(_ place: Place) { self.deadlines[place] = nil }
 
-    /// Starts the deadlines that were set at or before the given index.
+    /// Starts the countdown of the deadlines that were set at or before the given log index.
     ///
-    /// They start at `now` unless `earlier` gives their start time.
+    /// They start at `now` unless `earlier` specifies a start time.
     mutating func start(through index: UInt64, now: Int64, earlier: [StoreClock.Start] = []) {
         let count = self.waiting.firstIndex { $0.deadline.stamp.index > index } ?? self.waiting.count
         for entry in self.waiting[..<count] where self.deadlines[entry.place] == entry.deadline {
@@ -110,11 +110,12 @@ struct Timetable: Sendable {
     }
 }
 
-/// A unique position of a change, made of a log index and the change's number within that entry.
+/// The unique position of a change, which consists of a log index and an offset within that entry.
 struct Stamp: RawRepresentable, Hashable, Comparable, Sendable {
     let rawValue: UInt64
 
-    /// The maximum number of changes in one entry, whether from a transaction or from the deadlines of a tick.
+    /// The maximum number of changes in one log entry, whether they come from a transaction or from the deadlines that
+    /// a tick expires.
     static let changesLimit = 1 << 16
 
     /// The maximum log index, which is half of what fits in a stamp's 48 index bits.

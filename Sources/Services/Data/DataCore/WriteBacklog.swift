@@ -1,13 +1,14 @@
 internal import DequeModule
 
-/// The writes that a program has issued without waiting for the log, grouped into portions of one transaction each.
+/// A buffer of a program's asynchronous writes, grouped into batches of one transaction each.
 package struct WriteBacklog: Sendable {
     package struct Portion: Sendable {
         package private(set) var operations: [DataTransaction.Operation] = []
         package private(set) var notes: [[UInt8]] = []
         private var byteCount = 0
 
-        /// Whether the portion must be written in its own transaction rather than wait to be included in the next one.
+        /// Whether the batch must be committed in its own transaction instead of waiting to be merged into the next
+        /// one.
         fileprivate var isDue = false
 
         private static let bytesLimit = 256 << 10
@@ -32,7 +33,7 @@ package struct WriteBacklog: Sendable {
 
     package init() {}
 
-    /// Whether the program must wait before it adds more.
+    /// Whether the backlog is full, so that the program must wait before adding more writes.
     package var isFull: Bool { self.portions.count >= Self.portionsLimit }
     package var hasDue: Bool { self.portions.first?.isDue == true }
 
@@ -44,7 +45,7 @@ package struct WriteBacklog: Sendable {
         self.portions[self.portions.count - 1].add(operations, notes, isUrgent: isUrgent)
     }
 
-    /// Marks all portions as due.
+    /// Marks all buffered writes to be committed without further delay.
     package mutating func hurry() { if !self.portions.isEmpty { self.portions[self.portions.count - 1].isDue = true } }
 
     package var first: Portion? { self.portions.first }

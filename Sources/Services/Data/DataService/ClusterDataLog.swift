@@ -56,7 +56,7 @@ package final class ClusterDataLog: DataLog, NodeService {
     private let node: ClusterNode
     private let state = Mutex(State())
 
-    /// The requests that have arrived since the event loop last collected them.
+    /// The requests that are waiting for the event loop to collect them.
     ///
     /// Each caller limits the number of its own requests in flight.
     private let round = Mutex<[Proposed]>([])
@@ -116,7 +116,7 @@ package final class ClusterDataLog: DataLog, NodeService {
 
     /// Returns the newest command format that all members can read.
     ///
-    /// A standalone node need not wait for its directory to confirm it.
+    /// A standalone node does not wait for the cluster directory to confirm the format.
     private static func form(on node: isolated ClusterNode) -> UInt8 {
         guard !node.configuration.isAlone else { return DataCommand.newestForm }
         return max(DataCommand.form, UInt8(clamping: node.version(of: .data)))
@@ -253,7 +253,7 @@ package final class ClusterDataLog: DataLog, NodeService {
     package func changed(_ members: [ClusterMember]) {
         var names: [String: ReplicaID] = [:]
         for member in members {
-            // A shared label refers to the first node that has it. Numbers and addresses are unique.
+            // A label shared by several nodes resolves to the first of them. Node numbers and addresses are unique.
             for name in DataPlaces.sharedNames(address: member.address, labels: member.labels.texts) {
                 names[name] = names[name] ?? member.id
             }
@@ -280,9 +280,9 @@ package final class ClusterDataLog: DataLog, NodeService {
 
     // MARK: Time
 
-    /// The request for a node's clock.
+    /// The message that requests a node's clock reading.
     ///
-    /// It cannot be mistaken for an actor survey, which is never a single byte.
+    /// It cannot be mistaken for an actor survey request, which is always longer than one byte.
     private static let clockRequest: [UInt8] = [0xFE]
     private static let clockTimeoutMilliseconds: Int64 = 2_000
 

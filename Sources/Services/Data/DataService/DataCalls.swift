@@ -12,12 +12,12 @@ package struct DataCalls {
     package let isCancelled: @Sendable () -> Bool
     private let deadline: Duration
 
-    /// Whether non-transient errors are also retried, for callers that must keep trying.
+    /// Whether non-transient errors are also retried, for callers that cannot tolerate failure.
     var retriesAllErrors = false
 
     private static let pauseMilliseconds: Int64 = 50
 
-    /// A timeout of one year, for calls that wait as long as the program runs.
+    /// A timeout of one year, which is effectively unlimited.
     package static let unlimited: Int64 = 366 * 86_400_000
 
     package init(
@@ -47,7 +47,7 @@ package struct DataCalls {
             + "list all nodes in --server"
     )
 
-    /// Returns the error to throw when the store rejects a transaction that cannot conflict.
+    /// Returns the error to throw when the store rejects an unconditional transaction.
     package static func refusal(_ outcome: DataOutcome) -> EvaluationError.Code {
         guard outcome == .full else { return self.unreadable }
         return .host(
@@ -113,7 +113,8 @@ package struct DataCalls {
         while true {
             if self.isCancelled() { throw .cancelled }
             do throws(ClusterError) { return try body() } catch {
-                // Once an attempt may have committed, no later failure proves that it did not.
+                // Once an attempt may have committed, a later failure does not prove that the transaction was not
+                // applied.
                 isInDoubt = isInDoubt || error == .unknownOutcome
                 guard self.retries(error) else {
                     throw isInDoubt ? Self.doubt : .host(message: error.description)

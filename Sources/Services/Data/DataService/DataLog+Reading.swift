@@ -20,7 +20,7 @@ private final class StoreRead<Value: Sendable>: DataFollower {
     private let value = Mutex<Value?>(nil)
     private let wakeup = Wakeup()
 
-    /// The timeout after which the process is assumed to have no replica.
+    /// The read timeout, after which this process is assumed to have no replica.
     private static var timeoutMilliseconds: Int64 { 1_000 }
 
     init(_ read: @escaping @Sendable (DataStore) -> Value) { self.read = read }

@@ -14,10 +14,10 @@ package protocol DataLog: Sendable {
 
     /// Runs a query that sees everything committed before the call.
     ///
-    /// `give` follows the same rules as in ``DataRequest``.
+    /// The `give` callback has the same restrictions as the one in ``DataRequest``.
     func ask(_ query: DataQuery, _ give: @escaping @Sendable (Result<[UInt8], ClusterError>) -> Void)
 
-    /// Sends a request about in-memory state to every node that is up.
+    /// Broadcasts a query about in-memory state to all live nodes.
     ///
     /// `give` receives the responses that arrive in time.
     func askNodes(_ request: [UInt8], _ give: @escaping @Sendable (Result<[[UInt8]], ClusterError>) -> Void)
@@ -26,7 +26,7 @@ package protocol DataLog: Sendable {
     func add(_ follower: any DataFollower)
     func remove(_ follower: any DataFollower)
 
-    /// Notifies a follower soon, even if nothing has changed.
+    /// Schedules a notification of a follower, even if nothing has changed.
     ///
     /// Does nothing if this process has no replica.
     func show(to follower: any DataFollower)
@@ -41,7 +41,7 @@ package protocol DataLog: Sendable {
     /// It may return early to make the caller poll, because a process without a replica is not notified of changes.
     func wait(for wakeup: Wakeup, atMost milliseconds: Int64)
 
-    /// The current time of the clock that callers use for timeouts.
+    /// The current time, for computing timeouts.
     var now: Duration { get }
 }
 
@@ -86,7 +86,7 @@ extension DataLog {
 
     package var now: Duration { SystemMonotonicClock().now }
 
-    /// Returns no responses by default, because most logs do not belong to a cluster.
+    /// Returns an empty list of responses by default, because most logs are not part of a cluster.
     package func askNodes(_ request: [UInt8], _ give: @escaping @Sendable (Result<[[UInt8]], ClusterError>) -> Void) {
         give(.success([]))
     }

@@ -11,7 +11,7 @@ package final class FollowedMap: Sendable {
 
     /// The version through which changes have been applied, or nil if the cache must be loaded.
     ///
-    /// It is locked for a whole refresh, so that changes are applied in order.
+    /// The lock is held throughout a refresh, so that changes are applied in order.
     private let version = Mutex<UInt64?>(nil)
 
     /// The callback that runs after the cache has changed.
@@ -28,7 +28,7 @@ package final class FollowedMap: Sendable {
     ///
     /// Call ``refresh()`` first.
     package func value(of encodedKey: [UInt8]) throws(StoreFailure) -> [UInt8]? {
-        // No entry has a longer key.
+        // A key this long cannot exist in the map.
         guard let key = DataKey(self.space, encodedKey) else { return nil }
         let (known, ticket) = self.cache.withLock { ($0.entry(of: key), $0.ticket(for: key)) }
         switch known {
@@ -65,7 +65,8 @@ package final class FollowedMap: Sendable {
         try self.client.read(.changes(space: self.space, after: version)) { try MapChanges(from: $0) }
     }
 
-    /// Applies the changes after `start` and returns the new version, or nil if the store no longer has all of them.
+    /// Applies the changes after `start` and returns the new version, or nil if the store no longer retains all of
+    /// them.
     private func follow(after start: UInt64) throws(StoreFailure) -> UInt64? {
         var version = start
         while true {
@@ -81,7 +82,7 @@ package final class FollowedMap: Sendable {
         }
     }
 
-    /// Reads the whole map if it fits, and returns the version after which changes must be applied.
+    /// Loads the whole map if it fits in the cache, and returns the version from which to follow changes.
     private func load() throws(StoreFailure) -> UInt64 {
         self.forget()
         let version = try self.changes(after: .max).through

@@ -5,12 +5,13 @@ package import FluentSyntax
 internal import Platform
 internal import Synchronization
 
-/// A writer that commits to the store in order and exactly once, for a program's top level and for transient actors.
+/// A writer that commits to the store in order and exactly once, on behalf of a program's top-level code and of
+/// transient actors.
 ///
-/// Isolation: one thread calls the functions that wait, and any thread may call ``enqueue(_:)``. The writer's own
-/// thread writes the backlog.
+/// Isolation: only one thread calls the blocking methods, and any thread may call ``enqueue(_:)``. A background thread
+/// writes the backlog.
 package final class JournalWriter: Sendable {
-    /// The writer's behaviour after the store has permanently refused a write from the backlog.
+    /// The policy for handling a backlog write that the store rejects permanently.
     package enum RefusalPolicy: Sendable {
         /// The writer stops writing, and the next call throws the error.
         case stop
@@ -23,7 +24,7 @@ package final class JournalWriter: Sendable {
         case storeFull
         /// The journal has exceeded its size limit, so the program can no longer be replayed.
         case journalFull
-        /// The writer has discarded a refused transaction under ``RefusalPolicy/skip``.
+        /// The writer has discarded a rejected transaction under ``RefusalPolicy/skip``.
         case discarded(operationCount: Int, reason: String)
     }
 
@@ -70,7 +71,7 @@ package final class JournalWriter: Sendable {
         self.thread?.close()
     }
 
-    /// The minimum store version at which a replica contains all of this writer's commits.
+    /// The store version that a replica must reach to contain all of this writer's commits.
     package var version: UInt64 { self.state.withLock { $0.journal?.version ?? 0 } }
 
     /// The memory used by writes that the store has not acknowledged.
@@ -121,9 +122,9 @@ package final class JournalWriter: Sendable {
 
     // MARK: Writing
 
-    /// Queues operations that cannot conflict, and blocks only if the backlog is full.
+    /// Queues unconditional operations, and blocks only if the backlog is full.
     ///
-    /// If `isUrgent` is false, they may be written together with the next write.
+    /// If `isUrgent` is false, they may be batched with the next write.
     package func post(
         _ operations: [DataTransaction.Operation],
         noting notes: [[UInt8]] = [],
@@ -135,16 +136,16 @@ package final class JournalWriter: Sendable {
             guard case .done = outcome else { throw DataCalls.refusal(outcome) }
             return
         }
-        // The next run would not repeat what this run does while it is being cancelled.
+        // Skip writes made during cancellation, because the next run would not repeat them.
         if calls.isCancelled() { throw .cancelled }
         try self.wait(calls) { !$0.backlog.isFull }
         self.bytes.add(Self.cost(of: operations), ordering: .sequentiallyConsistent)
         self.change { $0.add(operations, noting: notes, isUrgent: isUrgent) }
     }
 
-    /// Adds operations that cannot conflict to the backlog, without waiting.
+    /// Adds unconditional operations to the backlog, without waiting.
     ///
-    /// The writer must have a journal. The caller bounds the backlog by watching ``pendingBytes``.
+    /// The writer must have a journal. The caller bounds the backlog by monitoring ``pendingBytes``.
     package func enqueue(_ operations: [DataTransaction.Operation]) {
         guard !operations.isEmpty else { return }
         self.bytes.add(Self.cost(of: operations), ordering: .sequentiallyConsistent)
@@ -225,7 +226,7 @@ package final class JournalWriter: Sendable {
         }
     }
 
-    /// Writes a portion, retrying for as long as the store is full.
+    /// Commits a batch of writes, retrying for as long as the store is full.
     private func write(
         _ portion: WriteBacklog.Portion,
         by calls: DataCalls,

@@ -100,7 +100,7 @@ package final class LocalDataLog: DataLog {
         }
     }
 
-    /// Retries deferred transactions until none is due.
+    /// Retries deferred transactions until none is ready to retry.
     ///
     /// A loop is needed because a deferred transaction may itself hold a reservation and unblock others when it
     /// commits.

@@ -43,7 +43,7 @@ package struct StoreClient: Sendable {
         _ body: (DataCalls) throws(EvaluationError.Code) -> Result
     ) throws(StoreFailure) -> Result {
         var calls = DataCalls(self.log, timeoutMilliseconds: self.timeoutMilliseconds, isCancelled: self.isCancelled)
-        // A node that has just started refuses newer commands until it knows the versions of the others.
+        // A node that has just started rejects commands in newer formats until it knows the other nodes' versions.
         calls.retriesAllErrors = true
         do throws(EvaluationError.Code) { return try body(calls) } catch {
             throw StoreFailure(error)
@@ -65,7 +65,7 @@ package struct StoreClient: Sendable {
         try self.calling { calls throws(EvaluationError.Code) in try calls.commit(transaction) }
     }
 
-    /// Commits idempotent operations that cannot conflict.
+    /// Commits idempotent, unconditional operations.
     func perform(_ operations: [DataTransaction.Operation]) throws(StoreFailure) {
         let outcome = try self.commit(DataTransaction(operations: operations))
         guard case .done = outcome else { throw Self.failure(outcome) }
@@ -110,7 +110,7 @@ package struct SinkSession {
     /// Fences off earlier runs and returns the sink's progress marker.
     package mutating func open() throws(StoreFailure) -> SinkMarker { try self.run(.open) }
 
-    /// Writes those records of a checkpoint that have not been committed yet, according to the marker.
+    /// Writes a checkpoint's records, skipping those that the progress marker shows as already committed.
     ///
     /// Every attempt must supply the same records in the same order. `marker` must be the value that ``open()`` has
     /// just returned.
@@ -191,7 +191,7 @@ extension SinkSession {
             var (count, hasEnded) = (0, false)
             try self.write(checkpoint: Self.stagedCheckpoint, from: 0) { () throws(StoreFailure) in
                 guard !hasEnded else { return nil }
-                // An empty row ends the copy, because an earlier run may have left more rows.
+                // Terminate the staged copy with an empty row, because an earlier run may have left additional rows.
                 let chunk = try chunks() ?? []
                 (count, hasEnded) = (count + 1, chunk.isEmpty)
                 return .set(Self.chunkKey(count, of: key), chunk, milliseconds: nil)
@@ -206,7 +206,7 @@ extension SinkSession {
             return row.value.isEmpty ? nil : row.value
         }
         try self.deliver(checkpoint: Self.deliveredCheckpoint, after: try self.open(), records)
-        // The output is complete. If this fails, the rows are removed with the journal of the job.
+        // The output is already complete. If this cleanup fails, the rows are removed with the job's journal.
         for start in stride(from: 0, to: count, by: DataTransaction.portionLimit) {
             let numbers = start..<min(start + DataTransaction.portionLimit, count)
             try? client.perform(numbers.map { .remove(Self.chunkKey($0 + 1, of: key)) })

@@ -1,7 +1,7 @@
 internal import DataCore
 internal import WireFormat
 
-/// A page of the records that follow a given position in a queue or change feed.
+/// A page of records read from a queue or change feed, starting after a given position.
 package struct CursorPage: Sendable {
     package struct Record: Hashable, Sendable {
         package let position: UInt64
@@ -27,18 +27,22 @@ package struct CursorPage: Sendable {
 
 /// A stream's registration as the reader of a queue or of a map's changes.
 ///
-/// The store retains every record until it is acknowledged. Records are never skipped silently: if those after the
-/// requested position are no longer available, the read fails.
+/// The store retains every record until it is acknowledged. Records are never skipped silently: a read fails if the
+/// records after the requested position are no longer available.
 package protocol StoreCursor: Sendable {
     /// The numbers that identify the registration in checkpoints.
     var identity: [UInt64] { get }
 
     func read(after position: UInt64) throws(StoreFailure) -> CursorPage
 
-    /// Allows the store to discard the records up to and including the given position, which a checkpoint must cover.
+    /// Allows the store to discard the records up to and including the given position.
+    ///
+    /// Those records must already be covered by a checkpoint.
     func acknowledge(through position: UInt64) throws(StoreFailure)
 
-    /// Removes the registration when no later run can resume from it.
+    /// Removes the registration.
+    ///
+    /// Call this only when no later run can resume from it.
     func release() throws(StoreFailure)
 }
 
@@ -72,7 +76,7 @@ package struct MapCursor: StoreCursor {
 
     package func read(after position: UInt64) throws(StoreFailure) -> CursorPage {
         var page = try self.page(after: position)
-        // The snapshot is copied no faster than it is read.
+        // Copy the snapshot on demand, so that copying never runs ahead of the reader.
         if page.changes.isEmpty, page.mayCopy {
             try self.client.perform([.feed(self.id, .copy)])
             page = try self.page(after: position)
@@ -115,7 +119,7 @@ package struct QueueCursor: StoreCursor {
     private let registration: DataKey
     private let id: UInt64
 
-    /// The maximum number of consecutive times that a removal may conflict with other consumers.
+    /// The maximum number of consecutive conflicts with other consumers when removing items.
     private static let conflictLimit = 16
 
     package var identity: [UInt64] { [self.id] }
@@ -145,7 +149,7 @@ package struct QueueCursor: StoreCursor {
 
     package func read(after position: UInt64) throws(StoreFailure) -> CursorPage {
         let items = try self.items(after: position)
-        // Checked after the read, which is valid only if nothing had been removed before it.
+        // Check progress after the read, because the read is valid only if no items were removed before it.
         let (removed, version) = try self.progress()
         guard removed <= position else {
             let message =
@@ -158,7 +162,7 @@ package struct QueueCursor: StoreCursor {
             CursorPage.Record(position: $0.number, key: nil, value: $0.content)
         }
         let returned = items.elements.filter { $0.attempt > 0 }
-        // If this conflicts, the next acknowledgement moves them.
+        // If this transaction conflicts, the next acknowledgement moves the items.
         if !returned.isEmpty { _ = try self.remove(returned, version: version) }
         page.remainingCount = items.isLast && returned.isEmpty ? 0 : 1
         return page
@@ -213,7 +217,7 @@ package struct QueueCursor: StoreCursor {
         return (removed, row.version)
     }
 
-    /// Returns the number of the last removed item, or nil if the row does not name this reader.
+    /// Returns the number of the last removed item, or nil if the row does not belong to this reader.
     private func removed(in row: DataStore.Row?) -> UInt64? {
         var reader = MessageReader(row?.value ?? [])
         return (try? reader.read(UInt64.self)) == self.id ? try? reader.read(UInt64.self) : nil

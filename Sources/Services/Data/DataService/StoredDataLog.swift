@@ -20,7 +20,7 @@ package final class StoredDataLog: DataLog {
         self.log = ClusterDataLog(self.node)
         do throws(ClusterError) {
             let started = Awaited<Void>()
-            // tidy:allow bridges to a thread that waits
+            // tidy:allow bridges to a blocking thread
             Task { [node] in
                 do throws(ClusterError) {
                     try await node.start(httpAddress: "")
@@ -40,11 +40,11 @@ package final class StoredDataLog: DataLog {
 
     /// Closes the store.
     ///
-    /// Everything that was committed is on disk.
+    /// All committed data is already on disk.
     package func close() {
         self.log.stop()
         let ended = Awaited<Void>()
-        // tidy:allow bridges to a thread that waits
+        // tidy:allow bridges to a blocking thread
         Task { [node] in
             await node.stop()
             await node.shutDown()

@@ -11,10 +11,11 @@ struct Cell: Hashable, Sendable {
         /// `stamp` is a hybrid logical clock timestamp, and `expiry` is a time on this node's clock.
         case value([UInt8], stamp: UInt64, expiry: Int64)
 
-        /// The sum of the writer's increments, starting with the write whose sequence number is `since`.
+        /// The sum of one writer's increments, starting at the write with sequence number `since`.
         case count(total: Int128, since: UInt64)
 
-        /// A counter reset, which records the dot and total of the count cell that the removal observed.
+        /// A counter reset, which records the write ID and total of the counter cell that was visible when the key was
+        /// removed.
         case reset(Dot, total: Int128)
     }
 
@@ -43,15 +44,15 @@ struct Cell: Hashable, Sendable {
         if case .count = self.content { true } else { false }
     }
 
-    /// The dot of the count cell that this cell resets, or nil if this cell is not a reset.
+    /// The unique ID of the counter cell that this cell resets, or nil if this cell is not a reset.
     var target: Dot? {
         if case .reset(let dot, _) = self.content { dot } else { nil }
     }
 }
 
-/// The cells of one key, sorted by dot.
+/// The cells of one key, sorted by write ID.
 extension [Cell] {
-    /// Returns the value that a read of the key should return.
+    /// Resolves the cells to the key's visible value.
     ///
     /// A counter takes precedence over a concurrently written value. The clock is read only if a cell can expire.
     func value(at now: () -> Int64) -> EventualValue? {
@@ -82,9 +83,9 @@ extension [Cell] {
         return sum
     }
 
-    /// Returns the part of a count cell that no removal has observed.
+    /// Returns the part of a counter cell's total that has not been reset.
     ///
-    /// The result is nil if the cell is not its writer's latest count, or if a removal has observed all of it.
+    /// The result is nil if the cell is not its writer's latest counter cell, or if it has been reset completely.
     func remainder(at index: Int, hasResets: Bool = true) -> Int128? {
         guard case .count(let total, let since) = self[index].content else { return nil }
         let dot = self[index].dot

@@ -46,9 +46,9 @@ package struct CompactWriter {
         self.write(dot.sequence)
     }
 
-    /// Writes a dot set.
+    /// Writes a set of write IDs.
     ///
-    /// Each run is relative to the previous one, so a run usually takes two bytes.
+    /// Each run is delta-encoded against the previous one, so it usually takes two bytes.
     mutating func write(_ set: DotSet) {
         self.write(count: set.runs.count)
         var previous: DotSet.Run?
@@ -64,7 +64,7 @@ package struct CompactWriter {
         }
     }
 
-    /// Writes a delta.
+    /// Writes a replication delta.
     ///
     /// Expiry times are relative to `now`, so that the clocks of two nodes need not agree.
     mutating func write(_ delta: ShardDelta, now: Int64) {

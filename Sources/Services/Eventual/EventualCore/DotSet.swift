@@ -1,5 +1,5 @@
-/// The unique identifier of a write, which consists of the writer and the write's sequence number among that writer's
-/// writes to the shard.
+/// The unique ID of a write, which consists of the writer's ID and a sequence number that is local to the writer and
+/// the shard.
 struct Dot: Hashable, Comparable, Sendable {
     /// The writer's identifier, whose upper half is the node number and whose lower half is random.
     let writer: UInt64
@@ -20,9 +20,9 @@ func mix(_ number: UInt64) -> UInt64 {
     return mixed ^ (mixed >> 31)
 }
 
-/// A set of dots, stored as runs of consecutive numbers.
+/// A set of dots (write IDs), stored as runs of consecutive sequence numbers.
 ///
-/// A replica that has received every write needs one run per writer, however many writes there were.
+/// A replica that has received every write needs only one run per writer, regardless of the number of writes.
 struct DotSet: Hashable, Sendable {
     struct Run: Hashable, Sendable {
         let writer: UInt64
@@ -47,7 +47,7 @@ struct DotSet: Hashable, Sendable {
 
     var digest: UInt64 { self.runs.reduce(0) { mix($0 &+ $1.start.digest) &+ $1.last } }
 
-    /// Returns the number of runs that start at or before the dot.
+    /// Returns the number of runs that start at or before the given write ID.
     private func runCount(upTo dot: Dot) -> Int {
         var (low, high) = (0, self.runs.count)
         while low < high {
@@ -62,7 +62,7 @@ struct DotSet: Hashable, Sendable {
         return index >= 0 && self.runs[index].writer == dot.writer && dot.sequence <= self.runs[index].last
     }
 
-    /// Returns the highest sequence number of the given writer, or 0 if the set has no dot from that writer.
+    /// Returns the highest sequence number of the given writer, or 0 if the set contains no write from that writer.
     func highest(of writer: UInt64) -> UInt64 {
         let index = self.runCount(upTo: Dot(writer: writer, sequence: .max)) - 1
         return index >= 0 && self.runs[index].writer == writer ? self.runs[index].last : 0
@@ -106,7 +106,9 @@ struct DotSet: Hashable, Sendable {
         return result
     }
 
-    /// Returns the set without the given dots, which must be members of it.
+    /// Returns the set with the given write IDs removed.
+    ///
+    /// They must all be members of the set.
     func subtracting(_ members: [Dot]) -> DotSet {
         var dots = members.sorted()[...]
         var result = DotSet()

@@ -36,7 +36,7 @@ struct EntryTable: Sendable {
         let key: HashedKey
         var cells: [Cell] = []
 
-        /// Whether the entry has local writes that are not in a delta yet.
+        /// Whether the entry has local writes that have not yet been added to a replication delta.
         var isDirty = false
     }
 
@@ -61,9 +61,9 @@ struct EntryTable: Sendable {
         return nil
     }
 
-    /// Appends a key's value to the buffer if the key has a single cell that never expires, and returns whether it did.
+    /// Appends a key's value to the buffer and returns true, if the key has a single cell that never expires.
     ///
-    /// This fast path retains no arrays.
+    /// This fast path avoids reference counting on arrays.
     @inline(__always)
     func copyValue(of key: Bytes, hash: UInt64, to buffer: inout ByteBuffer) -> Bool {
         let slots = self.slots.span
@@ -95,7 +95,7 @@ struct EntryTable: Sendable {
         return self.entries.count - 1
     }
 
-    /// Removes an entry, and moves the last entry to its index.
+    /// Removes an entry by moving the last entry into its position.
     mutating func remove(at index: Int) {
         var hole = self.slot(of: index)
         var slot = self.next(hole)

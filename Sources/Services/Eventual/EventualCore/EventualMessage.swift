@@ -3,7 +3,7 @@ internal import Engine
 /// A message that holds everything a node sends to one peer in a single replication step.
 package struct EventualMessage: Hashable, Sendable {
     enum Body: Hashable, Sendable {
-        /// A heartbeat, which carries the digest of all buckets that both nodes hold.
+        /// A heartbeat, which carries a combined digest of the buckets that both nodes replicate.
         case summary(digest: UInt64, isWatching: Bool)
 
         /// The digest of each bucket range, sent in reply to a summary whose digest does not match.
@@ -12,11 +12,11 @@ package struct EventualMessage: Hashable, Sendable {
         /// The digest of one bucket, sent for each bucket in a range whose digest does not match.
         case digest(bucket: Int, UInt64)
 
-        /// A request for a bucket's owner to pull the bucket from the sender, which must hand it over.
+        /// A handoff request, which asks a bucket's owner to pull the bucket from the sender.
         case offer(bucket: Int)
         case pull(bucket: Int, known: DotSet, ticket: UInt64)
 
-        /// One page of the reply to a pull.
+        /// One page of the reply to a pull request for a bucket.
         ///
         /// If `handoff` is not 0, an owner of the bucket acknowledges the handoff after the last page.
         case page(ShardDelta, ticket: UInt64, handoff: UInt64)
@@ -35,7 +35,7 @@ package struct EventualMessage: Hashable, Sendable {
 
     private static let version: UInt64 = 1
 
-    /// The sender's hybrid logical clock, which is not less than the timestamp of any cell that the sender holds.
+    /// The sender's hybrid logical clock, which is an upper bound on the timestamps of the sender's cells.
     var stamp: UInt64
     var sections: [Section]
 

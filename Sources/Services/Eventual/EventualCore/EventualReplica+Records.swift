@@ -15,7 +15,7 @@ extension EventualReplica {
 
     private static var snapshotPartBytes: Int { 4 << 20 }
 
-    /// The clock values at the time when the last restored record was written.
+    /// The clock values stored with the last restored record.
     package var restoredMoment: Moment? { self.header.map { Moment(now: $0.now, wall: $0.wall) } }
 
     package mutating func restore(_ record: EventualRecord) {
@@ -84,7 +84,7 @@ extension EventualReplica {
 
     /// Returns the next part of a snapshot, or nil after the last part.
     ///
-    /// Call this immediately after a step, when no write is waiting to be added to a delta.
+    /// Call this immediately after a step, when all local writes have been added to deltas.
     package func snapshot(from cursor: inout SnapshotCursor) -> [EventualRecord]? {
         precondition(!self.isDirty, "a snapshot holds only cells that can no longer change")
         guard cursor.collection < self.collections.count else { return nil }

@@ -12,13 +12,13 @@ struct Peer: Sendable {
 
     /// The shards to pull next.
     ///
-    /// `pulling` holds the shards of the current pull for which no reply has arrived yet.
+    /// `pulling` holds the shards that have been requested but not yet received.
     var wanted: [EventualReplica.ShardID] = []
     var isWanted: Set<EventualReplica.ShardID> = []
     var pulling: Set<EventualReplica.ShardID> = []
     var pulledAt: Int64 = 0
 
-    /// The sections of the message for the current step.
+    /// The sections of the outgoing message that is being built in the current step.
     var sections: [EventualMessage.Section] = []
     var pushedBytes = 0
     var pagedBytes = 0
@@ -63,7 +63,7 @@ extension EventualReplica {
     }
 
     mutating func receive(_ message: EventualMessage, from node: UInt32) {
-        // A node that joined while this one was cut off from the leader gets replies, but owns nothing yet.
+        // A node that joined while this one was disconnected from the leader receives replies, but owns nothing yet.
         if self.peers[node] == nil, node != self.node {
             self.peers[node] = Peer(lastSeenAt: self.moment.now, ticket: self.random.next() >> 3)
         }
@@ -104,7 +104,7 @@ extension EventualReplica {
             else { return }
             self.collections[collection].shards[position].handoff = 0
         case .push(let delta):
-            // The context of a cache has gaps, so it would accept removed cells from the stale cache of another node.
+            // A cache's causal context has gaps, so merging another node's stale cache could resurrect removed cells.
             let isHolder = self.isHolder(self.node, of: delta.bucket, in: collection)
             self.merge(isHolder ? delta : delta.resets(of: self.writer), into: collection)
         case .fetch(let key, let known, let request):
@@ -130,7 +130,7 @@ extension EventualReplica {
     private mutating func compare(_ digest: UInt64, ofBucket bucket: Int, in collection: Int, with node: UInt32) {
         let shard = self.collections[collection].shard(bucket)
         guard shard.digest != digest, self.isHolder(self.node, of: bucket, in: collection) else { return }
-        // A shard that is being written usually differs only by deltas in transit, so it is scanned less often.
+        // A shard under active writes usually differs only by in-flight deltas, so it is scanned less often.
         let isQuiet = self.moment.now - shard.changedAt >= Self.heartbeatMilliseconds
         guard isQuiet || self.moment.now - shard.pulledAt >= shard.scanMilliseconds else { return }
         self.peers[node]?.want(ShardID(collection: collection, bucket: bucket))

@@ -3,8 +3,8 @@ internal import FluentSyntax
 
 /// Operations on keys that this node does not own.
 ///
-/// The node first merges an owner's state of the key into its cache, and then performs the operation locally. If no
-/// owner replies, a read fails, and a write is applied to the cache and handed over later.
+/// The node first fetches the key's state from an owner and merges it into its cache, and then performs the operation
+/// locally. If no owner replies, a read fails, and a write is applied to the cache and handed off later.
 extension EventualReplica {
     struct Request: Sendable {
         let number: UInt64
@@ -14,7 +14,7 @@ extension EventualReplica {
         /// The key, or nil for a scan.
         let key: HashedKey?
 
-        /// The buckets that a scan still needs.
+        /// The buckets that a scan has not yet received.
         var missing: Set<Int> = []
         var attemptCount = 0
         var retryAt: Int64
@@ -73,7 +73,7 @@ extension EventualReplica {
 
     /// The status to report for a request that has no reachable owner.
     ///
-    /// A node that has started for the first time keeps waiting until it knows the cluster members.
+    /// On its first start, a node keeps waiting until it knows the cluster members.
     private var progressWithoutOwner: Progress { self.placement.members.replicas.isEmpty ? .waiting : .unreachable }
 
     private mutating func fetch(_ key: HashedKey, for request: Request) -> Progress {

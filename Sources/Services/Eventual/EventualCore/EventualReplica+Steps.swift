@@ -15,13 +15,13 @@ extension EventualReplica {
     /// Anti-entropy transfers the rest at the receiver's pace.
     private static var pushBytesLimit: Int { 4 << 20 }
 
-    /// The size limit of the cache that holds the keys this node has used but does not own.
+    /// The size limit of the cache for keys that this node has accessed but does not own.
     ///
-    /// The cache lets a write supersede the earlier values of those keys during a network partition.
+    /// During a network partition, the cache lets a write supersede the earlier values of those keys.
     private static var cacheBytesLimit: Int { 16 << 20 }
     private static var cacheMilliseconds: Int64 { 600_000 }
 
-    /// The time after which a feed that is not polled is dropped.
+    /// The idle timeout after which an unpolled change feed is dropped.
     private static var watchMilliseconds: Int64 { 60_000 }
 
     /// The interval at which the clock is written to disk while any entry can expire.
@@ -29,14 +29,15 @@ extension EventualReplica {
     /// It limits how much a crash can delay expiry.
     private static var clockRecordMilliseconds: Int64 { 5_000 }
 
-    /// The time by which the next step is due if there is no input and no write.
+    /// The deadline for the next step in the absence of input and writes.
     package var deadline: Int64 { self.requests.reduce(self.nextHeartbeat) { min($0, $1.retryAt) } }
 
     package mutating func step(_ inputs: [Input], at moment: Moment) -> Output {
         self.moment = moment
         var recordsClock = false
         for input in inputs {
-            // A reply must not contain a count that could still be changed in place.
+            // Publish local writes first, because a reply must not contain a counter cell that can still be mutated in
+            // place.
             self.publishWrites()
             switch input {
             case .members(let members): self.use(members)
@@ -87,7 +88,7 @@ extension EventualReplica {
         let replication = self.collections[collection].declaration.replication
         var nodes = Set(self.placement.owners(of: delta.bucket, replication: replication))
         nodes.formUnion(self.collections[collection].watchers)
-        // The writer of a count deletes it after it has been reset, even if that node is not a replica.
+        // A counter cell's writer deletes the cell after a reset, so it needs the delta even if it is not a replica.
         for entry in delta.entries { nodes.formUnion(entry.cells.compactMap { $0.target?.node }) }
         let byteCount = delta.byteCount
         for node in nodes.sorted() where self.isReachable(node) {
@@ -120,7 +121,8 @@ extension EventualReplica {
 
     /// Restarts the handoff of every bucket that this node holds but does not own.
     ///
-    /// Earlier acknowledgements become invalid, because their sender may have handed the bucket back in the meantime.
+    /// Earlier acknowledgements become invalid, because their sender may have transferred the bucket back in the
+    /// meantime.
     mutating func restartHandoffs(of collection: Int) {
         for position in self.collections[collection].shards.indices {
             self.collections[collection].shards[position].handoff = 0
@@ -141,9 +143,11 @@ extension EventualReplica {
     private mutating func heartbeat() -> Bool {
         let now = self.moment.now
         self.nextHeartbeat = now + Self.heartbeatMilliseconds
-        // Deltas from other nodes are synced here and not one by one, because their writers have synced them.
+        // Sync deltas from other nodes periodically rather than individually, because their writers have already synced
+        // them.
         self.output.needsSync = true
-        // Nodes exchange no messages until a program uses a collection, so silence means nothing before then.
+        // Nodes exchange no messages until a program uses a collection, so until then silence does not indicate a
+        // failure.
         if self.collections.isEmpty { for node in self.peers.keys { self.peers[node]?.lastSeenAt = now } }
         var canExpire = false
         for collection in self.collections.indices {
@@ -182,7 +186,7 @@ extension EventualReplica {
         for position in self.collections[collection].shards.indices {
             let shard = self.collections[collection].shards[position]
             if shard.handoff != 0 {
-                // All owners get the offer, because some of them may not know yet that they are owners.
+                // Send the handoff request to all owners, because some may not know yet that they own the bucket.
                 for node in self.placement.owners(of: shard.bucket, replication: declaration.replication) {
                     if self.isReachable(node) { self.send(.offer(bucket: shard.bucket), of: collection, to: node) }
                 }

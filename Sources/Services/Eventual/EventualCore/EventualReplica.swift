@@ -22,9 +22,9 @@ package struct EventualReplica: Sendable {
         case members(EventualMembers)
         case received(EventualMessage, from: UInt32)
 
-        /// An operation on keys that other nodes store.
+        /// An operation on remotely stored keys.
         ///
-        /// Its result appears in ``Output/replies`` under the same number.
+        /// Its result appears in ``Output/replies`` under the same request number.
         case request(UInt64, collection: Int, Operation)
 
         /// The node is stopping, so pending requests must complete now.
@@ -36,12 +36,12 @@ package struct EventualReplica: Sendable {
 
         /// A write.
         ///
-        /// An unchecked write belongs to a transaction that has committed, so it is never refused.
+        /// Unchecked writes come from transactions that have already committed, so they are never rejected.
         case write([UInt8], EventualChange, isChecked: Bool)
         case scan(prefix: [UInt8])
     }
 
-    /// The effects of a step.
+    /// The disk writes and messages that a replica step produces.
     ///
     /// The records must be written, and synced if `needsSync` is set, before any message is sent. This ensures that a
     /// node never reuses the identifier of a write that another node has seen.
@@ -65,7 +65,7 @@ package struct EventualReplica: Sendable {
 
     /// The limit on the estimated memory use of a node's data.
     ///
-    /// Once it is reached, puts and new counters are refused.
+    /// Once it is reached, puts and new counters are rejected.
     package static let bytesLimit = 4 << 30
 
     package let node: UInt32
@@ -79,7 +79,7 @@ package struct EventualReplica: Sendable {
     private var indexes: [[UInt8]: Int] = [:]
     package internal(set) var byteCount = 0
 
-    /// The shards with local writes that are not in a delta yet.
+    /// The shards with local writes that have not yet been added to a replication delta.
     var dirty: [ShardID] = []
     var peers: [UInt32: Peer] = [:]
     var requests: [Request] = []
@@ -89,7 +89,7 @@ package struct EventualReplica: Sendable {
     /// The most recently written or restored log header.
     var header: EventualRecord.Header?
 
-    /// The effects of the current step.
+    /// The output that the current step has accumulated.
     var output = Output()
     var moment = Moment(now: 0, wall: 0)
 
@@ -144,7 +144,8 @@ package struct EventualReplica: Sendable {
         self.placement.isOwner(node, of: bucket, replication: self.collections[collection].declaration.replication)
     }
 
-    /// Returns whether a node keeps a bucket up to date, because it owns the bucket or watches the collection.
+    /// Returns whether a node replicates a bucket, either because it owns the bucket or because it watches the
+    /// collection.
     func isHolder(_ node: UInt32, of bucket: Int, in collection: Int) -> Bool {
         if self.isOwner(node, of: bucket, in: collection) { return true }
         return node == self.node
@@ -214,7 +215,7 @@ package struct EventualReplica: Sendable {
     ///
     /// Returns false if the key is stored on other nodes, in which case the caller must submit a request.
     ///
-    /// The clocks are not read for an increment that can be added to the previous one in place.
+    /// The clocks are not read if an increment can be merged in place into the previous one.
     package mutating func write(
         _ change: EventualChange,
         to key: [UInt8],
@@ -233,9 +234,9 @@ package struct EventualReplica: Sendable {
         return true
     }
 
-    /// Adds to this node's count for a key in place.
+    /// Increments this node's counter cell for a key in place.
     ///
-    /// Returns false if there is no such count or it has already been published in a delta.
+    /// Returns false if there is no such cell or it has already been published in a delta.
     mutating func incrementInPlace(_ key: HashedKey, by amount: Int128, in collection: Int) -> Bool {
         guard let position = self.collections[collection].position(of: key.bucket),
             self.collections[collection].shards[position].incrementInPlace(key, by: amount, writer: self.writer)
@@ -314,7 +315,7 @@ package struct EventualReplica: Sendable {
 
     package var entryCount: Int { self.collections.reduce(0) { $1.shards.reduce($0) { $0 + $1.table.entries.count } } }
 
-    /// The number of buckets with writes that must still be handed over to a replica.
+    /// The number of buckets whose writes still have to be handed off to a replica.
     package var handoffCount: Int {
         self.collections.reduce(0) { $0 + $1.shards.count { $0.handoff != 0 } }
     }

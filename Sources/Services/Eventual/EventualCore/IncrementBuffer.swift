@@ -1,9 +1,9 @@
 package import Engine
 
-/// A flat hash table that accumulates the increments of each key until the replica is next accessed.
+/// A flat hash table that coalesces increments per key until the replica is next accessed.
 ///
-/// A key is added after an increment that the replica has validated and applied. Further increments of that key only
-/// add to the same unpublished count, so they cannot fail, and applying their sum later has the same result.
+/// A key is added only after the replica has validated and applied one increment for it. Later increments only add to
+/// the same unpublished counter cell, so they cannot fail, and applying their sum later gives the same result.
 ///
 /// SAFETY: It owns its buffer and lets no pointer escape.
 package struct IncrementBuffer: ~Copyable, @unchecked Sendable {
@@ -22,7 +22,7 @@ package struct IncrementBuffer: ~Copyable, @unchecked Sendable {
     private static let slotCount: Int = 2 * entryLimit
     private static let vacant: UInt16 = .max
 
-    /// The index of an entry for each slot of the hash table.
+    /// The hash slots, each of which holds the index of an entry.
     private var slots: [UInt16] = []
     private var entries: [Entry] = []
     private var keys = ByteBuffer()
@@ -43,7 +43,7 @@ package struct IncrementBuffer: ~Copyable, @unchecked Sendable {
         return true
     }
 
-    /// Starts buffering the increments of a key that was just incremented, unless a watcher must see each increment.
+    /// Starts buffering increments for a key that was just incremented, unless a watcher needs to see each increment.
     package mutating func insert(_ bytes: [UInt8], in collection: Int, of replica: borrowing EventualReplica) {
         guard self.entries.count < Self.entryLimit, replica.collections[collection].feed == nil else { return }
         if self.slots.isEmpty { self.slots = Array(repeating: Self.vacant, count: Self.slotCount) }

@@ -3,7 +3,7 @@ package struct EventualMembers: Hashable, Sendable {
     /// The nodes that store buckets.
     package var replicas: [UInt32]
 
-    /// The nodes that read and write but store no buckets.
+    /// The nodes that can read and write data but store no buckets.
     ///
     /// These are programs that have joined the cluster and nodes that are leaving it.
     package var clients: [UInt32]

@@ -8,13 +8,15 @@ package import Engine
 /// SAFETY: It owns its buffer and lets no pointer escape.
 package struct ReadCache: ~Copyable, @unchecked Sendable {
     private struct Slot {
-        /// The generation in which the slot was filled.
+        /// The cache generation in which the slot was filled.
         ///
-        /// The slot is vacant unless this is the cache's generation.
+        /// The slot counts as vacant if this is not the current generation.
         var generation: UInt64 = 0
         var collection: Int = 0
 
-        /// The offset in `bytes` of the key, which is followed by the value.
+        /// The offset of the key in `bytes`.
+        ///
+        /// The value follows the key.
         var offset: Int32 = 0
         var keyCount: Int16 = 0
         var valueCount: Int16 = 0

@@ -19,7 +19,7 @@ struct Shard: Sendable {
 
     /// The sequence number of this node's latest write.
     ///
-    /// `published` is the sequence number of its latest write that has been included in a delta.
+    /// `published` is the sequence number of the latest write that has been included in a delta.
     private(set) var issued: UInt64 = 0
     private var published: UInt64 = 0
 
@@ -28,7 +28,7 @@ struct Shard: Sendable {
     /// If so, the shard is never evicted, because the node's next increment must build on its previous total.
     private(set) var hasCounted = false
 
-    /// The local writes that are not in a delta yet.
+    /// The keys with local writes that have not yet been added to a replication delta.
     private var dirtyKeys: [HashedKey] = []
     private var superseded = DotSet()
 
@@ -46,13 +46,15 @@ struct Shard: Sendable {
 
     var isDirty: Bool { !self.dirtyKeys.isEmpty }
 
-    /// A digest that is equal for shards that have seen the same writes and removals, and 0 for a shard that has seen
-    /// none.
+    /// A digest of the writes and removals that the shard has seen, or 0 if it has seen none.
+    ///
+    /// Shards with the same history have the same digest.
     var digest: UInt64 {
         self.context.isEmpty ? 0 : mix(mix(self.context.digest &+ UInt64(self.bucket)) &+ self.cellDigest)
     }
 
-    /// The interval between scans of the shard, which grows with its size so that scanning has a constant average cost.
+    /// The interval between scans of the shard, which grows with its size to keep the amortised cost of scanning
+    /// constant.
     var scanMilliseconds: Int64 { 4 * Int64(self.table.entries.count) }
 
     @inline(__always)
@@ -60,7 +62,7 @@ struct Shard: Sendable {
 
     // MARK: Local writes
 
-    /// Adds to this node's count in place, which is possible only until the cell is published in a delta.
+    /// Increments this node's counter cell in place, which is possible only until the cell is published in a delta.
     @inline(__always)
     mutating func incrementInPlace(_ key: HashedKey, by amount: Int128, writer: UInt64) -> Bool {
         guard let index = self.table.index(of: key), let own = self.table.entries[index].cells.latestCount(of: writer),
@@ -87,7 +89,7 @@ struct Shard: Sendable {
         self.write([content], at: index, writer: writer, superseding: \.isValue)
     }
 
-    /// Removes the values of a key, and subtracts the counts that this shard has seen.
+    /// Removes a key's values and resets the counter cells that this shard has seen for it.
     mutating func remove(_ key: HashedKey, writer: UInt64) {
         guard let index = self.table.index(of: key) else { return }
         let cells = self.table.entries[index].cells
@@ -104,7 +106,7 @@ struct Shard: Sendable {
         }
     }
 
-    /// Deletes this node's count and the resets that refer to it, once a removal has observed the whole count.
+    /// Deletes this node's counter cell and its reset cells once the counter has been completely reset.
     ///
     /// Only the writer can know that no later increment builds on the total.
     private mutating func pruneCount(at index: Int, writer: UInt64) {
@@ -190,7 +192,7 @@ struct Shard: Sendable {
         return delta
     }
 
-    /// Returns the next page of the data that a shard with the causal context `known` is missing.
+    /// Returns the next page of data that is missing from a peer whose causal context is `known`.
     ///
     /// A page holds about `bytesLimit` bytes.
     ///
@@ -212,7 +214,7 @@ struct Shard: Sendable {
         return delta
     }
 
-    /// Returns a delta that updates one key on a node that already has the cells `known`.
+    /// Returns a delta that updates one key on a node that already has the cells with the IDs in `known`.
     func delta(of key: HashedKey, known: [Dot]) -> ShardDelta {
         let cells = self.cells(of: key)
         let removed = known.filter { dot in self.context.contains(dot) && !cells.contains { $0.dot == dot } }
@@ -225,7 +227,8 @@ struct Shard: Sendable {
 
     /// Merges a delta, and returns whether the shard changed.
     ///
-    /// If `writer` is given, a local write deletes any of that writer's counts that the delta has completely reset.
+    /// If `writer` is given, this also deletes that writer's counter cells that the delta has completely reset, as a
+    /// local write.
     @discardableResult
     mutating func merge(_ delta: ShardDelta, writer: UInt64? = nil, observer: Observer? = nil) -> Bool {
         let digest = self.digest

@@ -5,7 +5,7 @@ struct ShardDelta: Hashable, Sendable {
     struct Entry: Hashable, Sendable {
         let key: HashedKey
 
-        /// All cells that the sender has for the key.
+        /// All of the sender's cells for the key.
         let cells: [Cell]
 
         var byteCount: Int { self.cells.reduce(self.key.bytes.count) { $0 + $1.byteCount } }
@@ -14,17 +14,18 @@ struct ShardDelta: Hashable, Sendable {
     let bucket: Int
     var entries: [Entry] = []
 
-    /// The writes that have been superseded or removed.
+    /// The IDs of the writes that have been superseded or removed.
     var removed = DotSet()
 
-    /// Whether the removed writes may belong to keys that are not listed, so that the receiver must scan its shard.
+    /// Whether the removals may affect keys that the delta does not list, in which case the receiver must scan its
+    /// whole shard.
     var coversAllKeys = false
 
     var dots: [Dot] { self.entries.flatMap { $0.cells.map(\.dot) } }
 
     var byteCount: Int { self.entries.reduce(0) { $0 + $1.byteCount } }
 
-    /// Returns a delta that contains only the resets of the given writer's counts.
+    /// Returns a delta that contains only the resets of the given writer's counter cells.
     func resets(of writer: UInt64) -> ShardDelta {
         let entries = self.entries.map { Entry(key: $0.key, cells: $0.cells.filter { $0.target?.writer == writer }) }
         return ShardDelta(bucket: self.bucket, entries: entries.filter { !$0.cells.isEmpty })

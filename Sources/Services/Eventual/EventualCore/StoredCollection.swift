@@ -4,7 +4,7 @@ internal import Engine
 struct StoredCollection: Sendable {
     var declaration: EventualCollection
 
-    /// The shards of the buckets that have been used.
+    /// The shards, one for each bucket that has been used.
     var shards: [Shard] = []
     private var positions = [Int16](repeating: -1, count: HashedKey.bucketCount)
 
@@ -52,7 +52,7 @@ struct ChangeFeed: Sendable {
 
     /// The position before the first row.
     ///
-    /// It starts at a random number, so that a position from another feed is detected.
+    /// It is initialised randomly, so that positions from another feed can be detected.
     private var start: UInt64
     var polledAt: Int64
 

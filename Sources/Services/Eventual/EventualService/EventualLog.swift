@@ -13,9 +13,9 @@ struct EventualLog: Sendable {
     private static let suffix = ".log"
     private static let headerBytes = 8
 
-    /// The number of bytes by which the log may exceed twice the size of the live data.
+    /// The slack in bytes that is allowed beyond twice the size of the live data.
     ///
-    /// The log is compacted when it grows beyond that, or has more than `segmentsLimit` segments.
+    /// The log is compacted when it exceeds that size or has more than `segmentsLimit` segments.
     private static let slackBytes = 4 << 20
     private static let segmentsLimit = 16
 
@@ -34,7 +34,7 @@ struct EventualLog: Sendable {
     private var obsolete: (segmentCount: Int, byteCount: Int)?
     private var compactedBytes = 0
 
-    /// The files in which a frame is incomplete or has a wrong checksum.
+    /// The files that contain a truncated frame or a checksum mismatch.
     private(set) var damaged: [String] = []
 
     /// Whether the directory is the original rather than a copy, such as a restored backup.
@@ -68,7 +68,7 @@ struct EventualLog: Sendable {
             let file = try disk.openFile(self.path(of: segment))
             self.byteCount += Int(try file.size)
             if try !Self.read(file, restore) { self.damaged.append(file.path) }
-            // A killed process leaves records in the page cache, and this start is about to send them.
+            // A killed process may have left records only in the page cache. Sync them before this run replicates them.
             try file.synchronize()
         }
     }
@@ -149,7 +149,7 @@ struct EventualLog: Sendable {
             try result.get()
         }
         if syncs { try self.sync() }
-        // The records have the header with this start's identity, so later starts may continue it.
+        // These records include a header with this run's identity, so later runs may safely reuse that identity.
         if syncs, !records.isEmpty, !self.isOriginal { try self.markAsOriginal() }
         self.offset += Int64(bytes.count)
         self.byteCount += bytes.count
@@ -198,7 +198,8 @@ struct EventualLog: Sendable {
         self.obsolete = (self.segments.count, self.byteCount)
     }
 
-    /// Deletes the segments that the snapshot replaces, oldest first, so that a crash leaves a suffix of the log.
+    /// Deletes the segments that the snapshot replaces, oldest first, so that the segments that survive a crash form a
+    /// contiguous tail of the log.
     mutating func endCompaction() throws(EnvironmentError) {
         try self.sync()
         while let count = self.obsolete?.segmentCount, count > 0 {

@@ -55,20 +55,21 @@ package final class EventualNodeService: NodeService {
             node.note($0)
         }
         let send: @Sendable ([UInt8], UInt32) -> Void = { message, number in
-            // The directory is empty after a restart without a leader, but the node still knows the addresses.
+            // After a restart without a leader, the cluster directory is empty, but the node still knows its peers'
+            // addresses.
             node.post {
                 $0.notify(message, to: $0.directory.nodes[number]?.id ?? ReplicaID(node: number), of: .eventual)
             }
         }
         configuration.link = (id.node, send)
         let store = try LocalEventualStore(configuration)
-        // If the server cannot start, calls from workers fail with their own error.
+        // If the server cannot start, workers get an error when they try to call it.
         let server = try? WorkerEventualServer(store)
         self.state.withLock { ($0.store, $0.server) = (store, server) }
         node.post { $0.attach(self, observing: nil, receiving: .eventual) }
     }
 
-    /// Waits briefly for the replicas to receive the writes that this node holds on their behalf.
+    /// Waits briefly for hinted handoff, in which the replicas receive the writes that this node buffered for them.
     ///
     /// A node calls this before it leaves the cluster permanently.
     package func handOver() {
@@ -100,8 +101,8 @@ package final class EventualNodeService: NodeService {
         if self.state.withLock({ exchange(&$0.members, with: members) }) != members { self.local?.use(members) }
     }
 
-    /// Returns the members, or nil while the node's directory may be out of date, in which case the store keeps its
-    /// current members.
+    /// Returns the cluster members, or nil while the node's cluster directory may be out of date, in which case the
+    /// store keeps its current members.
     private static func members(of node: isolated ClusterNode) -> EventualMembers? {
         guard let group = node.status.groups.first(where: { $0.name == ClusterNode.metadataGroup }),
             group.leader != nil, group.applied >= group.committed, node.directory.nodes[node.id.node] != nil

@@ -101,7 +101,7 @@ extension LocalEventualStore {
 
     /// Retries a disk write until it succeeds.
     ///
-    /// Writes by programs are refused in the meantime.
+    /// Writes from programs are rejected in the meantime.
     ///
     /// - Returns: False if the store was closed first.
     private func retrying(_ flushes: [Waiter], _ write: () throws(EnvironmentError) -> Void) -> Bool {

@@ -50,7 +50,7 @@ package final class LocalEventualStore: EventualStore {
     }
 
     struct State: ~Copyable {
-        /// The replica without the buffered increments.
+        /// The replica, excluding increments that are still buffered.
         private var stored: EventualReplica
         private var cache = ReadCache()
         var increments = IncrementBuffer()
@@ -62,7 +62,7 @@ package final class LocalEventualStore: EventualStore {
 
         /// The number of pending requests.
         ///
-        /// It includes requests for committed writes, although no thread waits for those.
+        /// It includes the requests that apply committed writes, which no thread waits for.
         var openRequestCount = 0
 
         /// The error that every write throws while records cannot be written to disk.
@@ -105,7 +105,7 @@ package final class LocalEventualStore: EventualStore {
             guard case .increment = change else {
                 return (try self.replica.write(change, to: key, in: collection, at: moment), wasDirty)
             }
-            // Increments commute, so the buffered ones can wait.
+            // Increments commute, so the buffered increments need not be applied first.
             self.cache.removeAll()
             guard try self.stored.write(change, to: key, in: collection, at: moment) else { return (false, wasDirty) }
             self.increments.insert(key, in: collection, of: self.stored)
@@ -148,7 +148,7 @@ package final class LocalEventualStore: EventualStore {
             )
         }
         var now = replica.restoredMoment?.now ?? 0
-        // A cluster node does not count its downtime, so that a wrong time of day cannot expire entries for the whole
+        // A cluster node ignores its own downtime, so that an incorrect wall clock cannot expire entries for the whole
         // cluster.
         if configuration.link == nil, let wall = replica.restoredMoment?.wall {
             now += max(0, SystemWallClock().millisecondsSince1970 - wall)
@@ -263,7 +263,7 @@ package final class LocalEventualStore: EventualStore {
     }
 
     package func scan(_ collection: Int, prefix: [UInt8]) throws(EvaluationError.Code) -> [EventualRow] {
-        // The copy shares its storage, so the scan does not hold the lock.
+        // Take a copy-on-write snapshot, so that the scan runs without the lock.
         let replica = self.state.withLock { $0.replica }
         if let rows = replica.scan(collection, prefix: prefix, now: self.now) { return rows }
         return try self.request(.scan(prefix: prefix), in: collection)
@@ -272,7 +272,7 @@ package final class LocalEventualStore: EventualStore {
     package func changes(of collection: Int, after position: UInt64?) throws(EvaluationError.Code) -> EventualChanges {
         let changes = self.state.withLock { $0.replica.changes(of: collection, after: position, now: self.now) }
         guard position == nil else { return changes }
-        // The existing entries of other nodes are copied first, so that they are not reported as changes. If those
+        // Existing entries are fetched from the other nodes first, so that they are not reported as changes. If those
         // nodes are unreachable, their entries are reported when they arrive.
         _ = try? self.request(.scan(prefix: Self.prefixOfNoKey), in: collection)
         return self.state.withLock { $0.replica.changes(of: collection, after: nil, now: self.now) }

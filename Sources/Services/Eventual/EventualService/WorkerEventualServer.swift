@@ -77,7 +77,7 @@ extension RemoteEventualStore {
     private static let replyBytesLimit = 64 << 20
     private static let idleSockets = Mutex<[StreamSocket]>([])
 
-    /// The store of the node or program that started this worker process.
+    /// The store of this worker's parent process, which is a node or a program.
     ///
     /// It connects on first use.
     package static let ofParent: any EventualStore = RemoteEventualStore { call in

@@ -10,7 +10,7 @@ struct BatchMetrics {
 
     /// Creates the metrics.
     ///
-    /// `reused` contains, for each stage, the metrics of outputs that were found on disk and belong to no subtask.
+    /// `reused` holds, by stage, the metrics of outputs that were recovered from disk and so belong to no subtask.
     init(subtasks: [[WorkMetrics]], reused: [Int: [WorkMetrics]] = [:]) {
         self.subtasks = subtasks
         self.stages = subtasks.enumerated().map { WorkMetrics.sum(of: $1 + (reused[$0] ?? [])) }

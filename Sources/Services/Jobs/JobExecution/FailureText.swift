@@ -9,7 +9,7 @@ package struct FailureText {
     private let sight: RecordExcerpt
     private let skipAdvice: String
 
-    /// The records known to have emitted a value that their key's aggregate rejected.
+    /// The records that are known to have emitted a value that the aggregation rejected.
     var misfits: [MisfitRecord] = []
 
     /// Creates a formatter.
@@ -54,7 +54,7 @@ package struct FailureText {
         return "cannot decode the record at \(Self.text(of: place, line)): \(reason); \(advice)\(record)"
     }
 
-    /// Returns the error message with the position in the input and the line of the program.
+    /// Returns the error message, including the input position and the program line.
     private func text(of error: EvaluationError, at place: RecordPlace) -> String {
         let line = self.sight.line(of: place)
         let record = line.map { ": \($0.text)" } ?? ""

@@ -24,7 +24,7 @@ struct JobEnds: Sendable {
         }
     }
 
-    /// The sinks for the job's results, which exclude dead letters.
+    /// The sinks for the job's results, excluding the dead-letter sink.
     private var resultSinks: [any Sink] { self.work.mapReduce.map { [$0.endpoints.sink] } ?? self.work.sinks }
     private var outputSummary: String { self.resultSinks.map(\.summary).joined(separator: ", ") }
 
@@ -36,12 +36,12 @@ struct JobEnds: Sendable {
         coordination.workerCount = workerCount ?? 1
         coordination.isRepeatable = self.work.isRepeatable
         coordination.keepsOrderOfSingleReaders = isGraph
-        // No output can be lost in one process, so a reader completes a single one.
+        // A single process cannot lose shuffle output, so each reader produces just one output.
         if workerCount == nil { coordination.outputWeightBytes = .max }
         return coordination
     }
 
-    /// The target size of a split, small enough to keep all threads busy to the end and large enough to keep the
+    /// The target size of a split, small enough to balance the load across threads and large enough to keep the
     /// overhead low.
     private static let splitBytes: Int64 = 16 << 20
 
@@ -136,9 +136,9 @@ struct JobEnds: Sendable {
         }
     }
 
-    /// Drops the empty dead letter parts, which are the majority, and renumbers the others from 0.
+    /// Drops empty dead-letter part files, which are the common case, and renumbers the rest from 0.
     ///
-    /// At least one part is kept, so that the sink is committed.
+    /// At least one part is kept, so that the sink is still committed.
     private static func numbered(_ parts: [SinkPart]) -> [SinkPart] {
         let parts = parts.sorted { $0.partition < $1.partition }
         let filled = parts.filter { $0.bytes > 0 }
@@ -194,7 +194,9 @@ struct JobEnds: Sendable {
         return summary
     }
 
-    /// Returns the progress of the job, with the status that is displayed while it runs if there is a `meter`.
+    /// Returns the job's progress.
+    ///
+    /// If a `meter` is given, the result includes the live status for display.
     func snapshot(
         of coordinator: BatchCoordinator,
         totalBytes: Int64,

@@ -6,7 +6,7 @@ internal import Telemetry
 struct JobSpans {
     private var job: OpenSpan?
 
-    /// The span of the effect that the job's own thread is performing.
+    /// The span for the action that the job's control thread is currently performing.
     private var effect: OpenSpan?
     private let stages: [StageShape]
     private var subtasks: [SubtaskAttempt: OpenSpan] = [:]

@@ -29,8 +29,8 @@ package struct JobSummary: Sendable {
     /// The number of key-value pairs that the map function emitted.
     package let mappedPairs: Int64
 
-    /// The number of rows that went through the shuffle, which is lower than the number of pairs if they were combined
-    /// first.
+    /// The number of rows that went through the shuffle, which is lower than the number of emitted pairs if a combiner
+    /// was used.
     package let shuffledRows: Int64
     package let shuffledBytes: Int64
     package let reducedKeys: Int64
@@ -109,9 +109,9 @@ package struct JobSnapshot: Sendable {
     package let name: String
     package let state: JobState
 
-    /// The size of all splits on disk.
+    /// The total size of all splits on disk.
     ///
-    /// `inputBytes` is the size read so far.
+    /// `inputBytes` is the number of bytes read so far.
     package let totalBytes: Int64
     package let inputBytes: Int64
     package let inputRecords: Int64
@@ -122,7 +122,7 @@ package struct JobSnapshot: Sendable {
     package let progress: JobProgress
     package let elapsed: Duration
 
-    /// The status of a batch job that is a graph or runs on worker processes, or nil for other jobs.
+    /// The detailed status of a graph job or distributed batch job, or nil for other jobs.
     package var batch: BatchStatus?
 
     /// The stream-specific metrics, or nil for a batch job.

@@ -8,7 +8,7 @@ internal import Synchronization
 package import Telemetry
 package import WorkerService
 
-/// A batch job that runs in this process, driven by the decisions of ``BatchCoordinator``.
+/// A batch job that runs in this process, controlled by ``BatchCoordinator``.
 ///
 /// Isolation: ``run()`` blocks the calling thread and is called once. Everything else may be called from any thread.
 package final class LocalJob: Sendable {
@@ -16,7 +16,7 @@ package final class LocalJob: Sendable {
         var coordinator: BatchCoordinator
         var splits = ListedSplits()
         var outputs: [SubtaskAttempt: SubtaskOutput] = [:]
-        /// The effects that the job's own thread performs, in order.
+        /// The queue of actions for the job's control thread.
         var pending: [BatchCoordinator.Effect] = []
         var failures: [JobFailure] = []
         var spans = JobSpans()
@@ -51,7 +51,7 @@ package final class LocalJob: Sendable {
         self.init(id: id, ends: ends, source: source, threadCount: threadCount, trace: trace)
     }
 
-    /// Prepares a run of a graph, whose stages run one at a time and keep the rows of their edges in memory.
+    /// Prepares a run of a graph, whose stages run one at a time and keep their intermediate results in memory.
     ///
     /// `trace` is the parent of the job's spans.
     package convenience init(id: JobID, graph: any GraphJob, threadCount: Int, trace: SpanParent? = nil) {
@@ -71,7 +71,7 @@ package final class LocalJob: Sendable {
         )
     }
 
-    /// Runs the job to its end.
+    /// Runs the job to completion.
     package func run() -> JobSummary {
         let work = self.ends.work
         self.state.withLock { $0.spans = JobSpans(work.name, stages: work.stages, under: self.trace) }
@@ -114,7 +114,7 @@ package final class LocalJob: Sendable {
         }
     }
 
-    /// Starts the attempts that the worker has opened, or fails them if no thread can be started.
+    /// Starts the attempts that have been registered with the worker, or fails them if no thread can be started.
     ///
     /// An attempt that was cancelled in the meantime ends immediately.
     private func begin(_ attempts: [SubtaskAttempt]) {
@@ -177,7 +177,7 @@ extension LocalJob: WorkerReport {
                 case .prepareSinks, .commitSinks, .abortSinks: state.pending.append(effect)
                 }
             }
-            // Open under the lock, so that a cancellation always reaches the attempts.
+            // Register the attempts under the lock, so that a cancellation cannot miss them.
             if !starts.isEmpty { self.worker.open(starts, report: self) }
             return !state.pending.isEmpty || state.coordinator.state.isTerminal
         }

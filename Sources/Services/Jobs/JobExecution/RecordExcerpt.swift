@@ -6,7 +6,7 @@ internal import Engine
 ///
 /// It rereads the input file only on demand.
 package struct RecordExcerpt: Sendable {
-    /// The sources that the records were read from, or none if they cannot be reread.
+    /// The sources that the records were read from, or an empty array if they cannot be reread.
     private let sources: [any Source]
 
     /// The maximum number of bytes to read in order to count lines.
@@ -56,7 +56,7 @@ package struct RecordExcerpt: Sendable {
         var newlines: Int64 = 0
         var carriageReturns: Int64 = 0
         var record: [UInt8] = []
-        // A character has up to four bytes.
+        // A UTF-8 character takes up to four bytes.
         while record.count < 4 * Self.textLimit, try reader.poll(into: block) == .block {
             let bytes = unsafe UnsafeRawBufferPointer(start: block.base, count: block.count)
             let start = Int(min(max(place.offset - block.position, 0), Int64(block.count)))
@@ -71,7 +71,7 @@ package struct RecordExcerpt: Sendable {
             unsafe record.append(contentsOf: text)
             if unsafe text.count < rest.count { break }
         }
-        // Files from old programs end lines with only a carriage return.
+        // Some legacy files use a bare carriage return as the line terminator.
         return Line(number: 1 + (newlines > 0 ? newlines : carriageReturns), text: Self.shown(record))
     }
 

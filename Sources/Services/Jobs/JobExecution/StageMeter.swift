@@ -3,11 +3,11 @@ internal import WorkerService
 
 /// A meter that derives the recent rates and utilisation of a batch job's stages from its metrics.
 struct StageMeter {
-    /// The metrics of each stage at the start and the end of the last period.
+    /// The metrics of each stage at the start and end of the last sampling period.
     private var newest = (stages: [WorkMetrics](), milliseconds: Int64(0))
     private var before = (stages: [WorkMetrics](), milliseconds: Int64(0))
 
-    /// The samples of the whole job from which rates are computed.
+    /// The job-wide samples from which rates are computed.
     ///
     /// They span several sampling periods, because input is counted in whole blocks and a slow map function can take
     /// longer than one period to process a block.
@@ -28,7 +28,7 @@ struct StageMeter {
         }
     }
 
-    /// Returns the average growth per second of a metric over the last few seconds.
+    /// Returns a metric's average rate per second over the last few seconds.
     func perSecond(_ metric: KeyPath<WorkMetrics, Int64>) -> Int64 {
         guard let first = self.earlier.first, let last = self.earlier.last, last.milliseconds > first.milliseconds
         else {
@@ -43,14 +43,14 @@ struct StageMeter {
         let time = (self.newest.milliseconds - self.before.milliseconds) * 1_000_000
         return stages.enumerated().map { stage, shape in
             let busy = [self.before, self.newest].map { $0.stages.dropFirst(stage).first?.busyNanoseconds ?? 0 }
-            // Lost work that is repeated is counted only once, so the difference for a period can be negative.
+            // Lost work is subtracted from the totals, so the difference over a period can be negative.
             let percent = time == 0 ? 0 : 100 * max(busy[1] - busy[0], 0) / (time * Int64(shape.parallelism))
             return OperatorStatus(
                 name: shape.title,
                 records: metrics[stage].consumedRecords,
                 bytes: metrics[stage].consumedBytes,
                 busyPercent: min(percent, 100),
-                // There is no backpressure, because stages store their output and a sink accepts whatever it is given.
+                // There is no backpressure, because stages store their output and sinks accept all input.
                 pressurePercent: 0,
                 watermark: nil
             )

@@ -25,7 +25,7 @@ struct SubtaskLoads {
         let time = (self.newest.milliseconds - self.before.milliseconds) * 1_000_000
         guard time > 0, self.newest.busyNanoseconds.indices.contains(subtask) else { return 0 }
         let earlier = self.before.busyNanoseconds.indices.contains(subtask) ? self.before.busyNanoseconds[subtask] : 0
-        // Lost work that is repeated is counted only once, so the difference for a period can be negative.
+        // Lost work is subtracted from the totals, so the difference over a period can be negative.
         return min(max(100 * (self.newest.busyNanoseconds[subtask] - earlier) / time, 0), 100)
     }
 }

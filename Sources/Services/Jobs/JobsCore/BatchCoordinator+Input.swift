@@ -14,7 +14,7 @@ extension BatchCoordinator {
         case sinksPrepared
 
         case subtaskStarted(SubtaskAttempt)
-        /// The attempt has nothing left to read.
+        /// The attempt has finished its splits and requests more.
         ///
         /// The response is exactly one `assign`, `store` or `noMoreSplits`, unless the attempt is ending. With a stored
         /// shuffle, the response is delayed while other attempts might still return splits.
@@ -23,8 +23,8 @@ extension BatchCoordinator {
         case splitFinished(SplitID, by: SubtaskAttempt)
         /// The attempt's worker has stored the output of the splits finished since the previous store.
         ///
-        /// A reader requests more splits next. Any other attempt stores its whole result once and then finishes, and
-        /// the output is accepted only if it does finish.
+        /// An attempt that reads splits then requests more. Any other attempt stores its whole result once, and that
+        /// output is accepted only if the attempt then finishes.
         case outputStored(ShuffleOutput, by: SubtaskAttempt, on: WorkerID)
         /// The attempt has received all of its input, so the senders are no longer needed.
         case inputEnded(SubtaskAttempt)
@@ -34,14 +34,14 @@ extension BatchCoordinator {
         case subtaskCancelled(SubtaskAttempt)
         /// The process that ran these attempts has exited.
         ///
-        /// Attempts that had already ended are ignored. The failure is transient.
+        /// Attempts that had already ended are ignored. The failure is treated as transient.
         case workerLost(WorkerID, [SubtaskAttempt], JobFailure)
 
         /// A worker has found shuffle outputs that an earlier worker left on its disk.
         case outputsFound([ShuffleOutput], on: WorkerID)
         /// A worker cannot read an output that it has stored.
         ///
-        /// The failure is transient.
+        /// The failure is treated as transient.
         case outputLost(ShuffleOutput.ID, JobFailure)
 
         /// The time in milliseconds since the job started, measured by a monotonic clock.
@@ -63,26 +63,26 @@ extension BatchCoordinator {
         case prepareSinks
         /// Start an attempt.
         ///
-        /// A subtask that takes part in an exchange gets new, empty channels. With a stored shuffle, the attempt is
-        /// sent its data from all outputs that ``BatchCoordinator/outputs(on:for:)`` returns.
+        /// A subtask that takes part in an exchange is given new, empty channels. With a stored shuffle, the attempt
+        /// receives its data from all outputs that ``BatchCoordinator/outputs(on:for:)`` returns.
         case start(SubtaskAttempt)
         case assign([SplitID], to: SubtaskAttempt)
         case noMoreSplits(SubtaskAttempt)
         /// Store the output that the attempt has produced since the previous store, then report `outputStored`.
         case store(SubtaskAttempt)
-        /// Remove all stored outputs before starting any attempt that follows.
+        /// Remove all stored shuffle outputs before starting any further attempt.
         case removeOutputs
         /// Stop an attempt, then report `subtaskCancelled`, or `subtaskFinished` if it had just finished.
         case cancel(SubtaskAttempt)
         /// Make the output of these attempts visible.
         ///
-        /// There is one attempt for each subtask of the stages without consumers, in stage and subtask order.
+        /// There is one attempt for each subtask of the terminal stages, in stage and subtask order.
         case commitSinks([SubtaskAttempt])
         /// Remove all output.
         ///
         /// This effect is emitted only after all writers have stopped.
         case abortSinks
-        /// The failure that makes the job restart or end as `failed`.
+        /// A failure that causes the job to restart or to end as `failed`.
         case failed(JobFailure)
     }
 }

@@ -13,7 +13,7 @@ extension BatchCoordinator {
                     &effects
                 )
             }
-            // A pool orders splits by their places first, which makes no difference to a single reader.
+            // A pool sorts splits by location first, which makes no difference if there is only one reader.
             self.stages[stage].splits =
                 self.stages[stage].isSequential
                 ? SplitPool(splits.map { SplitDescriptor(id: $0.id, weightBytes: $0.weightBytes) }, order: .enumeration)
@@ -26,7 +26,7 @@ extension BatchCoordinator {
     mutating func failPreparation(_ failure: JobFailure, _ effects: inout [Effect]) {
         switch self.state {
         case .created:
-            // No sink was touched: there is nothing to abort.
+            // No sink has been prepared yet, so there is nothing to abort.
             self.failure = failure
             effects.append(.failed(failure))
             self.change(to: .failed, &effects)
@@ -126,7 +126,7 @@ extension BatchCoordinator {
         effects.append(.stateChanged(state))
     }
 
-    /// The attempts of the stages without consumers.
+    /// The attempts of the terminal stages, whose output no other stage consumes.
     private var finalAttempts: [SubtaskAttempt] {
         let consumers = self.shapes.lastConsumers
         return self.subtasks.filter { consumers[$0.stage] == nil }.map(\.current)

@@ -1,9 +1,9 @@
 import CoreTypes
 
-/// Speculative execution of slow subtasks that read no splits, in a job with a stored shuffle.
+/// Speculative execution of slow downstream subtasks (those that read no splits) in a job with a stored shuffle.
 ///
-/// A speculative attempt runs on another worker and is sent all outputs again. The attempt that finishes first wins.
-/// The other attempt is cancelled and must stop before anything is committed.
+/// A speculative attempt runs on another worker and receives all of its shuffle input again. The attempt that finishes
+/// first wins. The other attempt is cancelled and must stop before anything is committed.
 extension BatchCoordinator {
     /// Starts a speculative attempt on an idle worker for a subtask that is taking much longer than the finished
     /// subtasks did.
@@ -72,7 +72,7 @@ extension BatchCoordinator {
         case .subtaskCancelled(let attempt): return self.noteEnd(of: attempt, &effects)
         case .workerLost(_, let attempts, _):
             for (position, copy) in self.speculative {
-                // If no speculative attempt can take over, the loss is counted when the subtask restarts.
+                // If no speculative attempt can take over, the failure is counted when the subtask restarts.
                 let isReplaced = copy.hasInput && attempts.contains(self.subtasks[position].current)
                 guard isReplaced || attempts.contains(copy.current) else { continue }
                 self.lossCounts[.subtask(copy.id), default: 0] += 1
@@ -87,7 +87,7 @@ extension BatchCoordinator {
 
     private func copy(_ attempt: SubtaskAttempt) -> Int? { self.speculative.first { $0.value.current == attempt }?.key }
 
-    /// Replaces each of the given ended attempts with its speculative attempt, if that has received all of its input.
+    /// Promotes the speculative attempt of each given ended attempt, provided that it has received all of its input.
     ///
     /// Returns true if any attempt was replaced.
     private mutating func replace(_ attempts: [SubtaskAttempt]) -> Bool {

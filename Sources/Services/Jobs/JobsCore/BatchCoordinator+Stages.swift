@@ -1,17 +1,17 @@
 import CoreTypes
 
-/// The order in which the stages of a job with a stored shuffle run.
+/// Stage scheduling for jobs with a stored shuffle.
 ///
 /// A stage is needed if it has no consumers, or if a needed consumer still has to receive its output. The first stage
 /// that is needed and incomplete runs. A lost output makes its stage incomplete again, but only once that stage is
-/// needed, so the recomputation extends exactly as far back as outputs are missing.
+/// needed, so only the missing outputs that are still required are recomputed.
 ///
 /// Source: Spark recomputes lost partitions from their lineage in the same way (Zaharia et al., NSDI 2012).
 extension BatchCoordinator {
     /// Assigns waiting splits to idle readers, and starts the subtasks that can run next.
     mutating func proceed(_ effects: inout [Effect]) {
         guard self.storesShuffle, self.state == .running else { return }
-        // A subtask that starts now may need an output that no subtask needed when it was lost.
+        // A subtask that starts now may need an output that was lost earlier, when nothing needed it.
         let needed = self.updateNeeds().stages
         for stage in self.activeStages {
             if needed[stage] { self.replyToIdleReaders(of: stage, &effects) } else { self.stop(stage, &effects) }
@@ -26,9 +26,10 @@ extension BatchCoordinator {
         self.schedule(waiting, &effects)
     }
 
-    /// Returns whether all outputs of a stage are stored or, if it stores none, all of its subtasks have finished.
+    /// Returns whether a stage is complete, which means that all of its outputs are stored or, if it stores none, that
+    /// all of its subtasks have finished.
     ///
-    /// A lost output is included until a consumer needs it.
+    /// A lost output still counts as stored until a consumer needs it.
     func isComplete(_ stage: Int) -> Bool {
         guard self.stages[stage].hasStarted else { return false }
         if self.stages[stage].storesSplits { return self.stages[stage].splits.isStored }
@@ -85,8 +86,8 @@ extension BatchCoordinator {
 
     /// Returns whether no running attempt prevents a stage from starting.
     ///
-    /// Earlier stages must have ended. A worker serves its outputs to one region at a time, so a stage with inputs
-    /// also waits until all running attempts have received theirs.
+    /// Earlier stages must have ended. A worker serves its outputs to one pipelined region at a time, so a stage with
+    /// inputs also waits until all running attempts have received their input.
     private func mayStart(_ stage: Int) -> Bool {
         let hasInputs = !self.stages[stage].shape.inputs.isEmpty
         return !self.activeStages.contains { other in

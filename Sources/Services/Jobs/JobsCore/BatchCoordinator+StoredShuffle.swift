@@ -3,7 +3,7 @@ package import CoreTypes
 /// Coordination of jobs with a stored shuffle.
 ///
 /// A stage stores its outputs on its workers' disks. Once all outputs of its input stages are stored, a stage starts
-/// and is sent those outputs.
+/// and receives those outputs.
 ///
 /// Source: MapReduce stores map output in the same way (Dean, Ghemawat, OSDI 2004, section 3.3). Its backup tasks
 /// correspond to the speculative attempts here.
@@ -28,12 +28,12 @@ extension BatchCoordinator {
     /// The outputs that the job has accepted so far.
     package var outputIDs: [ShuffleOutput.ID] { self.outputs.ids }
 
-    /// Returns whether a worker process was lost while processing the given split.
+    /// Returns whether a worker process died while processing the given split.
     package func isSuspect(_ split: SplitID) -> Bool { self.lossCounts[.split(split)] != nil }
 
     // MARK: Reading
 
-    /// Responds to a reader that has nothing left to read, or marks it idle if the response has to wait.
+    /// Responds to a reader's request for more splits, or marks the reader idle if the response has to wait.
     mutating func reply(_ position: Int, _ effects: inout [Effect]) {
         let execution = self.subtasks[position]
         if !execution.readSplits.isEmpty, self.isOutputDue(at: position) {
@@ -76,7 +76,7 @@ extension BatchCoordinator {
             || execution.readWeightBytes >= self.configuration.outputWeightBytes
     }
 
-    /// Returns the position of the reader that speculatively reads the same splits as `subtask`.
+    /// Returns the index of the speculative reader that duplicates the splits of `subtask`.
     private func copy(of subtask: SubtaskID) -> Int? {
         self.subtasks[self.stages[subtask.stage.rawValue].positions].firstIndex {
             $0.original == subtask && $0.isWorking
@@ -122,7 +122,7 @@ extension BatchCoordinator {
         let execution = self.subtasks[position]
         self.subtasks[position].openSplits = []
         guard self.stages[execution.stage].storesOutput else {
-            // The results of all splits that the attempt has read are in its own part of the sink.
+            // The attempt's own sink part holds the results of all splits that it has read.
             if execution.state != .finished { self.stages[execution.stage].splits.takeBack(from: [execution.id]) }
             return
         }
@@ -140,7 +140,7 @@ extension BatchCoordinator {
     }
 
     mutating func noteEndOfInput(of attempt: SubtaskAttempt, _ effects: inout [Effect]) {
-        // An attempt that is being cancelled restarts with the others.
+        // An attempt that is being cancelled is restarted together with the others.
         guard self.storesShuffle, let position = self.position(of: attempt), self.subtasks[position].isWorking else {
             return
         }
@@ -165,7 +165,7 @@ extension BatchCoordinator {
         self.advance(&effects)
     }
 
-    /// Adopts an output that was found on disk: marks its work as done and returns its stage.
+    /// Adopts an output that was recovered from disk, marks its work as done and returns its stage.
     ///
     /// Returns nil if that work is not pending.
     private mutating func adopt(_ output: ShuffleOutput) -> Int? {
@@ -208,7 +208,7 @@ extension BatchCoordinator {
         guard !slow.isEmpty else { return }
         slow.sort { (self.subtasks[$0].startedAt, $0) < (self.subtasks[$1].startedAt, $1) }
         for position in readers where self.subtasks[position].isWaitingForSplits {
-            // The cause of a slow subtask may affect its whole worker.
+            // Whatever slows a subtask down may affect its whole worker.
             let place = self.placement.place(of: self.subtasks[position].current)
             let other = slow.firstIndex { position in
                 let execution = self.subtasks[position]

@@ -8,7 +8,7 @@ extension BatchCoordinator {
         return execution.attempt == attempt.attempt && !execution.hasEnded ? position : nil
     }
 
-    /// Whether a report is consistent with the current state.
+    /// Returns whether a report is consistent with the current state.
     ///
     /// Reports from other processes are validated before they are applied.
     package func accepts(_ report: Input) -> Bool {
@@ -18,7 +18,7 @@ extension BatchCoordinator {
             self.isMember(attempt.subtask) && self.shape(of: attempt).readsSplits
                 && self.holds(attempt) { ($0.openSplits.isEmpty && !$0.isIdle) || $0.state == .cancelling }
         case .splitFinished(let split, let attempt):
-            // An attempt that is being cancelled may have lost its splits to another attempt.
+            // The splits of an attempt that is being cancelled may already have been reassigned.
             self.holds(attempt) { $0.openSplits.contains(split) || $0.state == .cancelling }
         case .outputStored(let output, let attempt, _):
             self.holds(attempt) { $0.state == .cancelling || self.expects(output, from: $0) }
@@ -49,9 +49,7 @@ extension BatchCoordinator {
         return execution.hasSplitsEnd && execution.openSplits.isEmpty && execution.readSplits.isEmpty
     }
 
-    /// Whether `condition` holds for an attempt.
-    ///
-    /// It is treated as true for a stale attempt.
+    /// Returns whether `condition` holds for an attempt, or true if the attempt is stale.
     private func holds(_ attempt: SubtaskAttempt, _ condition: (SubtaskExecution) -> Bool) -> Bool {
         guard self.isMember(attempt.subtask) else { return false }
         if let copy = self.speculative[self.position(of: attempt.subtask)], copy.current == attempt {
@@ -109,7 +107,7 @@ extension BatchCoordinator {
             execution.state == .cancelling || self.isDone(execution),
             "a subtask finishes when nothing is left to read or to store"
         )
-        // Outputs that were lost in the meantime are recomputed, and so is this subtask.
+        // If input was lost in the meantime, it is recomputed and this subtask is rerun.
         let isVoid = self.storesShuffle && execution.state == .cancelling
         if !execution.readsSplits, !isVoid {
             self.stages[execution.stage].finished.count += 1
@@ -143,7 +141,7 @@ extension BatchCoordinator {
         self.recover(from: failure, &effects)
     }
 
-    /// Restarts the failed region, or fails the job.
+    /// Restarts the failed pipelined region, or fails the job.
     mutating func recover(from failure: JobFailure, _ effects: inout [Effect]) {
         guard failure.cause == .transient, self.restartCount < self.configuration.restartLimit else {
             return self.failJob(failure, &effects)
@@ -153,7 +151,7 @@ extension BatchCoordinator {
         self.restartCount += 1
         self.change(to: .restarting, &effects)
         self.retireSpeculative(&effects)
-        // Subtasks that exchange records with a failed subtask have received records that will be sent again.
+        // Subtasks that exchange records with a failed subtask must restart too, or they would receive duplicates.
         for position in self.subtasks.indices where self.isRestarting(self.subtasks[position]) {
             self.cancelSubtask(at: position, &effects)
         }
@@ -176,7 +174,7 @@ extension BatchCoordinator {
 
     /// Ends all attempts of a lost process and discards the outputs that it had stored.
     ///
-    /// The losses are counted per unit of work, so that input that crashes every process cannot cause endless restarts.
+    /// Crashes are counted per unit of work, so that poison input cannot cause endless restarts.
     mutating func lose(
         _ worker: WorkerID,
         _ attempts: [SubtaskAttempt],
@@ -211,12 +209,11 @@ extension BatchCoordinator {
         }
     }
 
-    /// Increments the loss count of each split or subtask that a lost process was working on, and returns those that
+    /// Increments the crash count of each split or subtask that a lost process was working on, and returns those that
     /// have reached the limit.
     private mutating func notePlaces(ofLost positions: [Int]) -> [WorkPlace] {
         var places = positions.compactMap { self.subtasks[$0].openSplits.first }.map { WorkPlace.split($0) }
-        // Downstream subtasks do work of their own only after all input is read. Until then, the readers are the
-        // suspects.
+        // Downstream subtasks start their own work only after all input has been read. Until then, blame the readers.
         if places.isEmpty {
             let suspects = positions.map { self.subtasks[$0] }.filter { execution in
                 !execution.readsSplits
@@ -241,7 +238,7 @@ extension BatchCoordinator {
         effects.append(.cancel(self.subtasks[position].current))
     }
 
-    /// Starts the attempts that a failure has made necessary.
+    /// Starts new attempts after a failure.
     ///
     /// With a pipelined exchange, all subtasks form one region and restart together. Without an exchange, each subtask
     /// is its own region.

@@ -4,12 +4,11 @@ package import JobPlan
 /// The state machine of one batch job, which decides which attempts run, which attempt reads each split, and when sinks
 /// are committed or aborted.
 ///
-/// ``step(_:)`` never blocks and reads no clock, file or socket. Equal inputs produce equal effects.
+/// ``step(_:)`` never blocks and reads no clock, file or socket. It is deterministic.
 ///
-/// ## Order of calls
-/// Pass `splitsEnumerated` once, then `sinksPrepared` in response to `prepareSinks`. After that, pass the reports of
-/// workers, and respond
-/// once to every `commitSinks` and `abortSinks`. `cancelRequested` may be passed at any time and any number of times.
+/// ## Order of calls Pass `splitsEnumerated` once, then `sinksPrepared` in response to `prepareSinks`. After that, pass
+/// the reports of workers, and respond once to every `commitSinks` and `abortSinks`. `cancelRequested` may be passed at
+/// any time and any number of times.
 ///
 /// - Important: Perform effects in array order. `commitSinks` is emitted only when every subtask has finished, and
 ///   `abortSinks` only when none is running, so that no subtask writes to output that is being committed or removed.
@@ -23,7 +22,7 @@ package struct BatchCoordinator: Sendable {
 
     var stages: [StageExecution]
 
-    /// The stages that may have attempts that have not ended, in ascending order.
+    /// The stages that may still have active attempts, in ascending order.
     var activeStages: [Int] = []
 
     /// The assignment of attempts to workers.
@@ -36,13 +35,13 @@ package struct BatchCoordinator: Sendable {
     /// Whether `abortSinks` has been emitted.
     var isAborting = false
 
-    /// The number of processes that were lost while working on each split or subtask.
+    /// The number of worker crashes attributed to each split or subtask.
     var lossCounts: [WorkPlace: Int] = [:]
 
     /// The outputs of a stored shuffle.
     var outputs = OutputTable()
 
-    /// The speculative attempts of slow subtasks that read no splits, by subtask position.
+    /// The speculative attempts for slow downstream subtasks (those that read no splits), by subtask index.
     ///
     /// The attempt that finishes first wins.
     var speculative: [Int: SubtaskExecution] = [:]
@@ -94,7 +93,7 @@ package struct BatchCoordinator: Sendable {
         self.init(job: job, stages: graph.stageShapes, configuration: configuration)
     }
 
-    /// Applies one input and returns the effects it causes, in the order to perform them.
+    /// Applies one input and returns the resulting effects in execution order.
     package mutating func step(_ input: Input) -> [Effect] {
         guard !self.state.isTerminal else { return [] }
         var effects: [Effect] = []
@@ -141,7 +140,7 @@ package struct BatchCoordinator: Sendable {
         )
     }
 
-    /// The shapes of the job's stages.
+    /// The scheduling properties of the job's stages.
     package var shapes: [StageShape] { self.stages.map(\.shape) }
 
     /// Returns the newest attempt of a subtask and its state, or nil before the job runs.
@@ -151,7 +150,7 @@ package struct BatchCoordinator: Sendable {
         return (execution.current, state)
     }
 
-    /// Whether the output of an attempt may become part of the job's result.
+    /// Returns whether an attempt's output may become part of the job's result.
     package func mayContributeToResult(_ attempt: SubtaskAttempt) -> Bool {
         let position = self.position(of: attempt.subtask)
         let executions = [self.subtasks[position], self.speculative[position]].compactMap(\.self)
@@ -171,7 +170,7 @@ package struct BatchCoordinator: Sendable {
     }
 }
 
-/// One subtask with its newest attempt.
+/// The execution state of a subtask and its newest attempt.
 struct SubtaskExecution: Sendable {
     let id: SubtaskID
     let readsSplits: Bool
@@ -197,21 +196,23 @@ struct SubtaskExecution: Sendable {
 
     /// The time at which the attempt's current work started.
     ///
-    /// For a reader, this is when it was assigned its first split after it last stored an output.
+    /// For a reader, this is the time of its first split assignment since it last stored an output.
     var startedAt: Int64 = 0
 
-    /// Whether the attempt's request for splits is waiting for a response.
+    /// Whether the attempt is waiting for a response to its split request.
     var isIdle = false
 
     /// The subtask whose splits this attempt reads speculatively.
     ///
-    /// The attempt that stores them first wins.
+    /// The first attempt to store their output wins.
     var original: SubtaskID?
 
     /// Whether the attempt has received all of its input.
     var hasInput: Bool
 
-    /// The result that an attempt without splits has stored, which is accepted when the attempt finishes.
+    /// The stored result of an attempt that reads no splits.
+    ///
+    /// It is accepted only when the attempt finishes.
     var result: (output: ShuffleOutput, worker: WorkerID)?
 
     init(id: SubtaskID, shape: StageShape) {

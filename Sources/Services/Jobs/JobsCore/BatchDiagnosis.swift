@@ -5,24 +5,24 @@ package struct BatchDiagnosis: Hashable, Sendable {
     package enum Verdict: Hashable, Sendable {
         /// No record has been read yet.
         case starting
-        /// One of `count` subtasks received a disproportionate share of the records, given by `percent`.
+        /// The input is skewed, because one of `count` subtasks received `percent` per cent of the records.
         case uneven(operator: String, subtask: Int64, count: Int64, percent: Int64)
-        /// The map is waiting for its input.
+        /// The map stage is waiting for input.
         case slowInput(busyPercent: Int64)
         /// The given number of bytes did not fit in memory and spilled to disk.
         case spilling(bytes: Int64)
         case noProblems
     }
 
-    /// The verdicts, most important first.
+    /// The findings, most important first.
     ///
     /// The list is never empty.
     package let verdicts: [Verdict]
 
-    /// The busy percentage below which a map is considered to be waiting for input.
+    /// The utilisation percentage below which the map stage is considered to be waiting for input.
     private static let busyLimit: Int64 = 50
 
-    /// The warm-up period during which the busy percentage is not evaluated.
+    /// The warm-up period during which utilisation is not evaluated.
     private static let warmingMilliseconds: Int64 = 5_000
 
     package init(_ status: BatchStatus) {
@@ -31,7 +31,7 @@ package struct BatchDiagnosis: Hashable, Sendable {
             return
         }
         var found: [Verdict] = []
-        // Skip the readers: their splits are assigned freely, whereas keys are bound to a subtask.
+        // Skip the readers, because splits are assigned dynamically, whereas each key is bound to one subtask.
         for known in status.operators.dropFirst() where known.readsSplits != true {
             guard let uneven = known.uneven, let count = known.subtaskCount else { continue }
             found.append(
@@ -62,14 +62,14 @@ extension BatchDiagnosis.Verdict: CustomStringConvertible {
         }
     }
 
-    /// The finding, its consequence and a possible remedy.
+    /// A description of the finding, its consequence and a possible remedy.
     package var description: String {
         switch self {
         case .starting: "the job has not read anything yet: its workers are starting, or its input is being listed"
         case .uneven(let name, let subtask, let count, let percent):
             "subtask \(subtask) of \(name) received \(percent) % of the records of all \(count) subtasks: a few keys "
                 + "account for most of the records; "
-                // Only a map-reduce job has an operator with this name, and only such a job takes a combiner.
+                // Only a map-reduce job has an operator with this name, and only map-reduce jobs support a combiner.
                 + (name == "reduce"
                     ? "add a :combiner to reduce them before the shuffle"
                     : "filter or aggregate the records with those keys at an earlier step")

@@ -18,20 +18,22 @@ package struct BatchStatus: Hashable, Sendable, Codable {
     package var splitCount: Int64 = 0
     package var finishedSplitCount: Int64 = 0
 
-    /// The size of the input on disk.
+    /// The total size of the input on disk.
     ///
-    /// `inputBytes` is the part that has been read.
+    /// `inputBytes` is the number of bytes read so far.
     package var totalBytes: Int64 = 0
     package var inputBytes: Int64 = 0
     package var inputRecords: Int64 = 0
     package var outputRecords: Int64 = 0
 
-    /// The rates over the last few seconds.
+    /// The input rate over the last few seconds.
+    ///
+    /// The following rates cover the same period.
     package var inputPerSecond: Int64 = 0
     package var inputBytesPerSecond: Int64 = 0
     package var outputPerSecond: Int64 = 0
 
-    /// The number of bytes that did not fit in memory.
+    /// The number of bytes spilled to disk.
     package var spilledBytes: Int64 = 0
     package var rejectedRecords: Int64 = 0
 

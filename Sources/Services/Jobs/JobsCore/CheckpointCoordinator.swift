@@ -39,7 +39,7 @@ package struct CheckpointCoordinator: Sendable {
         case requested(now: Int64)
         /// The stream must stop after a final checkpoint.
         case stopRequested(now: Int64)
-        /// A subtask has delivered its part of the checkpoint.
+        /// A subtask has reported its snapshot for the checkpoint.
         case acknowledged(Int64, subtask: Int)
         /// The checkpoint has been completely written to disk.
         case stored(Int64, now: Int64)
@@ -47,17 +47,17 @@ package struct CheckpointCoordinator: Sendable {
     }
 
     package enum Effect: Hashable, Sendable {
-        /// Tell every reading subtask to start the checkpoint.
+        /// Tell every source subtask to start the checkpoint.
         case trigger(Int64)
-        /// Tell every reading subtask to start the final checkpoint and to read nothing after it.
+        /// Tell every source subtask to start the final checkpoint and then stop reading.
         case triggerLast(Int64)
         /// Tell every subtask to switch to an unaligned checkpoint, whose barriers overtake in-flight records.
         case unalign(Int64)
-        /// Write the checkpoint, since all of its parts have arrived.
+        /// Write the checkpoint, because all subtasks have reported their snapshots.
         case store(Int64)
         /// Deliver the output of the checkpoint, which is now complete.
         case complete(Int64)
-        /// Discard the parts of the checkpoint.
+        /// Discard the subtask snapshots collected for the checkpoint.
         case abandon(Int64, AbandonReason)
         /// Remove the checkpoint, since enough newer ones exist.
         case remove(Int64)
@@ -84,7 +84,7 @@ package struct CheckpointCoordinator: Sendable {
 
         /// Whether the checkpoint must stay aligned.
         ///
-        /// This is true of a requested checkpoint, because it may be restored with a different parallelism.
+        /// An explicitly requested checkpoint stays aligned, because it may be restored with a different parallelism.
         let staysAligned: Bool
         var isUnaligned = false
     }
@@ -104,7 +104,7 @@ package struct CheckpointCoordinator: Sendable {
 
     /// The timeout, in milliseconds, for retrying the final checkpoint.
     ///
-    /// Service managers wait longer than this before they kill a process.
+    /// It is shorter than the time that service managers allow before they kill a process.
     package static let stopTimeout: Int64 = 10_000
 
     private enum Stopping {
@@ -116,7 +116,7 @@ package struct CheckpointCoordinator: Sendable {
         case stopped
     }
 
-    /// Creates a coordinator for checkpoints with `subtaskCount` parts.
+    /// Creates a coordinator for a stream with `subtaskCount` subtasks.
     ///
     /// `retained` lists the existing complete checkpoints, oldest first. `lastNumber` is the highest number ever used,
     /// including by abandoned checkpoints.
@@ -181,7 +181,8 @@ package struct CheckpointCoordinator: Sendable {
 
     private mutating func tick(_ now: Int64) -> [Effect] {
         if let pending = self.pending {
-            // A checkpoint that is being written is never abandoned, because the contents of the disk must stay known.
+            // Never abandon a checkpoint that is being written, because the coordinator must always know what is on
+            // disk.
             guard !pending.isStoring else { return [] }
             if now - pending.startedAt >= self.configuration.timeout {
                 return self.abandon(pending.number, .timeout, now)

@@ -8,7 +8,7 @@ package struct CoordinationConfiguration: Hashable, Sendable {
     /// `permanent` never restarts a job.
     package var restartLimit = 0
 
-    /// The number of worker processes that may be lost on the same split or subtask before the job fails.
+    /// The number of worker crashes on the same split or subtask after which the job fails.
     ///
     /// It must be positive.
     ///
@@ -29,7 +29,8 @@ package struct CoordinationConfiguration: Hashable, Sendable {
 
     package var splitOrder = SplitOrder.largestFirst
 
-    /// Whether the only reader of a stage gets its splits in enumeration order and stores them as a single output.
+    /// Whether a stage with a single reader processes its splits in enumeration order and stores them as a single
+    /// output.
     package var keepsOrderOfSingleReaders = false
 
     package var shuffle = Shuffle.pipelined
@@ -42,16 +43,16 @@ package struct CoordinationConfiguration: Hashable, Sendable {
     /// The number of worker processes that run the job.
     package var workerCount = 1
 
-    /// The amount of input after which a reader stores its output.
+    /// The number of input bytes after which a reader stores its shuffle output.
     ///
     /// It also stores its output after `outputMilliseconds`. These limits bound the work that is lost if a reader
     /// fails.
     package var outputWeightBytes: Int64 = 1 << 30
     package var outputMilliseconds: Int64 = 20_000
 
-    /// The threshold for slow readers.
+    /// The straggler threshold.
     ///
-    /// A reader is slow if it takes longer than this multiple of the usual time plus `slowMilliseconds`.
+    /// A reader is a straggler if it takes longer than this multiple of the usual time, plus `slowMilliseconds`.
     package var slowFactor: Int64 = 2
     package var slowMilliseconds: Int64 = 3_000
 
@@ -63,7 +64,7 @@ package struct CoordinationConfiguration: Hashable, Sendable {
         ///
         /// All stages run concurrently and restart together.
         case pipelined
-        /// Records are stored where they are produced, and sent once all are available.
+        /// Records are stored on the producing worker and sent once all producers have finished.
         ///
         /// Only lost outputs are recomputed.
         case stored

@@ -2,13 +2,13 @@
 ///
 /// It is a pure value whose times are in milliseconds of a monotonic clock.
 ///
-/// External systems often reject a request and accept it shortly afterwards. Each delivery has a marker, which makes
-/// retries safe.
+/// External systems often reject a request and accept it shortly afterwards. Each delivery writes a marker to the sink,
+/// which makes retries idempotent.
 package struct DeliveryRetryPolicy: Hashable, Sendable {
     /// The timeout for retrying the delivery of a checkpoint's output, after which the stream fails.
     package static let limit: Int64 = 15 * 60_000
 
-    /// The retry timeout while the stream is stopping, measured from the first failure in that state.
+    /// The retry timeout while the stream is stopping, measured from the first failure after the stop request.
     ///
     /// Pending output is delivered when the stream resumes.
     package static let limitWhenStopping: Int64 = 60_000

@@ -1,7 +1,7 @@
-/// The output that sinks wrote in each epoch, held until a complete checkpoint covers it.
+/// A ledger of the sink output of each epoch, which holds the output until a completed checkpoint covers it.
 ///
-/// If an epoch's checkpoint is abandoned, its output belongs to the next complete checkpoint, because it will not be
-/// written again.
+/// If an epoch's checkpoint is abandoned, its output is carried over to the next completed checkpoint, because it will
+/// not be written again.
 package struct EpochLedger<Output: Sendable>: Sendable {
     private var epochs: [Int64: [Output]] = [:]
 
@@ -11,9 +11,9 @@ package struct EpochLedger<Output: Sendable>: Sendable {
 
     package init() {}
 
-    /// Adds the output of one part of a checkpoint.
+    /// Adds one subtask's output for a checkpoint.
     ///
-    /// It is carried over if the checkpoint has already been abandoned.
+    /// The output is carried over if the checkpoint has already been abandoned.
     package mutating func add(_ outputs: [Output], of checkpoint: Int64) {
         if checkpoint <= self.settled {
             self.carried += outputs

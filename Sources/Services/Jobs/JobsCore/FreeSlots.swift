@@ -21,7 +21,7 @@ package struct FreeSlots: Hashable, Sendable {
         return equals[Int(seed % UInt64(equals.count))]
     }
 
-    /// Whether moving one worker from `node` to one of the `others` would improve the balance.
+    /// Returns whether moving one worker from `node` to one of the `others` would improve the balance.
     func isWorthLeaving(_ node: ReplicaID, for others: [ReplicaID]) -> Bool {
         others.contains { self.count(of: $0) - self.count(of: node) >= 2 }
     }

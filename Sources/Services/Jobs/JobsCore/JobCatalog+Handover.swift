@@ -11,7 +11,7 @@ package enum Handover: String, Hashable, Sendable {
     /// The predecessor has stopped and released its sinks, and the new job may start.
     case starting
 
-    /// The predecessor was lost while it was stopping, so its worker may hold the sinks for a few more seconds.
+    /// The predecessor failed while it was stopping, so its worker may keep the sinks open for a few more seconds.
     case recovering
 }
 
@@ -34,7 +34,7 @@ extension JobCatalog {
         Set(self.jobs.lazy.filter { $0.handover == .stopping }.map(\.program.predecessor))
     }
 
-    /// The jobs that must not run because of a handover, each with the reason.
+    /// The jobs that are blocked by a handover, each with the reason.
     package var heldJobs: [UInt64: String] {
         var held: [UInt64: String] = [:]
         for job in self.jobs {
@@ -62,7 +62,7 @@ extension JobCatalog {
 
     /// Submits a program, and starts a handover if its predecessor has not ended.
     ///
-    /// The submission is refused if a job with the same name is newer than `newest`.
+    /// The submission is rejected if a job with the same name has an ID greater than `newest`.
     mutating func replace(with program: JobSubmission, newest: UInt64, at index: UInt64) -> JobOutcome {
         if let known = self.job(withKey: program.key) { return .done(known.id) }
         guard !self.jobs.contains(where: { $0.id > newest && $0.program.programName == program.programName }),
@@ -82,7 +82,7 @@ extension JobCatalog {
         let isStopping = self.replacement(of: place).map { self.jobs[$0].handover == .stopping } ?? false
         self.jobs[place].detail = detail
         if isStopping {
-            // A run that has lost its worker, or whose manager was lost, has no result.
+            // A run has no result if its worker or its manager was lost.
             self.suspend(place, as: state == .failed || detail.isEmpty ? .recovering : .starting, at: index)
             guard state == .finished || self.jobs[place].isCancelRequested else { return }
         }

@@ -1,7 +1,7 @@
 package import ClusterCore
 
 extension JobCatalog {
-    /// The Raft group whose log the catalog is built from.
+    /// The Raft group that replicates the job catalog.
     package static let group = ".jobs"
 
     /// The version of the jobs service that introduced SQL jobs.
@@ -14,7 +14,7 @@ extension JobSubmission {
     /// Whether the source is SQL instead of a FluentAI program.
     package var isSQL: Bool { Self.isSQL(name: self.name) }
 
-    /// Whether the node that accepted a SQL job determined that it is a streaming job.
+    /// Whether a SQL job is a streaming job, as determined by the node that accepted it.
     ///
     /// It is stored in ``optionValues``, which a SQL job does not otherwise use, and requires
     /// ``JobCatalog/streamingSQLVersion``.

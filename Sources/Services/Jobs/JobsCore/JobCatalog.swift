@@ -31,7 +31,8 @@ package struct JobCatalog: StateMachine {
         /// The newest checkpoint of each of the job's streams, sorted by stream name.
         package var checkpoints: [StreamCheckpoint] = []
 
-        /// The result to show to users after the job has ended: its summary as JSON, or the reason for its failure.
+        /// The result to show to users after the job has ended, which is either its JSON summary or the reason for its
+        /// failure.
         package var detail = ""
     }
 
@@ -135,7 +136,7 @@ package struct JobCatalog: StateMachine {
         guard let place = self.place(id) else { return .refused }
         guard !self.jobs[place].state.isTerminal else { return .done(id) }
         self.jobs[place].isCancelRequested = true
-        // A job that has a run reports its end when it has stopped.
+        // If the job has an active run, that run reports the job's end once it has stopped.
         if self.isIdle(place) { self.end(place, as: .cancelled, detail: self.jobs[place].detail, at: index) }
         return .done(id)
     }
@@ -262,10 +263,10 @@ extension JobCatalog.Job {
         for checkpoint in self.checkpoints { checkpoint.append(to: &writer) }
     }
 
-    /// Replaces the stream's previous checkpoint.
+    /// Records a checkpoint, replacing the stream's previous one.
     ///
-    /// Returns false if the checkpoint is older or there are too many streams. A duplicate is accepted, because the
-    /// proposer may have missed the acknowledgement.
+    /// Returns false if the checkpoint is older than the recorded one or there are too many streams. A duplicate is
+    /// accepted, because the proposer may have missed the acknowledgement.
     fileprivate mutating func add(_ checkpoint: StreamCheckpoint) -> Bool {
         let place = self.checkpoints.firstIndex { $0.stream >= checkpoint.stream } ?? self.checkpoints.count
         if place < self.checkpoints.count, self.checkpoints[place].stream == checkpoint.stream {

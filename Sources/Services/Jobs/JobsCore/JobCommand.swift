@@ -9,7 +9,7 @@ package struct JobSubmission: Hashable, Sendable {
     package static let parametersLimit = 256
     package static let parameterBytesLimit = 64 << 10
 
-    /// The file name by which messages refer to the program.
+    /// The program's file name, as shown in messages.
     package var name: String
     package var source: [UInt8]
 
@@ -39,8 +39,8 @@ package struct JobSubmission: Hashable, Sendable {
 
     var notes = JobNotes()
 
-    /// Inherits the predecessor's parameters, except for Weir's own annotations and the parameters that this submission
-    /// sets.
+    /// Inherits the predecessor's parameters, except for Weir's internal metadata and the parameters that this
+    /// submission sets.
     package mutating func takeParameters(of predecessor: JobSubmission) {
         let known = Set(self.parameters.map(\.name))
         self.parameters += predecessor.parameters.filter { !known.contains($0.name) }
@@ -146,7 +146,7 @@ package enum JobCommand: Hashable, Sendable {
     /// Starts a new run of a job, which supersedes all earlier runs.
     case begin(UInt64)
     case end(UInt64, epoch: UInt64, JobCatalog.Job.State, detail: String)
-    /// Checks that a run is still current before it makes its output visible, which cannot be undone.
+    /// Checks that a run has not been superseded before it irreversibly publishes its output.
     ///
     /// `outputs` lets the next run recognise that output if this run is lost.
     case commit(UInt64, epoch: UInt64, outputs: [String])
@@ -157,11 +157,11 @@ package enum JobCommand: Hashable, Sendable {
     case checkpoint(UInt64, epoch: UInt64, StreamCheckpoint)
     /// Records the node that manages a run.
     ///
-    /// That node keeps the run regardless of which node is the leader.
+    /// That node remains the manager even if the leader changes.
     case manage(UInt64, epoch: UInt64, ReplicaID)
     /// Records the nodes of a run's workers, by worker index, and the locations of its input.
     ///
-    /// Each site is the set of nodes that have some input file. Each distinct set is listed once.
+    /// Each site is the set of nodes that hold a particular input file. Duplicate sites are omitted.
     case place(UInt64, epoch: UInt64, [ReplicaID], sites: [[ReplicaID]] = [])
     /// Records, for display to users, why a run was restarted or has replaced another run.
     ///
@@ -169,8 +169,8 @@ package enum JobCommand: Hashable, Sendable {
     case restart(UInt64, epoch: UInt64, JobRestart)
     /// Submits a program that replaces a possibly running predecessor.
     ///
-    /// The command is refused if a job with the same name is newer than `newest`. This command and `confirm` require
-    /// ``JobCatalog/handoverVersion``.
+    /// The command is rejected if a job with the same name has an ID greater than `newest`. This command and `confirm`
+    /// require ``JobCatalog/handoverVersion``.
     case replace(JobSubmission, newest: UInt64)
     /// Reports that the streams of a replacement are running, which ends its predecessor.
     case confirm(UInt64, epoch: UInt64)
@@ -180,7 +180,7 @@ package enum JobCommand: Hashable, Sendable {
     /// It also limits the number of sites and of nodes per site.
     package static let workersLimit = 4_096
 
-    /// The maximum number of outputs of one job, including the outputs for results and for failed records.
+    /// The maximum number of outputs per job, counting both result outputs and dead-letter outputs.
     private static let outputsLimit = 16
 
     private enum Tag {
@@ -327,7 +327,7 @@ package enum JobOutcome: Hashable, Sendable {
     case done(UInt64)
     /// The job does not exist or has ended, or the run has been superseded.
     case refused
-    /// The command could not be decoded because another version wrote it.
+    /// The command could not be decoded because another version of Weir wrote it.
     case unreadable
 
     package var encoded: [UInt8] {

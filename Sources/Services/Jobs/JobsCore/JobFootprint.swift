@@ -1,10 +1,10 @@
 /// The directories, topics and collections that a job reads and writes.
 package struct JobFootprint: Hashable, Sendable {
     package enum Input: Hashable, Sendable {
-        /// An absolute path that may have wildcards, and the value of the source's `:recursive`.
+        /// An absolute path pattern, with the source's `:recursive` option.
         case files(String, isRecursive: Bool?)
         case topic(String)
-        /// A regular expression for the names of topics.
+        /// A regular expression that matches topic names.
         case topics(String)
         case map(String)
         case queue(String)
@@ -32,7 +32,7 @@ package struct JobFootprint: Hashable, Sendable {
     /// The inputs that the job reads only once, without seeing later changes.
     package var snapshots: [Input] = []
 
-    /// The inputs whose changes the job sees while it runs.
+    /// The inputs that the job follows continuously while it runs.
     package var subscriptions: [Input] = []
     package var outputs: [Output] = []
 
@@ -70,7 +70,8 @@ extension JobFootprint.Input {
             guard pattern == name || self.mayMatch(pattern, name) else { return false }
         }
         if patterns.count > names.count { return true }
-        // A source skips a directory that only a wildcard matches, and descends into one that it names.
+        // A source descends into a directory only if the pattern names it literally, and skips one that is matched only
+        // by a wildcard.
         guard patterns.last == names.prefix(patterns.count).last || patterns.last?.contains("{") == true else {
             return isRecursive == true
         }

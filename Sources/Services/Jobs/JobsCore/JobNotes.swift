@@ -1,10 +1,10 @@
 package import ClusterCore
 package import CoreTypes
 
-/// The annotations that Weir itself stores with a job, in addition to the submitter's parameters.
+/// Internal annotations that Weir stores with a job, in addition to the submitter's parameters.
 ///
 /// In the log, each annotation is encoded as an additional parameter. Older nodes can read such an entry and preserve
-/// unknown names, whereas they would reject any other encoding
+/// unknown parameters, whereas they would reject any other encoding
 /// (`docs/decisions/0067-job-metadata-is-stored-as-reserved-parameters.md`). No other code depends on these names and
 /// values.
 struct JobNotes: Hashable, Sendable {
@@ -39,7 +39,7 @@ struct JobNotes: Hashable, Sendable {
 }
 
 extension JobSubmission {
-    /// Returns the first name in alphabetical order that is reserved for Weir's annotations, or nil if none is
+    /// Returns the alphabetically first of the given names that is reserved for Weir's annotations, or nil if none is
     /// reserved.
     package static func reservedName(in names: some Sequence<String>) -> String? {
         names.filter { JobNotes.Name(rawValue: $0) != nil }.min()
@@ -67,7 +67,7 @@ extension JobSubmission {
         self.notes[name] = value
     }
 
-    /// The parent span of the job's runs.
+    /// The parent trace span for the job's runs.
     package var trace: TraceContext? {
         get { self.notes[.trace].flatMap { TraceContext(traceparent: $0) } }
         set { self.note(newValue?.traceparent, as: .trace) }
@@ -79,7 +79,7 @@ extension JobSubmission {
         set { self.notes[.labels] = newValue.isEmpty ? nil : newValue.description }
     }
 
-    /// The time of submission in milliseconds since 1970, by the clock of the node that accepted the job.
+    /// The time of submission in milliseconds since 1970, according to the clock of the node that accepted the job.
     package var submittedAt: Int64? {
         get { self.notes[.submittedAt].flatMap { Int64($0) } }
         set { self.note(newValue.map { "\($0)" }, as: .submittedAt) }
@@ -91,9 +91,9 @@ extension JobSubmission {
         set { self.notes[.restart] = newValue == RestartPolicy() ? nil : newValue.text }
     }
 
-    /// The digest of the request, if it has a ``key``.
+    /// The digest of the submission request, if it has an idempotency ``key``.
     ///
-    /// A different request with the same key is an error.
+    /// Reusing the key with a different request is an error.
     package var payload: String? {
         get { self.notes[.payload] }
         set { self.note(newValue, as: .payload) }
@@ -125,9 +125,9 @@ extension JobCatalog.Job {
         set { self.note(newValue.map { [[$0]] } ?? [], as: .manager) }
     }
 
-    /// The last known nodes of the newest run's workers, by worker index.
+    /// The last known node of each worker in the newest run, by worker index.
     ///
-    /// Empty until the run has workers.
+    /// The array is empty until the run has workers.
     package var workers: [ReplicaID] {
         get { self.groups(.workers).first ?? [] }
         set { self.note([newValue], as: .workers) }
@@ -135,7 +135,7 @@ extension JobCatalog.Job {
 
     /// The last known locations of the latest run's input files.
     ///
-    /// Each entry lists the nodes that have a file, at least one of which is needed to read it.
+    /// Each entry lists the nodes that hold a file. At least one of them must be up for the file to be read.
     package var sites: [[ReplicaID]] {
         get { self.groups(.sites) }
         set { self.note(newValue, as: .sites) }
@@ -151,7 +151,7 @@ extension JobCatalog.Job {
     mutating func add(output: String) {
         guard !self.outputs.contains(output), !output.contains("\n") else { return }
         let text = (self.outputs + [output]).joined(separator: "\n")
-        // If an output is not recorded, the next run reports that it already exists.
+        // If an output is not recorded, the next run reports that the output already exists.
         guard text.utf8.count <= JobSubmission.parameterBytesLimit else { return }
         self.program.note(text, as: .outputs)
     }
@@ -197,7 +197,7 @@ extension JobCatalog.Job {
         var separator = ""
         for group in groups where !group.isEmpty {
             let addition = separator + group.map { " \($0.node) \($0.incarnation)" }.joined()
-            // A longer value could not be decoded again.
+            // A longer value would exceed the decoder's limit.
             guard text.utf8.count + addition.utf8.count <= JobSubmission.parameterBytesLimit else { break }
             text += addition
             separator = ","

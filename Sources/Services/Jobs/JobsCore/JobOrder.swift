@@ -5,11 +5,12 @@ package struct JobOrder: Sendable {
     /// A dependency on an earlier job, which must be satisfied before a job starts.
     package struct Prerequisite: Hashable, Sendable {
         package enum Condition: Hashable, Sendable {
-            /// The earlier job writes this input, and must finish without an error.
+            /// The earlier job writes this job's input and must finish successfully.
             case finished(JobFootprint.Output)
-            /// The earlier job uses a directory that this one replaces.
+            /// The earlier job must have ended, because it uses a directory that this job replaces.
             case ended
-            /// The earlier job runs alongside this one, and removes its previous output when it starts.
+            /// The earlier job runs concurrently with this one and must have started, because it removes its previous
+            /// output on startup.
             case started
         }
 
@@ -36,7 +37,7 @@ package struct JobOrder: Sendable {
         /// The earlier jobs whose output this job reads, directly or indirectly.
         let ancestors: Set<Int>
 
-        /// The earlier jobs for which this job waits before it starts.
+        /// The earlier jobs that this job must wait for before it starts.
         let prerequisites: [Int]
     }
 
@@ -93,10 +94,9 @@ package struct JobOrder: Sendable {
         }
     }
 
-    /// Returns the jobs that feed a running stream and must stop before it, regardless of the order of their
-    /// submission.
+    /// Returns the upstream jobs that must stop before a running stream does, regardless of submission order.
     ///
-    /// A job that in turn depends on the stream is omitted, because the members of a cycle would wait for each other.
+    /// A job that in turn depends on the stream is omitted, because a cycle would deadlock.
     package func upstream(of number: Int) -> [Int] {
         var downstream: Set<Int> = [number]
         var pending = [number]

@@ -2,8 +2,8 @@ package import CoreTypes
 
 /// The rules that decide which jobs a node manages.
 ///
-/// The log names the manager of each job's newest run. The manager keeps the run regardless of which node is the
-/// leader. The leader takes over jobs that no node manages: see ``ManagerWatch``.
+/// The log records the manager of each job's newest run, and that node remains the manager even if the leader changes.
+/// The leader takes over orphaned jobs (see ``ManagerWatch``).
 package struct JobOwnership: Hashable, Sendable {
     private let node: ReplicaID
     package let isLeader: Bool
@@ -30,7 +30,9 @@ package struct JobOwnership: Hashable, Sendable {
         return manager == self.node || self.isLeader && watch.isSilent(job, at: now)
     }
 
-    /// Returns the other managers of the given jobs, which the leader polls to confirm that they still run them.
+    /// Returns the other nodes that manage the given jobs.
+    ///
+    /// The leader polls them to confirm that they are still running those jobs.
     package func others(managing jobs: [JobCatalog.Job]) -> [ReplicaID] {
         guard self.isLeader else { return [] }
         return Set(jobs.compactMap(\.manager)).filter { $0 != self.node && self.managers.contains($0) }.sorted()
@@ -50,7 +52,7 @@ package struct JobOwnership: Hashable, Sendable {
 
 /// The leader's liveness tracker for runs that other nodes manage.
 ///
-/// A node that is up may still have lost the log or its connection to the leader.
+/// A node can be up and yet have lost its log replica or its connection to the leader.
 package struct ManagerWatch: Sendable {
     private struct Run {
         let epoch: UInt64
@@ -65,7 +67,7 @@ package struct ManagerWatch: Sendable {
     /// It is well above the normal delay.
     private static let stillInterval = Duration.seconds(1)
 
-    /// The timeout after which an unresponsive manager loses its job.
+    /// The timeout after which a job is taken away from an unresponsive manager.
     ///
     /// A manager that cannot reach a leader stops its runs much earlier.
     private static let silenceLimit = Duration.seconds(10)

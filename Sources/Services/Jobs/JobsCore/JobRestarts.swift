@@ -23,7 +23,8 @@ package struct JobRestart: Hashable, Sendable {
     /// The node on which the job ran at the most recent occurrence.
     package fileprivate(set) var node: ReplicaID
 
-    /// The times of the first and last occurrence in milliseconds since 1970, by the clocks of the managing nodes.
+    /// The times of the first and last occurrence in milliseconds since 1970, according to the clocks of the managing
+    /// nodes.
     package fileprivate(set) var firstAt: Int64
     package fileprivate(set) var lastAt: Int64
     package fileprivate(set) var count: UInt32
@@ -39,7 +40,7 @@ package struct JobRestart: Hashable, Sendable {
 
     private static func shortened(_ text: String) -> String {
         guard text.utf8.count > self.reasonBytesLimit else { return text }
-        // Truncating in the middle of a character adds up to three bytes.
+        // Truncating in the middle of a character can add up to three bytes for the replacement character.
         return String(decoding: text.utf8.prefix(self.reasonBytesLimit - 8), as: UTF8.self) + "…"
     }
 }
@@ -51,7 +52,7 @@ package struct JobRestarts: Hashable, Sendable {
     /// The least recent reason is evicted first.
     package static let reasonsLimit = 8
 
-    /// The period in milliseconds within which a repeated reason is merged with the earlier one.
+    /// The window in milliseconds within which restarts with the same reason are merged into one entry.
     ///
     /// A job is also considered unhealthy for this long after a failure.
     package static let troubleMilliseconds: Int64 = 600_000
@@ -91,9 +92,9 @@ package struct JobRestarts: Hashable, Sendable {
     /// The character that encodes a line break within a reason.
     private static let lineSeparator: Character = "\u{1F}"
 
-    /// Encodes the history.
+    /// Encodes the restart history.
     ///
-    /// `job` distinguishes it from a history that a submission inherited from another job.
+    /// The `job` ID is included so that a history inherited from another job can be recognised.
     func text(of job: UInt64) -> String {
         let lines = self.reasons.map { restart in
             let reason = restart.reason.map { $0.isNewline ? Self.lineSeparator : $0 }

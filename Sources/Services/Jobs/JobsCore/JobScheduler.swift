@@ -1,12 +1,12 @@
 package import CoreTypes
 
-/// A pure state machine that decides which job runs a node starts and ends.
+/// A pure state machine that decides which jobs a node starts and stops.
 ///
 /// ``JobOwnership`` decides which node manages a job, and ``SlotQueue`` decides when there is capacity for it.
 package struct JobScheduler: Sendable {
     /// A run on this node.
     package struct Run: Hashable, Sendable {
-        /// The epoch of the run, or nil until its start is in the log.
+        /// The epoch of the run, or nil until its start has been recorded in the log.
         let epoch: UInt64?
 
         /// The number of workers, or nil until it has been decided.
@@ -25,7 +25,7 @@ package struct JobScheduler: Sendable {
         /// The jobs that must stop because they were cancelled or are being replaced.
         package fileprivate(set) var cancelled: [UInt64] = []
 
-        /// The jobs whose local run is no longer current.
+        /// The jobs whose local run has been superseded.
         ///
         /// These runs end without reporting a result.
         package fileprivate(set) var abandoned: [UInt64] = []
@@ -69,12 +69,12 @@ package struct JobScheduler: Sendable {
 
     /// Records that there is no leader.
     ///
-    /// No run is current until a leader is elected.
+    /// All runs are treated as invalid until a leader is elected.
     package mutating func loseLeader() { self.known = nil }
 
     /// Records that the node is shutting down.
     ///
-    /// No run is current from then on.
+    /// All runs are treated as invalid from then on.
     package mutating func stop() { self.isStopped = true }
 
     package mutating func note(_ content: SlotQueue.Content, of job: UInt64) { self.contents[job] = content }
@@ -99,9 +99,9 @@ package struct JobScheduler: Sendable {
 
     // MARK: Deciding
 
-    /// Decides what this node does next.
+    /// Decides which runs this node starts and stops next.
     ///
-    /// `runs` holds its runs by job, and `nodes` lists the nodes that are up.
+    /// `runs` holds its current runs by job, and `nodes` lists the nodes that are up.
     package mutating func decide(_ runs: [UInt64: Run], nodes: [SlotQueue.Node], at now: Duration) -> Decision {
         let known = self.isStopped ? nil : self.known
         let (held, stopping) = (known?.catalog.heldJobs ?? [:], known?.catalog.stoppingJobs ?? [])

@@ -11,7 +11,7 @@ package enum JobState: String, Hashable, Sendable {
     case running
     /// An attempt has failed.
     ///
-    /// Once the other attempts of its region have stopped, all of them restart.
+    /// Once the other attempts in its pipelined region have stopped, all of them restart.
     case restarting
     /// Every subtask has finished; the sinks are being committed.
     case finishing
@@ -49,7 +49,7 @@ package enum AttemptState: String, Hashable, Sendable {
 
     /// Whether the attempt has ended.
     ///
-    /// Its further reports are ignored.
+    /// Any further reports from it are ignored.
     package var hasEnded: Bool {
         switch self {
         case .finished, .failed, .cancelled: true

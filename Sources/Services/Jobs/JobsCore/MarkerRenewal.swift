@@ -2,8 +2,8 @@
 ///
 /// Times are in milliseconds on a monotonic clock.
 ///
-/// External systems expire a marker and its owner if nothing is delivered for a long time. It would then be impossible
-/// to determine what was delivered.
+/// External systems expire a marker and the record of its owner if nothing is delivered for a long time. It would then
+/// be impossible to determine what was delivered.
 package struct MarkerRenewal<Sink: Hashable & Sendable>: Hashable, Sendable {
     /// The maximum time between updates of a marker.
     ///
@@ -15,7 +15,7 @@ package struct MarkerRenewal<Sink: Hashable & Sendable>: Hashable, Sendable {
 
     /// The time of each sink's next renewal.
     ///
-    /// A sink without an entry is due, because the time of its last delivery is unknown.
+    /// A sink without an entry is due immediately, because the time of its last delivery is unknown.
     private var dueAt: [Sink: Int64] = [:]
 
     package init() {}

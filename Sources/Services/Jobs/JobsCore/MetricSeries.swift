@@ -1,8 +1,8 @@
-/// The last hour's time series of selected metrics of a running stream or batch job, used for charts.
+/// A one-hour time series of selected metrics for a running stream or batch job, used for charts.
 ///
 /// For a stream, it also lists the most recent checkpoints.
 package struct MetricSeries: Hashable, Sendable, Codable {
-    /// The metrics of one period.
+    /// The metrics for one sampling period.
     package struct Point: Hashable, Sendable, Codable {
         /// The end of the period in milliseconds since 1970.
         package var at: Int64
@@ -12,7 +12,7 @@ package struct MetricSeries: Hashable, Sendable, Codable {
         /// The number of unread records at the end of the period, or nil if unknown.
         package var lagRecords: Int64?
 
-        /// The lag of event time in milliseconds at the end of the period.
+        /// The event-time lag in milliseconds at the end of the period.
         package var timeLag: Int64?
     }
 

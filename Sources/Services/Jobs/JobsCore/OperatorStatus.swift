@@ -2,7 +2,7 @@
 package struct OperatorStatus: Hashable, Sendable, Codable {
     package var name: String
 
-    /// The input received since the stream was last started.
+    /// The number of records received since the stream was last started.
     package var records: Int64
     package var bytes: Int64
 
@@ -12,7 +12,7 @@ package struct OperatorStatus: Hashable, Sendable, Codable {
     package var busyPercent: Int64
     package var pressurePercent: Int64
 
-    /// The operator's event time in milliseconds since 1970, or nil if it has none.
+    /// The operator's watermark in milliseconds since 1970, or nil if it has none.
     package var watermark: Int64?
 
     /// The number of subtasks, or nil if it is not reported.

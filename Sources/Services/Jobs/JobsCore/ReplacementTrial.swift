@@ -24,14 +24,14 @@ package struct ReplacementTrial: Sendable {
 
     package init() {}
 
-    /// Evaluates the statuses of one report.
+    /// Evaluates the stream statuses in one progress report.
     ///
     /// `expected` lists the streams that must be running. It is nil while the program may still start others.
     package mutating func observe(_ statuses: [StreamStatus], expected: Set<String>?) -> Verdict {
         let running = Set(statuses.filter { Self.startedStates.contains($0.state) }.map(\.job))
         if exchange(&self.running, with: running) != running { self.stableCount = 0 }
         self.stableCount = statuses.allSatisfy { running.contains($0.job) } ? self.stableCount + 1 : 0
-        // A failing stream waits for its checkpoint, so it cannot end while that is held back.
+        // A failing stream waits for its checkpoint, so it cannot end while the checkpoint is deferred.
         if let failed = statuses.first(where: { ["failing", "failed"].contains($0.state) }) {
             return .failed(failed.warning ?? "\(failed.job) failed")
         }

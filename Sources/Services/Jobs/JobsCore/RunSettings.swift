@@ -4,16 +4,16 @@ package import WireFormat
 ///
 /// They are the same in this process, in another process and on a cluster.
 ///
-/// Nil always means the default. A new setting needs a field here, a flag, and an entry in each serialised form: the
-/// form below for the processes of a job, ``JobNotes`` for the log, whose entry format cannot be extended, and
-/// `SubmissionDocument` for HTTP.
+/// Nil always means the default. A new setting needs a field here, a command-line flag, and an entry in each of three
+/// encodings: the one below for a job's processes, ``JobNotes`` for the log (whose entry format cannot be extended),
+/// and `SubmissionDocument` for HTTP.
 package struct RunSettings: Hashable, Sendable {
-    /// The number of threads that run the program's jobs and streams, summed over all processes.
+    /// The total number of threads that run the program's jobs and streams, across all processes.
     package var parallelism: Int?
 
-    /// The number of worker processes of each job and stream.
+    /// The number of worker processes for each job and stream.
     ///
-    /// The default is none for a local run, and one per node on a cluster.
+    /// The default is zero for a local run, and one per node on a cluster.
     package var workerCount: Int?
 
     /// Whether jobs may replace the contents of an output directory, as with `:overwrite true`.

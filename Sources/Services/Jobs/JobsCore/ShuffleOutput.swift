@@ -1,10 +1,10 @@
 package import CoreTypes
 
-/// The output that a subtask produced for all subtasks of the stages that consume it.
+/// The shuffle data that one subtask has produced for all of its downstream subtasks.
 ///
 /// It is stored on a worker's disk.
 ///
-/// The outputs of a stage that reads splits cover every split exactly once, and a lost one is recomputed from its
+/// The outputs of a stage that reads splits cover every split exactly once, and a lost output is recomputed from its
 /// splits. Any other stage has one output for each subtask, and a lost one is recomputed by running that subtask again.
 package struct ShuffleOutput: Hashable, Sendable {
     /// A unique identifier, chosen at random by the worker that writes the output.
@@ -41,7 +41,7 @@ package struct ShuffleOutput: Hashable, Sendable {
     }
 }
 
-/// A table of the existing outputs and the workers that hold them.
+/// A table of the stored shuffle outputs and the workers that hold them.
 struct OutputTable: Sendable {
     private struct Entry {
         let output: ShuffleOutput
@@ -53,7 +53,7 @@ struct OutputTable: Sendable {
 
     /// The outputs that cannot be read or whose worker has been lost.
     ///
-    /// This matters only once a subtask needs them.
+    /// They are recomputed only when a subtask needs them.
     private var lost: Set<ShuffleOutput.ID> = []
 
     var ids: [ShuffleOutput.ID] { self.entries.keys.sorted() }

@@ -6,7 +6,7 @@ package import CoreTypes
 package struct SilenceWatch: Sendable {
     package enum Verdict: Hashable, Sendable {
         case ongoing
-        /// No input has arrived for the configured time, and none is available.
+        /// The idle timeout has expired, and no input is available.
         case silent
         /// The source does not respond, so it is unknown whether input is available.
         case unanswered
@@ -20,13 +20,13 @@ package struct SilenceWatch: Sendable {
     private var count: Int64 = -1
     private var advance = SplitAdvance.unanswered
 
-    /// Creates a detector that reports silence after `limit` milliseconds, which must be positive.
+    /// Creates a detector that reports an idle source after `limit` milliseconds, which must be positive.
     package init(limit: Int64) {
         precondition(limit > 0, "the silence limit must be positive")
         self.limit = limit
     }
 
-    /// Evaluates the current count and the progress of the source.
+    /// Decides whether the source is idle, given its current record count and progress.
     ///
     /// A source that is blocked while input is available is treated as unresponsive.
     package mutating func verdict(
@@ -44,7 +44,7 @@ package struct SilenceWatch: Sendable {
         }
         switch advance {
         case .unanswered: return now - since >= Self.responseTimeout ? .unanswered : .ongoing
-        // Available input must still be read, however slowly.
+        // A source with available input is not idle, however slowly it is read.
         case .reading: return .ongoing
         case .caughtUp: return now - since >= self.limit ? .silent : .ongoing
         }

@@ -14,8 +14,8 @@ extension SlotQueue {
         }
     }
 
-    /// Returns the number of workers granted to a job that requests `wanted`, capped by the slots on nodes with the
-    /// required labels.
+    /// Returns how many of the `wanted` workers a job is granted, capped by the slots on nodes with the required
+    /// labels.
     ///
     /// `nodes` lists the nodes that are up. If none has reported its slots yet, the request is granted in full.
     package static func workerCount(wanted: Int, labels: NodeLabels, nodes: [Node]) -> Int {
@@ -23,20 +23,20 @@ extension SlotQueue {
         return total == 0 ? wanted : min(wanted, total)
     }
 
-    /// An admission decision: the jobs that start now, in submission order, and the reason why each other job must
-    /// wait.
+    /// An admission decision, which lists the jobs that start now in submission order, and the reason why each other
+    /// job must wait.
     package struct Verdict: Hashable, Sendable {
         package fileprivate(set) var beginning: [JobCatalog.Job] = []
         package fileprivate(set) var waiting: [UInt64: String] = [:]
     }
 
-    /// Finds slots for jobs, first among the nodes that have their labels and then in the whole cluster.
+    /// Finds slots for jobs, first among the nodes that have the required labels and then in the whole cluster.
     ///
     /// - Parameters:
     ///   - jobs: The jobs without a run, oldest first.
     ///   - running: The jobs that have a run.
     ///   - workerCounts: The known worker counts of the running jobs, by job ID.
-    ///   - contents: The content of each job, by job ID.
+    ///   - contents: The workload kind of each job, by job ID.
     ///   - nodes: The nodes that are up.
     /// - Returns: The decision for each of `jobs`.
     package static func admitted(
@@ -54,8 +54,7 @@ extension SlotQueue {
             return demand
         }
         var verdict = Verdict(beginning: jobs)
-        // Consider the most specific label sets first, so that jobs with fewer requirements are not overtaken
-        // indefinitely.
+        // Consider the most specific label sets first, so that jobs with fewer requirements are not starved.
         let labelSets = Set(jobs.map(\.program.labels)).union([NodeLabels()])
         for labels in labelSets.sorted(by: { ($1.texts.count, $0.description) < ($0.texts.count, $1.description) }) {
             let fitting = nodes.filter { $0.labels.contains(labels) }
@@ -68,7 +67,7 @@ extension SlotQueue {
         return verdict
     }
 
-    /// Returns the reason for each job that cannot start on the nodes with the given labels.
+    /// Returns the reason why each rejected job cannot start on the nodes with the given labels.
     private static func refused(
         _ jobs: [JobCatalog.Job],
         _ demands: [Demand],
@@ -77,7 +76,7 @@ extension SlotQueue {
         _ nodes: [Node]
     ) -> [UInt64: String] {
         guard labels.isEmpty || !nodes.isEmpty else {
-            // A job that is being cancelled needs no node, since it only has to be ended.
+            // A job that is being cancelled needs no node, because it only has to be marked as ended.
             let stranded = jobs.filter { !$0.isCancelRequested }
             return Dictionary(uniqueKeysWithValues: stranded.map { ($0.id, "is waiting for a node with \(labels)") })
         }

@@ -4,7 +4,7 @@
 package enum SlotQueue {
     /// The kind of work in a program, which determines how many workers it needs.
     package enum Content: Hashable, Sendable {
-        /// Only top-level forms, which the manager evaluates without workers.
+        /// The program has only top-level forms, which the manager evaluates without workers.
         case forms
         case batchJobs
         case streams
@@ -27,7 +27,7 @@ package enum SlotQueue {
             self.waits = waits
         }
 
-        /// Computes the demand of a job.
+        /// Computes a job's slot demand.
         ///
         /// `nodeCount` is the number of nodes that run workers; by default, a batch job has one worker on each.
         package init(of job: JobCatalog.Job, _ content: Content, nodeCount: Int) {
@@ -38,7 +38,7 @@ package enum SlotQueue {
                 case .batchJobs: own ?? nodeCount
                 case .streams: own ?? 1
                 }
-            // A job that is being cancelled does not queue, since it only has to be ended.
+            // A job that is being cancelled does not queue, because it only has to be marked as ended.
             let isKnown = job.state == .running || job.program.predecessor != 0 || job.isCancelRequested
             self.init(slots, isStream: content == .streams, waits: content != .forms && !isKnown)
         }

@@ -6,16 +6,16 @@ struct SplitPool: Sendable {
         case waiting
         case assigned(SubtaskAttempt)
         case finished(SubtaskAttempt)
-        /// The map's output for the split is on disk and outlives the attempt.
+        /// The split's map output is stored on disk and outlives the attempt.
         case stored
     }
 
-    /// A queue of the waiting splits that the same set of workers can read.
+    /// A queue of unassigned splits that are all readable by the same set of workers.
     private struct Queue {
         /// The indexes of the workers that can read these splits, or nil for all workers.
         let places: Set<Int>?
 
-        /// The positions of the splits.
+        /// The indices of the queued splits.
         ///
         /// The last one is assigned next.
         var waiting: [Int] = []
@@ -31,10 +31,10 @@ struct SplitPool: Sendable {
 
     private var queues: [Queue] = []
 
-    /// The queue of each split, by position.
+    /// The queue that each split belongs to, by split index.
     private var queueIndices: [Int] = []
 
-    /// The positions of the splits whose output was lost.
+    /// The indices of the splits whose output was lost.
     ///
     /// They are assigned last, because the output may be found again before then.
     private var returned: Set<Int> = []
@@ -138,7 +138,7 @@ struct SplitPool: Sendable {
         self.finishedWeightBytes += Int64(change) * self.splits[position].weightBytes
     }
 
-    /// Returns to the pool all splits assigned to the given subtasks, whether finished or not, because their output is
+    /// Requeues all splits that were assigned to the given subtasks, whether finished or not, because their output is
     /// lost.
     ///
     /// Splits with stored output are not affected.
@@ -214,7 +214,7 @@ extension SplitPool {
         for index in self.queues.indices { self.queues[index].waiting.removeAll { found.contains($0) } }
     }
 
-    /// Returns splits to the pool after their stored output has been lost.
+    /// Requeues splits whose stored output has been lost.
     mutating func lose(_ ids: [SplitID]) {
         for position in ids.compactMap({ self.positions[$0] }) where self.states[position] == .stored {
             self.returned.insert(position)

@@ -2,13 +2,13 @@
 struct StageExecution: Sendable {
     let shape: StageShape
 
-    /// The positions of the stage's subtasks in the coordinator's list.
+    /// The indices of the stage's subtasks in the coordinator's list.
     let positions: Range<Int>
 
     /// Whether the subtasks store their output for later stages.
     let storesOutput: Bool
 
-    /// Whether the stage has one reader, which gets the splits in enumeration order and stores a single output.
+    /// Whether the stage has one reader, which reads the splits in enumeration order and stores a single output.
     let isSequential: Bool
 
     /// The splits of the stage.
@@ -16,7 +16,7 @@ struct StageExecution: Sendable {
     /// The pool is empty if the stage reads no splits.
     var splits = SplitPool([], order: .enumeration)
 
-    /// Whether the subtasks have been started since the job started or last restarted completely.
+    /// Whether the subtasks have been started since the job's start or its last full restart.
     var hasStarted = false
 
     /// The total size of the splits whose output has been stored so far, and the total time spent processing them.
@@ -27,6 +27,7 @@ struct StageExecution: Sendable {
     /// Readers are not counted.
     var finished = (count: Int64(0), milliseconds: Int64(0))
 
-    /// Whether the stage's outputs are identified by their splits, so that any reader can compute any of them.
+    /// Whether the stage's shuffle outputs are identified by the splits that they cover, so that any reader can
+    /// recompute them.
     var storesSplits: Bool { self.storesOutput && self.shape.readsSplits }
 }

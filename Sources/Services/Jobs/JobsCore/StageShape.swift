@@ -6,15 +6,17 @@ package struct StageShape: Hashable, Sendable {
     /// The number of subtasks, at least 1.
     package let parallelism: Int
 
-    /// Whether the subtasks read splits, after they have received the output of `inputs`.
+    /// Whether the subtasks read splits.
+    ///
+    /// They do so after receiving the output of `inputs`.
     package let readsSplits: Bool
 
     /// The indexes of the earlier stages whose output this stage needs, in ascending order and without duplicates.
     package let inputs: [Int]
 
-    /// The index of the job's sink that this stage writes, or nil if it writes none.
+    /// The index of the job's sink that this stage writes to, or nil if there is none.
     ///
-    /// Only a stage without consumers may write a sink.
+    /// Only a terminal stage may write to a sink.
     package let sink: Int?
 
     /// The name of the stage in statuses, traces and messages.
@@ -46,7 +48,7 @@ extension [StageShape] {
 }
 
 extension JobGraph {
-    /// The shapes of the stages, in stage order.
+    /// The scheduling properties of the stages, in stage order.
     package var stageShapes: [StageShape] {
         self.stages.map { stage in
             var inputs: [Int] = []

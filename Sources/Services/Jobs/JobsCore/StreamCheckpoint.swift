@@ -22,9 +22,9 @@ package struct StreamCheckpoint: Hashable, Sendable {
     /// Numbers increase within a stream.
     package var number: Int64
 
-    /// A hash of the manifest.
+    /// A hash of the checkpoint's manifest.
     ///
-    /// Any other checkpoint with the same number was abandoned.
+    /// A checkpoint with the same number but a different hash was abandoned.
     package var digest: UInt64
     package var holders: [ReplicaID]
 

@@ -1,11 +1,11 @@
 internal import CoreTypes
 
 extension StreamDiagnosis.Verdict: CustomStringConvertible {
-    /// The severity of a verdict.
+    /// The severity of a diagnostic finding.
     package enum Weight: String, Hashable, Sendable {
         /// There is no problem.
         case none
-        /// The verdict is informational and needs no action.
+        /// The finding is informational and needs no action.
         case note
         /// The problem slows the stream down.
         case warning
@@ -25,7 +25,7 @@ extension StreamDiagnosis.Verdict: CustomStringConvertible {
         }
     }
 
-    /// Whether the verdict only reports a lack of input.
+    /// Whether the finding only reports a lack of input.
     var isAboutSilence: Bool {
         switch self {
         case .idleSplits, .noData: true
@@ -33,7 +33,7 @@ extension StreamDiagnosis.Verdict: CustomStringConvertible {
         }
     }
 
-    /// The finding, its consequence and a possible remedy.
+    /// A description of the finding, its consequence and a possible remedy.
     package var description: String {
         switch self {
         case .notRunning(let age):

@@ -6,9 +6,9 @@ package struct StreamDiagnosis: Hashable, Sendable {
         case ended(state: String)
         /// The stream is not reading yet because it is waiting for its source or sink.
         case starting(reason: String?)
-        /// Keys are waiting in open windows, the first of which closes at event time `closingTime`.
+        /// Results are pending in open windows, the first of which closes at event time `closingTime`.
         ///
-        /// `silentCount` splits have been silent for `milliseconds`.
+        /// `silentCount` splits have had no records for `milliseconds`.
         case windowsOpen(keys: Int64, closingTime: Int64, silentCount: Int64, milliseconds: Int64)
         /// The stream is taking its final checkpoint or firing its windows.
         case stopping
@@ -18,19 +18,19 @@ package struct StreamDiagnosis: Hashable, Sendable {
         ///
         /// `age` is nil if there is no checkpoint yet.
         case checkpointOverdue(age: Int64?)
-        /// The sink cannot keep up with the windows.
+        /// The sink cannot keep up with the window operators.
         case slowSink(percent: Int64)
         /// The delivery of a checkpoint's output has been in progress for the given number of milliseconds.
         case slowDelivery(milliseconds: Int64)
-        /// The windows cannot keep up with the source.
+        /// The window operators cannot keep up with the source.
         case slowWindows(percent: Int64)
         /// One of `count` subtasks receives the given percentage of the records and cannot keep up with the source.
         case slowSubtask(operator: String, subtask: Int64, count: Int64, percent: Int64)
         /// Some splits are paused until the split with the earliest event time catches up.
         case driftLimit(held: Int64, split: String?)
-        /// Records are arriving, but this split keeps event time from advancing.
+        /// Records are arriving, but this split is holding back the watermark.
         case splitHoldsTime(String, milliseconds: Int64)
-        /// Some splits are idle and no longer hold event time back.
+        /// Some splits are idle and no longer hold back the watermark.
         case idleSplits(Int64, of: Int64)
         /// No input has arrived for the given number of milliseconds, and none is available.
         case noData(milliseconds: Int64)
@@ -47,7 +47,7 @@ package struct StreamDiagnosis: Hashable, Sendable {
         case noProblems
     }
 
-    /// The verdicts, most important first.
+    /// The findings, most important first.
     ///
     /// The list is never empty.
     package let verdicts: [Verdict]
@@ -67,7 +67,7 @@ package struct StreamDiagnosis: Hashable, Sendable {
     /// The number of intervals after which a checkpoint is overdue.
     private static let overdueIntervals: Int64 = 3
 
-    /// The lag, in seconds of input, below which no lag is reported.
+    /// The minimum lag that is reported, in seconds of input.
     private static let lagSeconds: Int64 = 5
 
     /// Evaluates a status at time `now`, in milliseconds since 1970.
@@ -92,7 +92,7 @@ package struct StreamDiagnosis: Hashable, Sendable {
         found += Self.findings(status)
         found += Self.pressure(status)
         if let waiting = Self.openWindows(status) {
-            // This verdict already reports the silent splits.
+            // This finding already covers the splits without records.
             found += [waiting] + (Self.time(status) + Self.input(status)).filter { !$0.isAboutSilence }
         } else {
             found += Self.time(status) + Self.input(status)
@@ -109,7 +109,7 @@ package struct StreamDiagnosis: Hashable, Sendable {
         return status.droppingOperator.map { [.dropsEverything($0)] + findings } ?? findings
     }
 
-    /// Returns a verdict about open windows if the stream has no output yet or no recent input, to explain why results
+    /// Returns a finding about open windows if the stream has no output yet or no recent input, to explain why results
     /// are missing.
     private static func openWindows(_ status: StreamStatus) -> Verdict? {
         guard let keys = status.waitingKeys, keys > 0, let time = status.closingTime,

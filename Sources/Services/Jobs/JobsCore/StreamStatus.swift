@@ -18,7 +18,7 @@ package struct StreamStatus: Hashable, Sendable {
     /// The reason why the last checkpoint was abandoned, if none has completed since.
     package var checkpointProblem: String?
 
-    /// The split that holds event time back.
+    /// The split that is holding back the watermark.
     package var slowestSplit: String?
 
     /// Diagnostic messages about the program and its records.
@@ -46,9 +46,9 @@ package struct StreamStatus: Hashable, Sendable {
     package var splitCount: Int64?
     package var idleCount: Int64?
 
-    /// The number of splits that have had no recent records.
+    /// The number of splits without recent records.
     ///
-    /// `splitSilence` is how long all of them have been without records, in milliseconds.
+    /// `splitSilence` is the minimum time for which they have had no records, in milliseconds.
     package var silentCount: Int64?
     package var splitSilence: Int64?
 

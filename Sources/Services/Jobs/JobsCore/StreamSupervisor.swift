@@ -4,21 +4,21 @@ package import CoreTypes
 /// other nodes.
 ///
 /// One worker process runs the whole program. Each checkpoint that it writes is replicated and then committed in the
-/// log. Only then does the worker perform irreversible actions. A lost worker restarts on the same node, which has all
-/// of its state. If it is lost again, or if its node is lost, the program moves to another node that has a replica. The
-/// worker processes are numbered by incarnation, and reports about an earlier incarnation are ignored.
+/// log. The worker performs irreversible actions only after that commit. A lost worker restarts on the same node, which
+/// has all of its state. If the worker is lost again, or if its node is lost, the program moves to another node that
+/// has a replica. Workers are numbered by incarnation, and reports about earlier incarnations are ignored.
 package struct StreamSupervisor: Sendable {
     package struct Configuration: Hashable, Sendable {
         /// The number of other nodes to which each checkpoint is replicated, if enough nodes are available.
         package var copyCount = 2
 
-        /// The number of consecutive workers that may end without a new checkpoint before the job fails.
+        /// The number of consecutive worker exits without a new checkpoint after which the job fails.
         ///
-        /// Workers that are lost with their node are not counted. The attempts take long enough for the worker of a
-        /// frozen manager to release this job's sinks.
+        /// Workers that are lost in a node failure are not counted. Together, the attempts last long enough for the
+        /// worker of a frozen manager to release this job's sinks.
         package var fruitlessLimit = 8
 
-        /// The minimum time in milliseconds between restarts on the same node, since the cause of a loss may persist.
+        /// The minimum time in milliseconds between restarts on one node, because a failure's cause may persist.
         package var returnInterval: Int64 = 600_000
 
         /// The restart delay in milliseconds after a first failure, which usually does not recur.
@@ -35,7 +35,8 @@ package struct StreamSupervisor: Sendable {
         /// The timeout in milliseconds after which a checkpoint proceeds without waiting for the remaining replicas.
         package var copyTimeout: Int64 = 60_000
 
-        /// The minimum time in milliseconds on a node before rebalancing, since each move repeats some work.
+        /// The minimum time in milliseconds that the program stays on a node before it may be moved for load balancing,
+        /// because each move repeats some work.
         package var stayInterval: Int64 = 600_000
 
         /// The timeout, in milliseconds, for a program to stop.
@@ -62,7 +63,9 @@ package struct StreamSupervisor: Sendable {
         /// The checkpoints that the node must have; missing ones are fetched from the nodes that hold them.
         package let checkpoints: [StreamCheckpoint]
 
-        /// The checkpoints that the node may retain; all other checkpoints of the same streams are removed.
+        /// Additional checkpoints that the node may retain.
+        ///
+        /// All other checkpoints of the same streams are removed.
         package var spared: [StreamCheckpoint] = []
 
         /// Whether the node is about to run the program, in which case all of its other state for the job is removed.
@@ -78,7 +81,9 @@ package struct StreamSupervisor: Sendable {
     package enum Input: Hashable, Sendable {
         /// The monotonic time in milliseconds, passed as the first input and then several times a second.
         case tick(now: Int64)
-        /// The nodes that are up, in ascending order; those without the program's labels or input only store replicas.
+        /// The nodes that are up, in ascending order.
+        ///
+        /// Nodes that lack the program's required labels or input are used only for checkpoint replicas.
         case present([ReplicaID], lacking: Set<ReplicaID> = [])
         /// A message has arrived from the worker.
         case heard(incarnation: Int)
@@ -112,7 +117,7 @@ package struct StreamSupervisor: Sendable {
         case end(JobCatalog.Job.State, detail: String)
         /// Fail the job with the given reason.
         case giveUp(String)
-        /// Abandon this run and start a new one from the log, because this run's view of the log may be out of date.
+        /// Abandon this run, whose view of the log may be stale, and start a new one from the state in the log.
         case abandon
         /// Report that the program is restarting for the given reason.
         case restart(Restart)
@@ -121,7 +126,7 @@ package struct StreamSupervisor: Sendable {
     }
 
     private enum Phase: Hashable {
-        /// The supervisor waits until the given time before it chooses a node.
+        /// The supervisor is backing off until the given time before it chooses a node.
         case pausing(until: Int64)
         case preparing(ReplicaID, order: UInt64)
         case running(ReplicaID)
@@ -154,7 +159,7 @@ package struct StreamSupervisor: Sendable {
     private var committed: [String: StreamCheckpoint]
     private var publications: [String: Publication] = [:]
 
-    /// The number of proposed checkpoints whose outcome must be known before a worker starts.
+    /// The number of in-flight checkpoint proposals, whose outcomes must be known before a worker starts.
     private var loggingCount = 0
     private var lastCommandNumber: UInt64 = 0
     private var incarnation = 0
@@ -165,7 +170,7 @@ package struct StreamSupervisor: Sendable {
     private var isLastNodeFit = false
     private var returnedAt: Int64?
 
-    /// The nodes on which the last replication failed, which have the lowest priority as replication targets.
+    /// The nodes to which the last replication failed, which are now the least preferred replication targets.
     private var unfitNodes: Set<ReplicaID> = []
 
     /// The program's report of its last failure, or nil if its worker was lost without one.
@@ -263,7 +268,9 @@ package struct StreamSupervisor: Sendable {
     /// The nodes on which the program may run.
     private var places: [ReplicaID] { self.nodes.filter { !self.lacking.contains($0) } }
 
-    /// Moves the program off a node that lacks its labels or input; a restarted node may briefly report old labels.
+    /// Moves the program off a node that lacks the required labels or input.
+    ///
+    /// The program can end up there because a restarted node may briefly report outdated labels.
     private mutating func leaveLackingPlace() -> [Effect] {
         switch self.phase {
         case .running(let node) where self.lacking.contains(node):
@@ -277,8 +284,8 @@ package struct StreamSupervisor: Sendable {
 
     /// Chooses a node, preferably one that has the program's checkpoints.
     ///
-    /// The last node is reused while it is considered healthy. Otherwise it is avoided if possible, since it may be the
-    /// cause of the failure.
+    /// The previous node is reused while it is considered healthy. Otherwise it is avoided if possible, since it may be
+    /// the cause of the failure.
     private func choosePlace() -> ReplicaID? {
         guard self.missing == nil else { return nil }
         var places = self.places.filter { node in self.committed.values.allSatisfy { $0.holders.contains(node) } }
@@ -400,7 +407,7 @@ package struct StreamSupervisor: Sendable {
     private mutating func logged(_ checkpoint: StreamCheckpoint, _ isCommitted: Bool) -> [Effect] {
         self.loggingCount -= 1
         guard isCommitted else {
-            // The checkpoint may have been committed anyway, so the worker must not continue as if it had not been.
+            // The checkpoint may have been committed anyway, so the worker must not assume that it failed.
             self.phase = .ended
             return [.endWorker(incarnation: self.incarnation), .abandon]
         }
@@ -470,7 +477,9 @@ package struct StreamSupervisor: Sendable {
             + self.lose("its worker did not respond for \(limit / 1_000) s", isNodeLost: false)
     }
 
-    /// Stops waiting for timed-out replications, although the data they transfer still speeds up the next checkpoint.
+    /// Stops waiting for replications that have timed out.
+    ///
+    /// The data that they transfer still speeds up the next checkpoint.
     private mutating func abandonLateCopies() -> [Effect] {
         let late = self.publications.filter {
             !$0.value.commands.isEmpty && self.now - $0.value.startedAt >= self.configuration.copyTimeout

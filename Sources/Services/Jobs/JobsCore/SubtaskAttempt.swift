@@ -17,14 +17,14 @@ package struct SubtaskAttempt: Hashable, Sendable {
 package struct SplitDescriptor: Hashable, Sendable {
     package let id: SplitID
 
-    /// The amount of work in the split.
+    /// The estimated amount of work in the split, in bytes.
     ///
     /// It must not be negative.
     package let weightBytes: Int64
 
     /// The indexes of the workers that can read the split, or nil if all workers can.
     ///
-    /// Each listed worker runs a reader.
+    /// Every listed worker runs a reader subtask.
     package let places: Set<Int>?
 
     /// The index of the stage that reads the split.
@@ -58,9 +58,9 @@ package struct JobFailure: Error, Hashable, Sendable {
     /// A message that states what was attempted, what happened and what to do.
     package let message: String
 
-    /// The splits or subtasks on which worker processes were lost repeatedly.
+    /// The splits or subtasks that repeatedly crashed worker processes.
     ///
-    /// Empty for other failures.
+    /// The array is empty for other failures.
     package let places: [WorkPlace]
 
     package init(_ cause: Cause, message: String, places: [WorkPlace] = []) {
@@ -73,6 +73,6 @@ package struct JobFailure: Error, Hashable, Sendable {
 /// The unit of work that a subtask was processing.
 package enum WorkPlace: Hashable, Sendable {
     case split(SplitID)
-    /// The subtask itself, after it had received all of its input.
+    /// The subtask as a whole, after it had received all of its input.
     case subtask(SubtaskID)
 }

@@ -36,7 +36,7 @@ extension OperatorStatus {
     /// Those with the most input are chosen.
     private static let subtasksLimit = 16
 
-    /// The highest subtask count that a valid status can contain.
+    /// The upper bound on the subtask count in a valid status.
     private static let subtaskCountLimit: Int64 = 1 << 20
 
     /// The skew threshold: the largest subtask's input as a percentage of the average.
@@ -45,7 +45,7 @@ extension OperatorStatus {
     private static let unevenPercent: Int64 = 150
     private static let unevenRecords: Int64 = 10_000
 
-    /// Stores the number of subtasks and the metrics of the largest ones.
+    /// Records the number of subtasks and the metrics of those with the most input.
     package mutating func record(_ subtasks: [SubtaskStatus]) {
         let largest = subtasks.sorted { ($1.records, $0.number) < ($0.records, $1.number) }.prefix(Self.subtasksLimit)
         self.subtaskCount = Int64(subtasks.count)
@@ -59,7 +59,7 @@ extension OperatorStatus {
         return (largest.number, Int64(min(max(percent, 0), 100)))
     }
 
-    /// The largest subtask if it has received far more input than the others, otherwise nil.
+    /// The subtask with the most input if its share is far above average, or nil if there is no skew.
     package var uneven: (subtask: Int64, percent: Int64)? {
         guard let count = self.subtaskCount, count > 1, self.records >= Self.unevenRecords, let largest = self.largest,
             largest.percent * count >= Self.unevenPercent

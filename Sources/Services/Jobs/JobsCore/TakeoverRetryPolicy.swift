@@ -1,6 +1,6 @@
 /// The retry policy for a batch program that fails immediately after another node has taken it over.
 ///
-/// The previous run may still hold the output. A stalled manager releases it when it resumes.
+/// The previous run may still have the output locked. Its stalled manager releases the output when it resumes.
 package struct TakeoverRetryPolicy: Sendable {
     private let isTakenOver: Bool
     private var failureCount = 0
@@ -11,9 +11,9 @@ package struct TakeoverRetryPolicy: Sendable {
     private static let failureLimit = 15
     package static let pauseMilliseconds: Int64 = 2_000
 
-    /// The maximum run time of an attempt whose failure is retried.
+    /// The time within which an attempt must fail in order to be retried.
     ///
-    /// A later failure cannot be caused by the previous run holding the output.
+    /// A later failure cannot be caused by the previous run's lock on the output.
     private static let quickFailure = Duration.seconds(5)
 
     /// Creates a policy.

@@ -1,6 +1,6 @@
 package import CoreTypes
 
-/// A state machine that delays the stop of a stream until it has read the last output of the jobs that feed it.
+/// A state machine that delays the stop of a stream until it has read the last output of its upstream jobs.
 ///
 /// Times are in milliseconds.
 package struct UpstreamDrain: Sendable {

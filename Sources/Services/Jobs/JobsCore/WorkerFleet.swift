@@ -1,6 +1,7 @@
 package import CoreTypes
 
-/// The identity of a job's worker process: its index among the job's workers, and its incarnation at that index.
+/// The identity of a job's worker process, which consists of the worker's index within the job and its incarnation
+/// number.
 package struct WorkerID: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The zero-based index of the worker.
     package let place: Int
@@ -37,7 +38,7 @@ package struct RegionNumber: RawRepresentable, Hashable, Comparable, Sendable {
 
 /// The assignment of a job's subtasks to its workers.
 package struct WorkerPlacement: Sendable {
-    /// The number of subtasks before each stage, and whether the stage reads splits.
+    /// For each stage, the total number of subtasks in earlier stages, and whether the stage reads splits.
     private var stages: [(offset: Int, readsSplits: Bool)] = []
     private let workerCount: Int
 
@@ -54,8 +55,8 @@ package struct WorkerPlacement: Sendable {
 
     /// Returns the index of the worker that runs an attempt.
     ///
-    /// Adjacent subtasks run on different workers, and each stage continues with the workers that the previous stage
-    /// left idle. In a stage without splits, the next attempt runs on another worker if there is one.
+    /// Adjacent subtasks run on different workers, and each stage starts on the workers that the previous stage left
+    /// idle. In a stage without splits, a retry runs on another worker if there is one.
     package func place(of attempt: SubtaskAttempt) -> Int {
         let stage = self.stages[attempt.subtask.stage.rawValue]
         let shift = stage.readsSplits ? 0 : attempt.attempt.rawValue - 1
@@ -92,9 +93,10 @@ extension WorkerID {
 /// - Important: Perform effects in array order.
 package struct WorkerFleet: Sendable {
     package enum Input: Hashable, Sendable {
-        /// Attempts that start together, and the indexes of the workers that send stored records to them.
+        /// A group of attempts must start together.
         ///
-        /// At most one of their stages has inputs.
+        /// `senders` holds the indexes of the workers that send them stored records. At most one of the attempts'
+        /// stages has inputs.
         case start([SubtaskAttempt], senders: [Int])
         /// The worker has been launched and can run subtasks.
         case ready(WorkerID)
@@ -113,7 +115,7 @@ package struct WorkerFleet: Sendable {
         case begin(RegionNumber, on: WorkerID)
         /// Stop attempts that the worker has opened or started.
         case cancel([SubtaskAttempt], on: WorkerID)
-        /// These attempts ended with their worker.
+        /// These attempts were lost when their worker exited.
         ///
         /// The list is empty if the worker was only a sender.
         case lost([SubtaskAttempt], with: WorkerID)
@@ -151,7 +153,7 @@ package struct WorkerFleet: Sendable {
 
         /// Whether all participants of the exchange are still present.
         ///
-        /// If not, the remaining ones only wait to be stopped.
+        /// If not, the remaining participants just wait to be stopped.
         var isComplete = true
 
         var places: [Int] { self.attempts.keys.sorted() }
@@ -210,7 +212,7 @@ package struct WorkerFleet: Sendable {
         return self.regions.first { $0.number == region }?.attempts[worker.place] ?? []
     }
 
-    /// Whether an attempt has been assigned to a worker.
+    /// Returns whether an attempt has been assigned to a worker.
     package func runs(_ attempt: SubtaskAttempt, on worker: WorkerID) -> Bool {
         self.isCurrent(worker) && self.regions.contains { $0.attempts[worker.place]?.contains(attempt) == true }
     }
@@ -242,7 +244,7 @@ package struct WorkerFleet: Sendable {
         return effects
     }
 
-    /// Whether a worker is the newest incarnation at its index and has not been lost.
+    /// Returns whether a worker is the newest incarnation at its index and has not been lost.
     package func isCurrent(_ worker: WorkerID) -> Bool {
         self.members.indices.contains(worker.place) && self.members[worker.place].incarnation == worker.incarnation
             && self.members[worker.place].presence != .absent
@@ -292,8 +294,8 @@ package struct WorkerFleet: Sendable {
             if self.regions[index].consumingStage != nil { self.regions[index].isComplete = false }
         }
         self.regions.removeAll(where: \.isEmpty)
-        // Advance first, so that a worker that is stopped because of the loss already knows the attempts that it is
-        // told to stop.
+        // Advance first, so that a worker that must be stopped because of this failure has already received the
+        // attempts that it is told to cancel.
         self.advance(&effects)
         effects.append(.lost(lost, with: worker))
     }
@@ -309,7 +311,7 @@ package struct WorkerFleet: Sendable {
                 let meant = self.regions[index].attempts[place]?.filter { attempts.contains($0) } ?? []
                 guard !meant.isEmpty else { continue }
                 effects.append(.cancel(meant, on: WorkerID(place: place, incarnation: self.members[place].incarnation)))
-                // These attempts end before they have started.
+                // These attempts end without ever having started.
                 if self.regions[index].phase == .opening { self.regions[index].isComplete = false }
             }
         }

@@ -47,7 +47,7 @@ final class DiskSpillRunWriter: SpillRunWriter {
     private var extents: [Int64] = []
     private var blocks: [StoredBlock] = []
 
-    /// The free byte range of the last extent.
+    /// The unused byte range in the last extent.
     private var freeRange: Range<Int64> = 0..<0
     private var isFinished = false
 

@@ -70,7 +70,8 @@ final class SpillCodecPool: Sendable {
 }
 
 /// An idle codec.
-// SAFETY: a codec is in a slot only between two uses, and the pool's lock hands it from one user to the next.
+// SAFETY: a codec is in a slot only while it is idle, and the pool's lock synchronises the transfer from one user to
+// the next.
 private struct CodecSlot: @unchecked Sendable {
     let codec: SpillCodec
 }

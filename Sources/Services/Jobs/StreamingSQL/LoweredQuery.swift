@@ -5,16 +5,16 @@ internal import JobPlan
 internal import StreamFormats
 internal import StreamQuery
 
-/// A streaming query in the form of a `StreamGraph`, in which each source has exactly one edge.
+/// A streaming query lowered to a `StreamGraph` in which each source has exactly one outgoing edge.
 ///
-/// The sources and stages have the same positions in ``query`` and in ``graph``.
+/// Sources and stages have the same indices in ``query`` and in ``graph``.
 struct LoweredQuery: Sendable {
     private(set) var query: StreamQuery
     private(set) var graph = StreamGraph.empty
     let tables: [StreamInputTable]
-    /// The sink of the records that cannot be processed, if a table has one.
+    /// The dead-letter sink for records that cannot be processed, if any table declares one.
     let deadLetters: ConnectorSettings?
-    /// For each inserted pass stage, the source whose rows it distributes, keyed by the position of the stage.
+    /// The source whose rows each inserted pass-through stage fans out, by stage index.
     private var sharedSources: [Int] = []
 
     /// Wraps the stages of a dataflow, which has its own graph, sources and sinks.
@@ -61,7 +61,7 @@ struct LoweredQuery: Sendable {
         self.buildGraph()
     }
 
-    /// Inserts a pass stage after each source that does not have exactly one reader.
+    /// Inserts a pass-through stage after each source that does not have exactly one reader.
     private mutating func shareSources() {
         let producers = self.query.stages.flatMap(\.edges).map(\.producer)
         let shared = self.query.sources.indices.filter { source in producers.count { $0 == .source(source) } != 1 }
@@ -122,15 +122,15 @@ struct LoweredQuery: Sendable {
         }
     }
 
-    /// Returns the edges from a producer with the stages that they lead to, in the order of the graph's edges.
+    /// Returns a producer's outgoing edges and their target stages, in graph order.
     func edges(from producer: StreamQuery.Producer) -> [(edge: StreamQuery.Edge, stage: StreamQuery.Stage)] {
         self.query.stages.flatMap { stage in stage.edges.filter { $0.producer == producer }.map { ($0, stage) } }
     }
 
-    /// Returns whether a row is skipped if an expression of one of the producer's edges fails on it.
+    /// Returns whether rows that cause an expression error on one of the producer's edges are skipped.
     ///
-    /// Only the rows of a source can be skipped, because skipping an operator's result would not undo the change to its
-    /// state. After a pass stage the original record is unknown, so it cannot become a dead letter.
+    /// Only source rows can be skipped, because skipping an operator's result would not undo the change to its state.
+    /// After a pass-through stage the original record is unknown, so it cannot become a dead letter.
     func skipsErrors(after producer: StreamQuery.Producer) -> Bool {
         switch producer {
         case .source(let source): self.tables[source].onError != .fail

@@ -15,7 +15,7 @@ internal import WorkerService
 struct QueryExtension: StreamExtension, JoiningExtension {
     /// The destination of a sink stage.
     struct Output: Sendable {
-        /// The connector and the encoding, or nil if the rows are passed to the session.
+        /// The connector and the encoding, or nil if the rows are returned to the session.
         let destination: StreamDestination?
     }
 
@@ -152,23 +152,23 @@ extension StreamLookups {
     }
 }
 
-/// The division of a stream's memory limit among the parts of one subtask.
+/// The allocation of a stream's memory limit within one subtask.
 ///
-/// The edges share an eighth, and lookup tables may use a quarter. The stages share three quarters minus the size of
-/// the lookup tables, which leaves an eighth for channels, input blocks and the state that a checkpoint is writing.
+/// The edges share one eighth, and lookup tables may use up to a quarter. The stages share three quarters minus the
+/// size of the lookup tables. The remaining eighth is for channels, input blocks and state that is being checkpointed.
 struct MemoryShares: Sendable {
     let edgeBytes: Int
-    /// The memory of each stage.
+    /// The memory budget of each stage.
     let stageBytes: [Int]
 
     /// The relative memory shares of unbounded state, bounded state, and the buffer of a sink.
     private static let weights = (unbounded: 16, bounded: 4, buffer: 2)
-    /// The memory below which an operator would spill after every batch.
+    /// The minimum memory budget, below which an operator would spill after every batch.
     private static let minimumBytes = 256 << 10
 
     /// Divides the memory.
     ///
-    /// `lookupBytes` is the amount that the lookup tables of this process use.
+    /// `lookupBytes` is the memory used by this process's lookup tables.
     init(_ query: StreamQuery, _ resources: StreamResources, lookupBytes: Int) {
         let total = resources.processBytes / resources.threadCount
         let weights = query.stages.map { stage in

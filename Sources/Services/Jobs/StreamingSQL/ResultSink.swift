@@ -5,10 +5,10 @@ internal import StreamQuery
 
 /// The sink that passes the result of a query to its session, from subtasks in any process.
 ///
-/// A batch is one record, followed by an empty record for each additional row, so that the stream's record count equals
-/// the row count.
+/// Each batch is written as one record, followed by an empty record for each additional row, so that the stream's
+/// record count equals the row count.
 struct ResultSink: StreamSink {
-    /// The receiver of the rows, or nil for a sink to which nothing is written.
+    /// The receiver of the rows, or nil if nothing is ever written to this sink.
     let result: StreamResult?
     let storages: [Storage]
     let errors: QueryErrors

@@ -192,7 +192,8 @@ final class OutboundConnection: ChannelInboundHandler, @unchecked Sendable {
         guard let exchange = self.exchange, let response = exchange.response else { return }
         self.exchange = nil
         if exchange.keepsAlive, exchange.isWritten {
-            // Surplus bytes in the current read must not become the response to the next request.
+            // Defer reuse, so that surplus bytes from the current read are not taken as the response to the next
+            // request.
             self.dispatcher.loop.execute { self.becomeIdle() }
         } else {
             self.dispatcher.discard(self.id)

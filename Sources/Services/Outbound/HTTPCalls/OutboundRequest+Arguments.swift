@@ -15,7 +15,7 @@ extension OutboundRequest {
     }
 }
 
-/// The arguments of an HTTP builtin, keyed by their names in the map that `http-request` takes.
+/// The arguments of an HTTP builtin, keyed by the names used in `http-request`'s option map.
 private struct RequestArguments {
     private var values: [String: Value] = [:]
     private var method = "GET"

@@ -52,7 +52,7 @@ extension OutboundResponse {
         }
     }
 
-    /// Returns an undecodable body as a string, or throws if the status is 2xx.
+    /// Handles a body that cannot be decoded by returning it as a string, or by throwing if the status is 2xx.
     ///
     /// Error pages often have the wrong content type, and their status matters more to the program than their body.
     private func undecoded(_ reason: String, in arena: inout Arena) throws(EvaluationError.Code) -> Value {

@@ -2,7 +2,7 @@
 ///
 /// An IPv4 address is stored in its IPv4-mapped form, so `127.0.0.1` and `::ffff:127.0.0.1` are the same value.
 package struct IPAddress: Hashable, Sendable, CustomStringConvertible {
-    /// The part of the network that an address belongs to.
+    /// The routing scope of an address.
     package enum Scope: Sendable {
         case global
         /// RFC 1918, shared address space (RFC 6598) and unique local addresses.
@@ -48,7 +48,7 @@ package struct IPAddress: Hashable, Sendable, CustomStringConvertible {
     package var description: String {
         if self.isVersion4 { return (0..<4).map { String(self.bits >> (24 - 8 * $0) & 0xFF) }.joined(separator: ".") }
         let groups = (0..<8).map { String(self.bits >> (112 - 16 * $0) & 0xFFFF, radix: 16) }
-        // RFC 5952: the first of the longest runs of zeros is omitted.
+        // RFC 5952: compress the longest run of zeros, or the first such run if there is a tie.
         var zeros = 0..<0
         for start in groups.indices {
             let count = groups[start...].prefix { $0 == "0" }.count

@@ -24,7 +24,7 @@ package struct OutboundRequest: Hashable, Sendable {
     /// `GET`.
     package var preservesMethod = false
 
-    /// Whether the response body is decoded according to its content type before the program receives it.
+    /// Whether the response body is decoded according to its content type before it is returned to the program.
     package var decodesResponse = true
 
     package static let bodyBytesLimit = 64 << 20

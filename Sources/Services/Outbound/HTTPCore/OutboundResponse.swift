@@ -39,7 +39,7 @@ package struct OutboundResponse: Hashable, Sendable {
         }
         let numbers = [1, 3, 4, 5, 6].compactMap { UInt16(digits: words[$0].utf8) }.map { Int($0) }
         guard numbers.count == 5 else { return nil }
-        // In a year that starts in March, the leap day is the last day.
+        // Count years from March, so that the leap day is the last day of the year.
         let year = month < 2 ? numbers[1] - 1 : numbers[1]
         let leapDayCount: Int = year / 4 - year / 100 + year / 400
         let dayOfYear: Int = (153 * ((month + 10) % 12) + 2) / 5 + numbers[0] - 1

@@ -38,7 +38,7 @@ package struct CallRouter: Sendable {
         let deadline: Int64
         let graceEnd: Int64
 
-        /// The nodes that have refused the call since it last left the wait queue.
+        /// The nodes that have rejected the call since it last left the wait queue.
         var refusers: [UInt32] = []
         var overloadCount = 0
         var lossCount = 0
@@ -71,7 +71,7 @@ package struct CallRouter: Sendable {
 
     package init(itself: UInt32, seed: UInt64) {
         (self.itself, self.random) = (itself, SplitMix64(seed: seed))
-        // A random start keeps replies addressed to an earlier process from matching new attempts.
+        // Start at a random number, so that replies addressed to an earlier process cannot match new attempts.
         self.lastAttempt = self.random.next() >> 2
     }
 
@@ -132,7 +132,7 @@ package struct CallRouter: Sendable {
             for instance in peer.announcement.instances
             where instance.service == call.service && instance.state != .failed {
                 isDefined = true
-                // The next version of a draining service may have the operation.
+                // The next version of a draining service may define the operation.
                 hasOperation = hasOperation || instance.state == .draining || instance.operations[call.operation] != nil
                 guard let isIdempotent = instance.operations[call.operation], !pending.refusers.contains(node),
                     let rank = instance.rank(forCallerOf: call.job)

@@ -19,7 +19,7 @@ package struct CircuitBreaker: Sendable {
     /// The time at which the circuit last left the closed state, or nil while it is closed.
     package private(set) var openSince: Int64?
 
-    /// The number of consecutive failures, including failed trials.
+    /// The number of consecutive failures, including failed trial calls.
     package private(set) var failureCount: Int64 = 0
     package private(set) var lastFailure: String?
     package private(set) var rejectedCount = 0
@@ -40,7 +40,7 @@ package struct CircuitBreaker: Sendable {
     }
 
     package mutating func state(at now: Int64) -> State {
-        // A trial that never reports must not keep the circuit half-open.
+        // A trial call that never reports a result must not keep the circuit half-open.
         if let trial = self.trial, trial.deadline <= now { self.record(self.timeoutText, at: trial.deadline) }
         guard let opening = self.lastOpening else { return .closed }
         return now < opening + self.settings.halfOpenMilliseconds ? .open : .halfOpen

@@ -98,7 +98,7 @@ package enum ServiceMessage: Hashable, Sendable {
     case call(id: UInt64, RemoteCall, timeoutMilliseconds: Int64)
     case reply(id: UInt64, CallReply)
 
-    /// The longest timeout that a node accepts: about two years.
+    /// The longest timeout that a node accepts, which is about two years.
     private static let timeoutLimit = 1 << 36
 
     package var encoded: [UInt8] {

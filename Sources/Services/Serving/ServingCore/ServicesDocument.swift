@@ -1,7 +1,7 @@
 /// The body of `GET /v1/services`: the instances, health checks and circuit breakers of all nodes.
 package struct ServicesDocument: Codable, Hashable, Sendable {
     package struct Endpoint: Codable, Hashable, Sendable {
-        /// `GET /users/:id`, or the name of an operation.
+        /// The endpoint name, which is either a route such as `GET /users/:id` or an operation name.
         package let name: String
         package let requests: Int
 
@@ -61,7 +61,7 @@ package struct ServicesDocument: Codable, Hashable, Sendable {
         package let job: String
         package let node: UInt32
 
-        /// `closed`, `open` or `half-open`.
+        /// The circuit's state, which is `closed`, `open` or `half-open`.
         package let state: String
 
         /// The time at which the circuit opened, in milliseconds since 1970, or nil while it is closed.

@@ -35,7 +35,7 @@ final class CallDispatcher: Sendable {
 
     /// Creates a dispatcher.
     ///
-    /// `needsTick` is called if ``tick(nextBy:)`` becomes due before the time that it last returned.
+    /// `needsTick` is called if a tick is needed earlier than the time that ``tick(nextBy:)`` last returned.
     init(itself: UInt32, transmit: Transmit?, needsTick: @escaping @Sendable () -> Void) {
         (self.itself, self.transmit, self.needsTick) = (itself, transmit, needsTick)
         self.state = Mutex(State(router: CallRouter(itself: itself, seed: SystemEntropy().next())))

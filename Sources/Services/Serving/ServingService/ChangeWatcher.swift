@@ -10,7 +10,7 @@ internal import Synchronization
 ///
 /// Isolation: any thread.
 final class ChangeWatcher: DataFollower {
-    /// A poll that completes once: when changes arrive, when it times out, or when the client disconnects.
+    /// A long poll that completes exactly once, when changes arrive, the timeout expires or the client disconnects.
     final class Poll: Sendable {
         private let completion: Mutex<StoreReader.Completion?>
 
@@ -87,7 +87,7 @@ final class ChangeWatcher: DataFollower {
             return answered
         }
         guard !answered.isEmpty else { return }
-        // A task that resumes may call the log, which is not allowed from its own callbacks.
+        // A resumed task may call the log, which is not allowed from within the log's own callbacks.
         MultiThreadedEventLoopGroup.singleton.next().execute {
             for (polls, outcome) in answered { for poll in polls { poll.complete(outcome) } }
         }

@@ -4,7 +4,7 @@ internal import NIOCore
 internal import PathCalls
 internal import SecureChannels
 
-/// A binder that assigns an HTTP listener to each service instance and keeps listeners open while a program is
+/// A component that assigns an HTTP listener to each service instance and keeps listeners open while a program is
 /// replaced.
 ///
 /// Isolation: the thread of its ``ServiceHost``.
@@ -131,7 +131,7 @@ struct PortBinder {
     private func bind(_ binding: inout Binding, port: Int, peerPorts: Set<UInt16>, at now: Int64) -> Status? {
         let (listener, isHeldByPeer) = (binding.listener, peerPorts.contains(UInt16(port)))
         guard listener.ports.isEmpty else {
-            // If the node that held the port is gone, this one serves the port in addition to its own.
+            // If the node that held the port is gone, this node takes over the port in addition to its own.
             if port != 0, !listener.ports.contains(port), !isHeldByPeer, now >= binding.nextTakeover {
                 binding.nextTakeover = now + 250
                 try? listener.bind(port: port)

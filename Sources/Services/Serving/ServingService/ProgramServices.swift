@@ -35,8 +35,8 @@ package final class ProgramServices: TaskHosting {
     /// The timeout of a call whose caller has no deadline.
     private static let callMilliseconds: Int64 = 30_000
 
-    /// The time that a job's top-level code waits for an unknown service, in case the job that defines the service is
-    /// still starting.
+    /// How long a job's top-level code waits for an unknown service, in case the job that defines the service is still
+    /// starting.
     private static let graceMilliseconds: Int64 = 2_000
     private static let breakerLimit = 10_000
 
@@ -241,7 +241,7 @@ package final class ProgramServices: TaskHosting {
         _ body: (inout CircuitBreaker, _ now: Int64) throws(Failure) -> Result
     ) throws(Failure) -> Result {
         try self.breakers.withLock { breakers throws(Failure) in
-            // A program defines few breakers; only one that builds their maps by hand reaches the limit.
+            // Programs define few breakers. Only a program that builds breaker maps dynamically can reach the limit.
             if breakers.count >= Self.breakerLimit { breakers = [:] }
             var breaker =
                 breakers[settings.name] ?? CircuitBreaker(settings, firstNumber: Int64(SystemEntropy().next() >> 8))

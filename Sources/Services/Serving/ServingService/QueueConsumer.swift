@@ -102,7 +102,7 @@ final class QueueConsumer: DataFollower {
                 milliseconds: Self.leaseMilliseconds
             )
         }
-        // Run on the loop, so that a renewal cannot follow the release of the same item.
+        // Run on the event loop, so that a lease renewal cannot be ordered after the release of the same item.
         self.loop.execute {
             let held = self.state.withLock { $0.held }
             let current = zip(due, renewals).filter { held[$0.0.key] == $0.0.value }.map(\.1)
@@ -168,7 +168,7 @@ final class QueueConsumer: DataFollower {
 
     private func finish(_ item: QueueItem, _ outcome: TaskResult.Outcome) {
         if case .failed(let error) = outcome, case .call(let failure) = error.code, failure.kind == .circuitOpen {
-            // No call was made, so the item keeps its lease and loses no attempt.
+            // No call was made, so the item keeps its lease and does not use up a delivery attempt.
             let now = SystemMonotonicClock().milliseconds
             self.state.withLock { $0.postponed.append((item, now + max(1, failure.retryAfterMilliseconds ?? 0))) }
             return self.resumePostponed(at: now)
@@ -193,7 +193,7 @@ final class QueueConsumer: DataFollower {
         switch outcome {
         case .value: return [removal]
         case .interrupted, .notStarted:
-            // The item has not failed, so it must not move to the queue of failures.
+            // The item has not failed, so it must not move to the dead-letter queue.
             if isLastAttempt { return [removal, .append(self.key, item.content, milliseconds: 0)] }
         default:
             let subject = "the consumer of \(queue.name) (attempt \(item.attempt) of \(queue.attemptLimit))"

@@ -31,7 +31,7 @@ package final class ServiceHost: TaskHosts {
         let end: Int64
         let drainEnd: Int64
 
-        /// The instances that were running, which remain announced until the next version starts.
+        /// The service instances that were running, which are still announced until the next version starts.
         let instances: [AnnouncedInstance]
         var drained: [@Sendable () -> Void]
 
@@ -106,7 +106,7 @@ package final class ServiceHost: TaskHosts {
             binder.detach(except: [])
             binder.closeUnused(except: [], graceMilliseconds: 0, at: self.clock.milliseconds)
         }
-        // No thread would end the calls that are still pending.
+        // Fail the pending calls now, because no thread is left to time them out.
         for (node, _) in self.calls.announcements { self.calls.take(.lost(node, wereSent: true)) }
     }
 
@@ -254,7 +254,7 @@ package final class ServiceHost: TaskHosts {
     ///
     /// `reported` holds the last problem that was logged for each instance.
     private func reconcile(at now: Int64, reported: inout [ObjectIdentifier: String]) -> Int64 {
-        // If two programs define one service, the older job keeps it.
+        // If two programs define the same service, the older job keeps it.
         let programs = self.state.withLock { $0.programs }.sorted { $0.job < $1.job }
         var next = programs.reduce(now + Self.tickMilliseconds) { min($0, $1.tick(at: now)) }
         let replacements = self.advanceReplacements(programs, at: now)
@@ -365,7 +365,7 @@ package final class ServiceHost: TaskHosts {
             )
             let isDue = now >= state.nextAnnouncement
             if isDue { state.nextAnnouncement = now + Self.announcementMilliseconds }
-            // An empty announcement need not be repeated if it is lost, because peers expire a node that stops
+            // An empty announcement need not be resent if it is lost, because peers expire a node that stops
             // announcing.
             return (
                 state.announcement, state.announcement != before || (isDue && !instances.isEmpty) ? state.peers : [],

@@ -32,8 +32,8 @@ final class ServiceInstance: Sendable {
     }
 
     private struct State {
-        /// The metrics of each endpoint: first the routes, then the operations, and last one entry for unmatched
-        /// requests.
+        /// The metrics of each endpoint, with the routes first, then the operations, and finally one entry for
+        /// unmatched requests.
         var endpoints: [Endpoint]
         var inFlight = 0
         var isDraining = false
@@ -166,7 +166,7 @@ final class ServiceInstance: Sendable {
         case .interrupted: return .interrupted
         case .failed, .timedOut, .malformed, .response, .streamEnded:
             let reason = self.logFailure(of: "the operation \(call.operation)", outcome)
-            // Each level of a cycle would otherwise add its name.
+            // Avoid prefixing the operation's name again at each level of a recursive call.
             let message = reason.hasPrefix(call.name) ? reason : "\(call.name): \(reason)"
             return .failure(CallFailure(outcome.isTimeout ? .timeout : .failed, message))
         }
@@ -289,7 +289,7 @@ final class ServiceInstance: Sendable {
     }
 }
 
-/// A task origin that passes the result to a closure.
+/// A task result receiver that passes the result to a closure.
 final class TaskCompletion: TaskOrigin {
     private let body: @Sendable (TaskResult) -> Void
 

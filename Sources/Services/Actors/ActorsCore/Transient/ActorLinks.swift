@@ -6,8 +6,8 @@ internal import WireFormat
 ///
 /// Connections between nodes drop data when their buffers are full or when they break, so frames are numbered and
 /// resent until they are acknowledged. Each end of a link is identified by a *token*, and creates a new token whenever
-/// it has no state for the other end. A frame is valid only for the token that it names, so a restarted node accepts
-/// nothing that its previous incarnation may have accepted.
+/// it has no connection state for its peer. A frame is valid only for the token that it is addressed to, so a restarted
+/// node accepts nothing that its previous incarnation may have accepted.
 package struct ActorLinks: Sendable {
     package enum Input: Sendable {
         case send([UInt8], to: UInt32)
@@ -37,10 +37,10 @@ package struct ActorLinks: Sendable {
     private struct Link {
         let token: UInt64
 
-        /// The other end's token, or 0 until it has responded.
+        /// The peer's token, or 0 until the peer has responded.
         var peer: UInt64 = 0
 
-        /// The other end's previous tokens, whose frames may still be in flight.
+        /// The peer's previous tokens, for which frames may still be in flight.
         var retired: [UInt64] = []
 
         /// The unacknowledged batches.
@@ -99,7 +99,7 @@ package struct ActorLinks: Sendable {
     package mutating func step(_ input: Input) -> [Effect] {
         switch input {
         case .send(let batch, let node):
-            // A batch for a node that is down is dropped, because its actors are lost with it.
+            // Drop batches for a node that is down, because its actors no longer exist.
             self.change(node) { links, link in
                 link.batches.append(batch)
                 links.waitingBytes += batch.count
@@ -142,7 +142,7 @@ package struct ActorLinks: Sendable {
             return self.confirm(&link, to: node)
         }
         guard !link.retired.contains(frame.sender) else {
-            // A late frame from an earlier incarnation may have displaced the token of one that is still running.
+            // A delayed frame from an earlier incarnation may have overwritten the token of the running incarnation.
             let dismissal = ActorFrame(sender: link.token, receiver: frame.sender, number: ActorFrame.dismissal)
             return self.effects.append(.transmit(dismissal, to: node))
         }
@@ -216,13 +216,13 @@ package struct ActorLinks: Sendable {
 
 /// A frame that one end of a link sends to the other.
 package struct ActorFrame: Hashable, Sendable {
-    /// The sender's token.
+    /// The sender's link token.
     ///
     /// `receiver` is the receiver's token, or 0 if it is unknown.
     let sender: UInt64
     let receiver: UInt64
 
-    /// The number of the last frame that the sender has accepted.
+    /// The cumulative acknowledgement, which is the sequence number of the last frame that the sender has accepted.
     var confirmed: UInt64 = 0
 
     /// The sequence number, starting at 1, or 0 if the frame carries no messages.
@@ -235,8 +235,8 @@ package struct ActorFrame: Hashable, Sendable {
 
     /// Encodes the frame.
     ///
-    /// `typeCount` is the number of actor types that the sender knows. A node that knows fewer does not accept messages
-    /// yet.
+    /// `typeCount` is the number of actor types that the sender knows. A receiver that knows fewer types rejects
+    /// messages until it has caught up.
     package func encoded(for program: String, typeCount: Int) -> [UInt8] {
         var writer = MessageWriter(capacity: 64 + program.utf8.count + self.batch.count)
         writer.write(Self.form)

@@ -59,9 +59,9 @@ package struct RestartCommand: Hashable, Sendable {
     /// The actor that failed, which has already been restarted.
     package let exception: ActorAddress?
 
-    /// The time to live of the command's row.
+    /// The time to live of the row that stores the command.
     ///
-    /// A node that lags by more than this has lost its actors anyway.
+    /// A node that lags by more than this has already lost its actors.
     private static let milliseconds: Int64 = 60_000
 
     /// Returns the operation that stores a restart command.

@@ -2,19 +2,20 @@ package import DataCore
 package import Engine
 internal import WireFormat
 
-/// A notice that informs a client or durable actor that a transient actor it called or watches was lost with its node.
+/// A notice that tells a client or durable actor that a transient actor it called or watched was lost in a node
+/// failure.
 ///
-/// The notice is stored as a row. The transaction that dequeues the message from the log writes the row, and the one
-/// that delivers the reply or notification deletes it.
+/// The notice is stored as a row. The row is written when the message is dequeued from the log, and deleted when the
+/// reply or notification is delivered, in the same transaction each time.
 package struct FailureNotice: Hashable, Sendable {
     /// The identity of the node, incarnation and turn that dequeued the message from the log.
     package struct Maker: Hashable, Sendable {
         package let node: UInt32
 
-        /// A random number chosen when the node starts to run the program's actors.
+        /// A random ID that is generated when the node starts running the program's actors.
         package let incarnation: UInt64
 
-        /// A number that distinguishes the transactions of this incarnation.
+        /// A number that identifies the transaction within this incarnation.
         package let turn: UInt64
 
         package init(node: UInt32, incarnation: UInt64, turn: UInt64) {
@@ -41,7 +42,7 @@ package struct FailureNotice: Hashable, Sendable {
 
     /// Returns the key of the notice for a watch.
     ///
-    /// `number` is the number of the message that requested the watch.
+    /// `number` identifies the message that requested the watch.
     static func key(ofWatch number: UInt64, in program: String) -> DataKey? {
         DataKey(self.space(of: program), (0..<8).map { UInt8(truncatingIfNeeded: number >> UInt64(8 * $0)) })
     }
@@ -56,7 +57,7 @@ package struct FailureNotice: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Returns transactions that deliver a batch of due notices, usually those whose node has been lost.
+    /// Returns transactions that deliver a batch of due failure notices, usually the notices of a failed node.
     ///
     /// Each notice is delivered only once, even if several nodes try to deliver it.
     package static func executions(

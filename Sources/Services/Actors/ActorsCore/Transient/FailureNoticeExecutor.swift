@@ -22,10 +22,10 @@ package struct FailureNoticeExecutor: Sendable {
     /// The time of the next scan, or nil if nothing has happened recently.
     package private(set) var nextScan: Int64?
 
-    /// The number of scans after each event.
+    /// The number of scans to run after each event.
     ///
-    /// Several are needed because a lost node's transactions may commit late, and the transactions that deliver notices
-    /// may be lost.
+    /// Several are needed because a failed node's transactions may commit late, and the transactions that deliver
+    /// notices may be lost.
     private static let scanCount = 10
     private static let scanIntervalMilliseconds: Int64 = 1_000
     private static let doubtsLimit = 8_192
@@ -35,7 +35,7 @@ package struct FailureNoticeExecutor: Sendable {
     /// `incarnation` is a random incarnation number.
     package init(program: String, incarnation: UInt64) { (self.program, self.incarnation) = (program, incarnation) }
 
-    /// Returns the identity of the next turn that dequeues messages from the log.
+    /// Returns a unique ID for the next turn that dequeues messages from the log.
     package mutating func makeMaker() -> FailureNotice.Maker {
         self.turnCount += 1
         return FailureNotice.Maker(node: self.homes?.itself ?? 0, incarnation: self.incarnation, turn: self.turnCount)

@@ -6,7 +6,7 @@ internal import HeapModule
 /// A timer that has fired is retained until its actor receives the message, so that it can still be replaced or
 /// cancelled.
 struct NamedTimers {
-    /// A timer in the form in which it migrates to another node with its actor.
+    /// The form of a timer that is transferred when its actor migrates to another node.
     struct Portable: Hashable, Sendable {
         let name: [UInt8]
         let content: [UInt8]
@@ -39,9 +39,9 @@ struct NamedTimers {
     /// The memory overhead of a timer in bytes, excluding its name and message.
     private static let overheadBytes = 384
 
-    /// The slack in the number of obsolete alarms.
+    /// The purge threshold for obsolete timer queue entries.
     ///
-    /// They are purged once they outnumber the timers by more than this.
+    /// They are purged once they outnumber the active timers by more than this.
     private static let obsoleteLimit = 64
 
     /// The due time of the next timer that has not fired.
@@ -89,8 +89,8 @@ struct NamedTimers {
 
     private func isCurrent(_ alarm: Alarm) -> Bool { self.timers[alarm.actor]?[alarm.name]?.number == alarm.number }
 
-    /// Removes obsolete alarms from the front of the queue, because any remaining alarm would prevent the program from
-    /// ending.
+    /// Removes obsolete entries from the front of the timer queue, because any remaining entry would keep the program
+    /// from exiting.
     private mutating func dropObsoleteAlarms() {
         if self.alarms.count > 2 * self.count + Self.obsoleteLimit {
             self.alarms = Heap(self.alarms.unordered.filter(self.isCurrent))

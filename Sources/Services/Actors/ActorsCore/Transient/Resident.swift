@@ -3,7 +3,7 @@ internal import Engine
 
 /// The runtime data that a shard keeps for an actor in addition to its state.
 ///
-/// Most actors need none.
+/// Most actors do not need any.
 ///
 /// Isolation: its shard.
 final class Resident {
@@ -15,11 +15,11 @@ final class Resident {
         case expected(until: Int64)
         indirect case waiting(Waiting)
 
-        /// The actor's clause has failed, and the actor is waiting for its supervisor's decision.
+        /// The actor's message handler has failed, and the actor is waiting for its supervisor's decision.
         indirect case judged(Judgement)
     }
 
-    /// A message that a clause is handling.
+    /// A message that is currently being handled.
     struct Delivery {
         let content: [UInt8]
         var envelope = Envelope()
@@ -35,23 +35,23 @@ final class Resident {
         let delivery: Delivery
         let clause: WaitingClause
 
-        /// The number of the clause's request, or the ticket of its transaction.
+        /// The ID that the handler is waiting on, which is a request number or a transaction's commit ticket.
         let number: Int64
 
         /// The receiver of the request, if it is a transient actor.
         var receiver: TransientID?
 
-        /// The time when the clause started to wait for a reply, or nil if it is waiting for the log, which always
+        /// The time when the handler started waiting for a reply, or nil if it is waiting for the log, which always
         /// responds.
         var since: Int64?
 
         /// The time of the next deadlock check or of the timeout.
         var dueTime = Int64.max
 
-        /// The result that the clause waited for, once it has arrived.
+        /// The awaited result, once it has arrived.
         var event: ClauseEvent?
 
-        /// The reads and writes that the clause has submitted for commit.
+        /// The reads and writes that the handler has submitted for commit.
         var work: DataWork?
     }
 
@@ -59,7 +59,7 @@ final class Resident {
         let error: [UInt8]
         let reason: String
 
-        /// The turn that carries out the supervisor's verdict and its commit ticket, or nil until the supervisor has
+        /// The turn that applies the supervisor's decision, with its commit ticket, or nil until the supervisor has
         /// decided.
         var verdict: (turn: ActorTurn, ticket: Int64)?
     }
@@ -77,15 +77,15 @@ final class Resident {
     /// The number of messages at the front of the backlog that were forwarded by the actor's previous node.
     var passedOnCount = 0
 
-    /// The replies in the backlog that the clause may still await, by request number.
+    /// The replies in the backlog that the handler may still await, by request number.
     ///
-    /// `taken` holds the request numbers of the replies that the clause has consumed.
+    /// `taken` holds the request numbers of the replies that the handler has consumed.
     var early: [Int64: [UInt8]] = [:]
     var taken: Set<Int64> = []
 
-    /// The numbers of the requests in the backlog.
+    /// The IDs of the requests in the backlog.
     ///
-    /// `withdrawn` holds those whose callers are no longer waiting.
+    /// `withdrawn` holds the IDs of requests whose callers are no longer waiting.
     var asked: Set<Int64> = []
     var withdrawn: Set<Int64> = []
 

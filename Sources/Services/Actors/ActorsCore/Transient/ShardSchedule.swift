@@ -3,7 +3,7 @@ package import Engine
 
 /// A scheduler that decides which of a program's shards runs next, and queues each shard's input until it runs.
 ///
-/// Shards are not bound to threads. A thread that has written to an idle shard runs that shard next, which avoids
+/// Shards are not bound to threads. A thread that has sent messages to an idle shard runs that shard next, which avoids
 /// waking another thread.
 package struct ShardSchedule: Sendable {
     /// A shard and its input, held exclusively by one thread until ``end(_:_:)``.
@@ -51,12 +51,12 @@ package struct ShardSchedule: Sendable {
 
     /// The tasks that have not started.
     ///
-    /// Whichever shard runs next picks them up, so a long clause on one shard does not delay them.
+    /// Whichever shard runs next picks them up, so a slow handler on one shard does not delay them.
     private var newTasks = Deque<TaskRequest>()
 
-    /// Whether the shards know which nodes host the actors.
+    /// Whether the shards have received the assignment of actors to nodes.
     ///
-    /// Tasks wait until they do.
+    /// Tasks do not start until then.
     private var knowsHomes = false
     private static let tasksPerRound = 32
 
@@ -68,7 +68,7 @@ package struct ShardSchedule: Sendable {
 
     /// The total size of the messages that are waiting for their shard to run.
     ///
-    /// `heldBytes` is the total size of those that are blocked by a waiting clause.
+    /// `heldBytes` is the total size of the messages queued behind a suspended handler.
     private var queuedBytes = 0
     private var heldBytes = 0
     package private(set) var roundCount: UInt64 = 0
@@ -95,8 +95,7 @@ package struct ShardSchedule: Sendable {
 
     package var waitingBytes: Int { self.queuedBytes + self.heldBytes }
 
-    /// Whether the program's top level must wait before sending more, to leave capacity for the messages that actors
-    /// send.
+    /// Whether the program's top-level code must pause sending, to reserve capacity for messages between actors.
     package var isCrowded: Bool { self.waitingBytes > Self.crowdBytes }
 
     /// Whether there is capacity for messages from the log and from other nodes.
@@ -117,9 +116,9 @@ package struct ShardSchedule: Sendable {
         }
     }
 
-    /// Enqueues a message from the program's top level.
+    /// Enqueues a message from the program's top-level code.
     ///
-    /// Returns false if the sender must wait.
+    /// Returns false if backpressure requires the sender to wait.
     package mutating func offer(_ row: Bytes, to shard: Int) -> Bool {
         guard !self.isCrowded else { return false }
         self.queuedBytes += row.count
@@ -132,8 +131,9 @@ package struct ShardSchedule: Sendable {
         return true
     }
 
-    /// Returns the batches that a shard has not processed in its first `roundCount` rounds, including those of a round
-    /// that a thread has claimed but not started.
+    /// Returns the batches that were still unprocessed after the shard's first `roundCount` rounds.
+    ///
+    /// This includes the batches of a round that has been claimed but not started.
     package func batches(of shard: Int, after roundCount: Int) -> [[UInt8]] {
         (self.shards[shard].roundCount > roundCount ? self.shards[shard].takenBatches : []) + self.shards[shard].batches
     }

@@ -5,7 +5,7 @@ internal import WireFormat
 package enum Signal: Hashable, Sendable {
     /// An item as it would appear in a durable actor's mailbox.
     ///
-    /// For a watcher from the log, the number identifies its ``FailureNotice``.
+    /// For a watch request that arrived through the log, the number identifies its ``FailureNotice``.
     case message(MailboxMessage, failureNotice: UInt64? = nil)
 
     /// An actor that the receiver watches has ended.
@@ -78,7 +78,7 @@ package enum Signal: Hashable, Sendable {
             writer.write(migration.first) { state, writer in writer.write(state) }
             writer.write(migration.hasCopy)
             writer.write(migration.watched) { actor, writer in writer.write(actor) }
-            // Older nodes can read an actor that has no named timers.
+            // Keep the encoding readable by older nodes if the actor has no named timers.
             guard !migration.timers.isEmpty else { break }
             writer.write(migration.timers) { timer, writer in
                 writer.write(timer.name)
@@ -157,7 +157,7 @@ extension Signal {
     /// The number of the request that this signal replies to.
     package var request: Int64? { self.content.flatMap { NumberedReply($0)?.request } }
 
-    /// The request number, if this signal is itself a request.
+    /// The request number, or nil if this signal is not a request.
     package var ownRequest: Int64? { self.content.flatMap { NumberedReply.request(askedBy: $0) } }
 }
 

@@ -7,7 +7,7 @@ internal import FluentSyntax
 extension TransientActors {
     /// The grace period during which messages are held for an actor that is expected on this node.
     ///
-    /// Nodes normally learn of changes much sooner.
+    /// Changes normally propagate between nodes much faster.
     private static var graceMilliseconds: Int64 { 1_000 }
     private static var endedLimit: Int { 4_096 }
     private static var goneReason: String { "the actor no longer exists" }
@@ -98,7 +98,7 @@ extension TransientActors {
     mutating func giveUp(on actor: TransientID, _ resident: Resident) {
         let reason = self.isOwn(actor) ? Self.goneReason : "the actor is not on the node that the sender expected"
         self.release(actor, resident)
-        // An actor whose key this node owns restarts with its initial state.
+        // If this node owns the actor's key, the actor restarts with its initial state.
         guard !self.isOwn(actor) || self.types[actor.type].placement == .anywhere else { return self.settle(actor) }
         self.shard.remove(actor)
         self.namedTimers.removeAll(of: actor, at: self.moment.now)
@@ -170,7 +170,7 @@ extension TransientActors {
         if self.ended.order.count > Self.endedLimit { self.ended.all.remove(self.ended.order.removeFirst()) }
     }
 
-    /// Notifies the actors and tasks that watch or wait for unreachable actors.
+    /// Notifies all actors and tasks that are watching or awaiting an unreachable actor.
     mutating func lose(because reason: String, _ isLost: (TransientID) -> Bool) {
         self.failTasks(awaiting: isLost, because: reason)
         for (actor, resident) in self.residents.sorted(by: { TransientID.precedes($0.key, $1.key) }) {
@@ -200,7 +200,7 @@ extension TransientActors {
 
     /// Runs the supervisors of a failed actor.
     ///
-    /// They run as they do for durable actors, so that the log counts restarts across all nodes.
+    /// Supervision works the same way as for durable actors, so restarts are counted cluster-wide in the log.
     mutating func judge(_ actor: TransientID, _ resident: Resident, _ judgement: Resident.Judgement) {
         guard judgement.verdict == nil, let state = self.shard.state(of: actor) else { return }
         var record = ActorRecord(version: self.types[actor.type].version, state: state)
@@ -218,7 +218,7 @@ extension TransientActors {
         self.effects.append(.commit(ticket: ticket, turn.transaction()))
     }
 
-    /// Applies the supervisor's verdict, or requests a new verdict if the data it was based on has changed.
+    /// Applies the supervisor's decision, or reruns the supervisor if the data it read has changed.
     mutating func enforce(
         _ judgement: Resident.Judgement,
         on actor: TransientID,

@@ -5,7 +5,7 @@ package import Engine
 internal import FluentSyntax
 internal import HeapModule
 
-/// The delivery of messages that bypass the shard's fast path, and the handling of clause effects.
+/// Slow-path message delivery, and the handling of the side effects of message handlers.
 extension TransientActors {
     package mutating func deliver(_ message: TransientMessage) {
         let actor = message.receiver
@@ -55,8 +55,7 @@ extension TransientActors {
         self.settle(actor)
     }
 
-    /// Removes and returns the next message of the backlog, skipping replies that a clause has consumed and requests
-    /// that were withdrawn.
+    /// Removes and returns the next message from the backlog, skipping consumed replies and withdrawn requests.
     mutating func takeFromBacklog(_ resident: Resident) -> Signal? {
         while let message = resident.backlog.popFirst() {
             self.heldBytes -= message.byteCount
@@ -72,7 +71,7 @@ extension TransientActors {
         return nil
     }
 
-    /// Updates the shard's record of whether an actor is blocked, and queues the actor if it has messages left.
+    /// Updates an actor's blocked status in the shard, and schedules the actor if it has pending messages.
     mutating func settle(_ actor: TransientID) {
         guard let resident = self.residents[actor] else { return }
         self.shard.hold(actor, resident.isHeld)
@@ -98,7 +97,7 @@ extension TransientActors {
             self.add(Resident.Watcher(address: watcher, failureNotice: failureNotice), to: actor)
         case .message(.restart, _): self.restart(actor)
         case .down(let other, let reason):
-            // The actor has already been notified if the other actor's node was reported lost.
+            // If the watched actor's node was reported lost, the watcher has already been notified.
             guard self.residents[actor]?.watched.remove(other) != nil else { return }
             self.settle(actor)
             self.give(ActorMessage.down(self.address(of: other), reason: reason), Envelope(), to: actor)
@@ -147,8 +146,8 @@ extension TransientActors {
     mutating func carryOut(_ effects: ClauseEffects, _ delivery: inout Resident.Delivery, of actor: TransientID) {
         let step = effects.step
         for line in step.lines { self.effects.append(.line(line)) }
-        // Spawns and watches come before sends, so that a new actor exists before it gets a message, and is watched
-        // before a message can end it.
+        // Process spawns and watches before sends, so that a new actor exists before it receives a message and is
+        // watched before a message can terminate it.
         for spawn in step.spawned {
             if let new = self.id(of: spawn.address) {
                 self.send(.message(.spawn(spawn.state)), to: new)
@@ -166,7 +165,7 @@ extension TransientActors {
         }
         for change in step.timers { self.apply(change, of: actor) }
         for reply in effects.replies { self.effects.append(.reply(reply.request, .value(reply.content))) }
-        // Messages that the clause sends after a wait share the remaining span budget.
+        // Messages that the handler sends after it resumes share the remaining span budget.
         if !step.sends.isEmpty { delivery.envelope.spanBudget = max(1, delivery.envelope.spanBudget / 2) }
         if let copy = step.copies.last, let key = self.copyKey(of: actor) {
             self.resident(actor).hasCopy = true

@@ -17,10 +17,11 @@ struct Removals {
     /// The key assignments from before the recent changes.
     var formerHomes: [TransientPlacement] = []
 
-    /// The time until which actors may still arrive from their former nodes.
+    /// The deadline for migrating actors to arrive from their previous nodes.
     var end = Int64.min
 
-    /// The time until which messages for keys that have moved off this node are treated as late rather than early.
+    /// The end of the period in which a message for a key that moved away is treated as a straggler, and not as an
+    /// early arrival.
     var lateEnd = Int64.min
 
     /// The migrating actors that have stopped on this node and have not been sent yet.
@@ -66,8 +67,7 @@ extension TransientActors {
                 types[actor.type].placement != .anywhere
             else { continue }
             if !self.isOwn(actor) {
-                // If the key moved back to this node, these messages would be older than some that were already
-                // handled.
+                // If the key moved back to this node, these messages would be delivered out of order.
                 if before.node(of: actor, types) == homes.itself { self.giveUp(on: actor, resident) }
             } else if self.shard.contains(actor) || !self.mayArrive(actor) {
                 self.release(actor, resident)
@@ -117,7 +117,7 @@ extension TransientActors {
         var migration = MigrationState(state: state)
         migration.timers = self.namedTimers.removeAll(of: actor, at: self.moment.now)
         if let resident {
-            // A suspended clause cannot be migrated.
+            // A suspended handler cannot be migrated.
             if case .waiting(let waiting) = resident.hold { self.refuse(waiting.delivery, to: actor, Self.movedReason) }
             self.release(actor, resident)
             (migration.first, migration.hasCopy) = (resident.first, resident.hasCopy)
@@ -143,13 +143,13 @@ extension TransientActors {
         else {
             return self.passOn(.message(message), to: actor)
         }
-        // The node that removes the watch request from the log writes its own failure notice.
+        // The node that dequeues the watch request from the log will write a new failure notice.
         self.effects.append(.write([.remove(failureNotice), .append(mailbox, message.encoded, milliseconds: 0)]))
     }
 
     /// Sends the migrating actors to their new nodes if their departure time has been reached.
     ///
-    /// If `isBusy` is true, departure is postponed briefly, because queued messages may be addressed to them.
+    /// If `isBusy` is true, departure is postponed briefly, because queued messages may be addressed to those actors.
     ///
     /// - Returns: Whether the actors were sent.
     @discardableResult
@@ -206,7 +206,7 @@ extension TransientActors {
             )
         }
         if !self.isOwn(actor) {
-            // The actor has arrived before the assignment of its key to this node.
+            // The actor arrived before this node learned that it owns the actor's key.
             self.expect(actor, until: self.moment.now + Self.arrivalMilliseconds)
         } else if let resident = self.residents[actor] {
             self.release(actor, resident)

@@ -6,13 +6,13 @@ internal import FluentSyntax
 
 /// An event for a shard's tasks.
 ///
-/// It may also be processed in a brief round, which runs on the caller's thread.
+/// It may also be processed in an inline round on the caller's thread.
 package enum TaskEvent: Sendable {
     case start(TaskRequest)
     case completed(ticket: Int64, CallOutcome)
 }
 
-/// The tasks of a shard that have started and not ended.
+/// The tasks that are in progress on a shard.
 struct TaskTable {
     /// A task that has been suspended, either to wait or because it was preempted.
     ///
@@ -41,7 +41,7 @@ struct TaskTable {
     var ready = Deque<(task: Suspended, event: ClauseEvent)>()
     var preempted = Deque<Suspended>()
 
-    /// A lower bound on the next deadline of any task.
+    /// A lower bound on the earliest task deadline.
     var nextDeadline: Int64?
 
     var hasWork: Bool { !self.ready.isEmpty || !self.preempted.isEmpty }
@@ -103,7 +103,7 @@ extension TransientActors {
         }
     }
 
-    /// Fails the `await` of each task whose actor is unreachable.
+    /// Fails every task `await` that is waiting on an unreachable actor.
     mutating func failTasks(awaiting isLost: (TransientID) -> Bool, because reason: String) {
         for task in self.tasks.all.values.sorted(by: { $0.number < $1.number }) {
             guard let receiver = task.awaited?.receiver, isLost(receiver) else { continue }

@@ -6,8 +6,8 @@ internal import HeapModule
 
 /// The state machine that starts, suspends, supervises and ends the transient actors of one shard.
 ///
-/// Plain messages stay in the ``ActorShard``. Messages are delivered at most once, and in order for each sender
-/// (`docs/decisions/0081-transient-actors-run-in-shards.md`).
+/// Plain messages are handled entirely by the ``ActorShard``. Messages are delivered at most once, and in order for
+/// each sender (`docs/decisions/0081-transient-actors-run-in-shards.md`).
 package struct TransientActors: ~Copyable {
     /// An event other than a message.
     package enum Input: Sendable {
@@ -30,16 +30,18 @@ package struct TransientActors: ~Copyable {
         case shard(Int, [UInt8])
         case node(UInt32, [UInt8])
 
-        /// Operations to write to the log exactly once, in the order of these effects.
+        /// Operations to write to the log exactly once.
+        ///
+        /// Writes are applied in the order in which they are emitted.
         case write([DataTransaction.Operation])
 
         /// A transaction to submit immediately, for an actor that waits for ``Input/committed(ticket:_:reason:)``.
         case commit(ticket: Int64, DataTransaction)
         case reply(ActorRequest, ActorReply)
 
-        /// The key of a failure notice whose actor ended while this node was disconnected.
+        /// The key of a failure notice for an actor that ended while this node was disconnected.
         ///
-        /// Other nodes may already have delivered it.
+        /// Other nodes may already have delivered the notice.
         case dueFailureNotice(DataKey)
         /// An external call, whose result arrives as ``TaskEvent/completed(ticket:_:)``.
         case call(ticket: Int64, ExternalCall)
@@ -98,7 +100,9 @@ package struct TransientActors: ~Copyable {
     /// The waiting actor for each ticket.
     var tickets: [Int64: TransientID] = [:]
 
-    /// The last number assigned to a ticket, a timer or a dead letter.
+    /// The most recently allocated ID.
+    ///
+    /// Tickets, timers and dead letters share this counter.
     var lastNumber: Int64 = 0
     var timers = Heap<Timer>()
     var namedTimers = NamedTimers()
@@ -124,12 +128,12 @@ package struct TransientActors: ~Copyable {
     /// The number of messages that failed or matched no clause.
     package internal(set) var refusalCount = 0
 
-    /// The type of an actor whose clause reached the step limit in this round.
+    /// The type of the actor whose handler reached the step limit in this round, if any.
     package internal(set) var endless: (type: String, steps: Int64)?
 
     /// Creates an empty shard.
     ///
-    /// `isCancelled` is polled during long-running clauses.
+    /// `isCancelled` is polled while a long-running handler executes.
     package init(
         _ actors: CompiledActors,
         _ setting: ActorShard.Setting,
@@ -142,7 +146,7 @@ package struct TransientActors: ~Copyable {
         self.random = random
     }
 
-    /// Sets the source from which clauses and supervisors read the transactional store.
+    /// Sets the source from which message handlers and supervisors read the transactional store.
     package mutating func read(from source: any ActorSource) {
         self.source = source
         self.shard.read(from: source)
@@ -155,10 +159,10 @@ package struct TransientActors: ~Copyable {
 
     package var messageCount: Int { self.shard.messageCount }
 
-    /// Whether another round would have work to do immediately.
+    /// Whether work is ready for another round.
     package var hasWork: Bool { self.shard.waitingBytes > 0 || !self.ready.isEmpty || self.tasks.hasWork }
 
-    /// Whether nothing will happen until a message arrives.
+    /// Whether the shard is idle until the next message arrives.
     package var isIdle: Bool {
         !self.hasWork && self.nextTimer == nil && self.waitingActors.isEmpty && self.tickets.isEmpty
             && self.removals.departure == nil && self.tasks.all.isEmpty
@@ -184,11 +188,11 @@ package struct TransientActors: ~Copyable {
 
     // MARK: Rounds
 
-    /// Runs a round, which accepts new input and delivers messages for a fraction of a millisecond or until a long
-    /// clause ends.
+    /// Runs a round, which accepts new input and delivers messages for a fraction of a millisecond or until a
+    /// long-running handler returns.
     ///
     /// - Parameters:
-    ///   - inputs: The events other than messages. A brief round has none.
+    ///   - inputs: The events other than messages. This is empty for an inline round.
     ///   - batches: The messages for this shard.
     ///   - events: New tasks, and the outcomes of external calls.
     ///   - moment: The time and context of the round.

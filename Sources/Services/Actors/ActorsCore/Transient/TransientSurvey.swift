@@ -21,7 +21,7 @@ package struct TransientSurvey: Hashable, Sendable {
 
         /// Whether to include the actors' states.
         ///
-        /// If so, fewer actors can be listed.
+        /// Including states reduces the number of actors that can be listed.
         package var showsStates: Bool
 
         package init(program: String?, type: String? = nil, key: [UInt8]? = nil, showsStates: Bool = false) {
@@ -97,7 +97,7 @@ package struct TransientSurvey: Hashable, Sendable {
 }
 
 extension TransientActors {
-    /// Reports on the shard's actors by scanning every actor and message.
+    /// Builds a report on the shard's actors by scanning every actor and message.
     ///
     /// `coming` holds the batches that the shard is about to receive.
     package func survey(_ request: TransientSurvey.Request, coming: [[UInt8]]) -> TransientSurvey {

@@ -51,7 +51,7 @@ extension DistributedJob {
     /// Handles the exit of a worker process.
     private func end(_ worker: WorkerID, _ end: ProcessEnd) {
         self.state.withLock { state in
-            // If the worker was stopped from here, report the problem that caused that.
+            // If this process stopped the worker, report the original reason for stopping it.
             let dropReason = end == .unneeded ? state.dropReasons[worker] : nil
             let how = dropReason ?? end.text
             let message = "worker \(worker.place) \(how)"
@@ -92,7 +92,7 @@ extension DistributedJob {
         self.wakeup.signal()
     }
 
-    /// Stores output that a worker cannot write itself.
+    /// Stores output on behalf of a worker that cannot write to the sink directly.
     private func keep(_ piece: RelayedPiece, from worker: WorkerID) {
         guard let sink = self.sinks.dropFirst(piece.sink).first else {
             return self.drop(worker, because: "sent output for a sink that the job does not have", cause: .permanent)
@@ -149,7 +149,7 @@ extension DistributedJobState {
         case .stored(let stored, let attempt):
             let input = BatchCoordinator.Input.outputStored(stored.output, by: attempt, on: worker)
             guard self.coordinator.accepts(input) else { return false }
-            // A replaced attempt may still report what it did before it learned of the replacement.
+            // A superseded attempt may still report work that it did before it learned that it was replaced.
             guard self.fleet.runs(attempt, on: worker) else { return true }
             self.keep(stored, of: attempt)
             self.step(input)
@@ -180,7 +180,7 @@ extension DistributedJobState {
 extension DistributedJobState {
     /// Registers stored output that a worker has found on disk.
     ///
-    /// An earlier worker left that output, possibly in another run of the job.
+    /// An earlier worker wrote that output, possibly in another run of the job.
     private mutating func find(_ found: [StoredOutput], on worker: WorkerID) {
         for stored in found { self.keep(stored, of: nil) }
         let before = self.coordinator.progress

@@ -9,7 +9,7 @@ internal import Synchronization
 package import Telemetry
 package import WorkerService
 
-/// A batch job that runs on worker processes, driven by the decisions of ``BatchCoordinator`` and ``WorkerFleet``.
+/// A batch job that runs on worker processes, controlled by ``BatchCoordinator`` and ``WorkerFleet``.
 ///
 /// This process lists the splits, assigns them, and commits what the workers wrote. It runs none of the job's
 /// functions. A lost worker is replaced, and its work restarts as a new attempt.
@@ -24,7 +24,7 @@ package final class DistributedJob: Sendable {
         /// The address at which workers reach this process.
         package var host = "127.0.0.1"
 
-        /// The human-readable name of this process's location.
+        /// A human-readable description of where this process runs.
         package var place = "this machine"
 
         /// The TLS configuration of this node, or nil if its cluster does not use TLS.
@@ -39,7 +39,7 @@ package final class DistributedJob: Sendable {
 
         /// Returns the indices of the workers that can read a listed split, or nil if all can.
         ///
-        /// The ID of a graph's split consists of its stage and position.
+        /// In a graph job, a split ID consists of the stage and the split's index.
         package var places: @Sendable (SplitID) -> Set<Int>? = { _ in nil }
 
         /// Returns false if another run has superseded this one.
@@ -47,7 +47,7 @@ package final class DistributedJob: Sendable {
         /// It is called before output is made visible.
         package var mayCommit: @Sendable () -> Bool = { true }
 
-        /// The restart policy, which determines how often the job restarts after losing a worker before it fails.
+        /// The restart policy, which determines how many times the job may restart after losing a worker.
         package var coordination = CoordinationConfiguration()
 
         package init() {
@@ -66,7 +66,7 @@ package final class DistributedJob: Sendable {
     let launcher: any WorkerLauncher
     private let trace: SpanParent?
 
-    /// The job's sinks, which also accept output from workers that cannot write to them themselves.
+    /// The job's sinks, which also accept output from workers that cannot write to them directly.
     let sinks: [GatheredSink]
     private let description: JobDescription
     let state: Mutex<DistributedJobState>
@@ -155,7 +155,7 @@ package final class DistributedJob: Sendable {
         self.state = Mutex(DistributedJobState(job: id, stages: ends.work.stages, coordination: coordination))
     }
 
-    /// Runs the job to its end.
+    /// Runs the job to completion.
     package func run() -> JobSummary {
         let work = self.ends.work
         self.state.withLock { $0.spans = JobSpans(work.name, stages: work.stages, under: self.trace) }
@@ -192,7 +192,7 @@ package final class DistributedJob: Sendable {
         return summary
     }
 
-    /// The interval between checks of how long the subtasks are taking.
+    /// The interval at which subtask durations are checked.
     private static let tickMilliseconds: Int64 = 1_000
 
     package func cancel() { self.step(.cancelRequested) }

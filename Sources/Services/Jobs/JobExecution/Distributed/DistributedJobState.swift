@@ -39,13 +39,13 @@ struct DistributedJobState {
     /// The outputs of the attempts that are still valid.
     var outputs: [SubtaskAttempt: SubtaskOutput] = [:]
 
-    /// The metrics of work that has not produced stored output.
+    /// The metrics of attempts, excluding work that produced stored shuffle output.
     ///
-    /// `outputMetrics` holds the metrics of each stored output.
+    /// `outputMetrics` holds the metrics for each stored output.
     var metrics: [SubtaskAttempt: WorkMetrics] = [:]
     private(set) var outputMetrics: [ShuffleOutput.ID: WorkMetrics] = [:]
 
-    /// The subtask that produced each stored output, as far as this run knows.
+    /// The subtask that produced each stored shuffle output, if known to this run.
     private(set) var outputProducers: [ShuffleOutput.ID: SubtaskID] = [:]
 
     /// The byte offset of the most recent read in each split.
@@ -53,7 +53,7 @@ struct DistributedJobState {
     /// Only retried attempts report it.
     var offsets: [SplitID: Int64] = [:]
 
-    /// The sinks that some workers should write to but cannot access.
+    /// The sinks that are inaccessible to some of the workers that should write to them.
     var unseen: Set<String> = []
 
     /// Whether another run of the job has superseded this one.
@@ -67,7 +67,7 @@ struct DistributedJobState {
     var launchedCount = 0
     var processes: [WorkerID: any LaunchedWorker] = [:]
 
-    /// The failure of each worker that has ended or was stopped for a permanent error.
+    /// The failure of each worker that has exited or was stopped because of a permanent error.
     var verdicts: [WorkerID: JobFailure] = [:]
 
     /// The reason why each worker was stopped, for workers that are to be restarted.
@@ -114,7 +114,7 @@ struct DistributedJobState {
         }
         if self.coordinator.state == .running || self.coordinator.state == .restarting { self.forgetFailed(input) }
         if !stops.isEmpty { self.perform(self.fleet.step(.cancel(stops))) }
-        // The attempts that one step starts belong to one stage.
+        // All attempts started in one step belong to the same stage.
         if let stage = starts.first?.subtask.stage.rawValue {
             self.perform(self.fleet.step(.start(starts, senders: self.coordinator.senders(to: stage))))
         }
@@ -125,7 +125,7 @@ struct DistributedJobState {
         for worker in self.processes.keys { self.listener?.send(.removeOutputs, to: worker) }
     }
 
-    /// Discards the outputs and metrics of attempts that will be repeated.
+    /// Discards the outputs and metrics of attempts that will be retried.
     private mutating func forgetFailed(_ input: BatchCoordinator.Input) {
         switch input {
         case .subtaskFinished, .subtaskFailed, .subtaskCancelled, .workerLost, .outputLost, .outputStored: break

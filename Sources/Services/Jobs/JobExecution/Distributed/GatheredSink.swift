@@ -43,7 +43,7 @@ final class GatheredSink: Sink {
 
     /// Buffers or writes a chunk of records that a worker has relayed.
     ///
-    /// - Returns: Whether the worker would have written the records itself if it could access the target.
+    /// - Returns: Whether the records were relayed only because the worker cannot access the target.
     func take(_ piece: RelayedPiece) throws -> Bool {
         try self.parts.withLock { parts in
             let part = try parts[piece.token] ?? self.makePart(piece)
@@ -112,7 +112,7 @@ final class GatheredSink: Sink {
             writer = try self.makeWriter(partition: part.partition, attempt: part.attempt, contentType: content)
             try Self.copy(run, to: writer)
         case nil:
-            // The part is empty, so the worker sent nothing.
+            // The worker sent nothing, so create an empty part.
             writer = try self.makeWriter(partition: part.partition, attempt: part.attempt, contentType: .text)
         }
         return Self.part(try writer.finish(), of: part)
@@ -141,7 +141,7 @@ final class GatheredSink: Sink {
         }
     }
 
-    /// Discards the parts of attempts that are not committed.
+    /// Discards the output parts of uncommitted attempts.
     private func discardRest() {
         self.parts.withLock { parts in
             for case .written(let writer) in parts.values { writer.discard() }

@@ -25,7 +25,7 @@ package protocol WorkerLauncher: Sendable {
     /// The launching thread calls this periodically.
     func retryPlacement()
 
-    /// A variant of this launcher that also calls `onEnd` for workers that this process has stopped.
+    /// A variant of this launcher that calls `onEnd` even for workers that this process has stopped itself.
     var reportingAllExits: any WorkerLauncher { get }
 }
 

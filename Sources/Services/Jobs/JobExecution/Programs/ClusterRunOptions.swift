@@ -9,7 +9,7 @@ package struct ClusterRunOptions: Sendable {
     /// The address at which workers reach this process.
     package var host: String
 
-    /// The human-readable name of this process's location.
+    /// A human-readable description of where this process runs.
     package var place = "this machine"
 
     /// A function that finds the nodes that can read a batch source, for the given number of readers.
@@ -31,10 +31,10 @@ package struct ClusterRunOptions: Sendable {
     /// superseded this one.
     package var mayCommit: @Sendable (_ tickets: [String]) -> Bool
 
-    /// Returns whether another run will resume from the output that the workers of this run have stored.
+    /// Returns whether another run will resume from the shuffle output that this run's workers have stored.
     package var keepsOutput: @Sendable () -> Bool
 
-    /// The number of times that a job restarts lost subtasks, or nil for the default.
+    /// The maximum number of restarts after subtasks are lost, or nil for the default.
     package var restartLimit: Int?
 
     /// The queue that hands the program's streams to a worker process, or nil if they run in this process.

@@ -2,13 +2,13 @@ internal import Platform
 internal import Synchronization
 package import WorkerService
 
-/// The streams that a program's top level has submitted on the job's manager, for a worker process to run.
+/// The streams that a program's top-level code has submitted on the job manager, to be run by a worker process.
 ///
-/// The top level adds streams and waits for them. The run that supervises the worker sends them to each new worker.
+/// The top-level code adds streams and waits for them. The worker's supervisor sends them to each new worker.
 ///
 /// Isolation: any thread.
 package final class DelegatedStreams: Sendable {
-    /// A handle with which the program's top level waits for or cancels a stream.
+    /// A handle with which the program's top-level code waits for or cancels a stream.
     package final class Ticket: Sendable {
         package let number: UInt64
         private let outcome = Mutex<ProgramResult??>(nil)
@@ -31,7 +31,7 @@ package final class DelegatedStreams: Sendable {
     }
 
     private struct State {
-        /// The streams that have not ended, at most one for each definition in the program.
+        /// The active streams, at most one for each stream definition in the program.
         var open: [StreamRequest] = []
         var tickets: [Ticket] = []
         var lastNumber: UInt64 = 0
@@ -45,8 +45,8 @@ package final class DelegatedStreams: Sendable {
 
     // MARK: The top level
 
-    /// Adds a stream, or attaches to a running stream of the same name from an earlier evaluation of the program's top
-    /// level.
+    /// Adds a stream, or attaches to a running stream of the same name from an earlier evaluation of the program's
+    /// top-level code.
     ///
     /// - Returns: A ticket, or nil if this evaluation has already submitted the stream and it is still running.
     package func submit(_ name: String, optionValues: [UInt8]) -> Ticket? {
@@ -78,9 +78,9 @@ package final class DelegatedStreams: Sendable {
     /// Records that all of the program's top-level forms have been evaluated.
     package func noteEvaluated() { self.state.withLock { $0.isEvaluated = true } }
 
-    /// Detaches the program's top level from its streams after it has failed.
+    /// Detaches the program's top-level code from its streams after it has failed.
     ///
-    /// The streams keep running, because the top level may be evaluated again.
+    /// The streams keep running, because that code may be evaluated again.
     package func detach() {
         let tickets = self.state.withLock { state in
             state.isEvaluated = false
@@ -93,7 +93,7 @@ package final class DelegatedStreams: Sendable {
 
     package var open: [StreamRequest] { self.state.withLock { $0.open } }
 
-    /// The names of the streams that have not ended, or nil while the program's top level may still add streams.
+    /// The names of the active streams, or nil while the program's top-level code may still add more.
     package var expectedNames: Set<String>? {
         self.state.withLock { $0.isEvaluated ? Set($0.open.map(\.name)) : nil }
     }

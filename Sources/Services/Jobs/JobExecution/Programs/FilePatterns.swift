@@ -18,7 +18,7 @@ package struct FilePatterns: Hashable, Sendable {
         self.isRecursive = isRecursive
     }
 
-    /// Extracts the patterns of a source, or returns nil if the source is the same on every node.
+    /// Extracts a source's file patterns, or returns nil if the source's data does not depend on the node.
     package init?(_ call: ConnectorSettings) {
         guard call.name == Self.constructor else { return nil }
         // Resolve the home directory here, because it may differ between nodes.
@@ -57,7 +57,7 @@ package struct FilePatterns: Hashable, Sendable {
         return pattern.hasPrefix("/") == directory.hasPrefix("/") && names.starts(with: outer)
     }
 
-    /// Splits a path into components, so that different spellings of it compare equal.
+    /// Splits a path into components, so that equivalent paths compare equal.
     private static func names(of path: String) -> [Substring] { path.split(separator: "/").filter { $0 != "." } }
 
     /// The patterns, each wrapped in its own `FilePatterns` value.

@@ -9,7 +9,9 @@ package struct JobOutput: Sendable {
     package struct Page: Sendable {
         package internal(set) var lines: [String]
 
-        /// The position at which the next page starts, which may have no data yet.
+        /// The start position of the next page.
+        ///
+        /// There may be no data at that position yet.
         package internal(set) var next: Place
 
         package init(lines: [String] = [], next: Place) {
@@ -20,7 +22,7 @@ package struct JobOutput: Sendable {
 
     /// A read position in the output.
     package struct Place: Hashable, Sendable {
-        /// The name of a part file, or an empty string before the first.
+        /// The name of the current part file, or an empty string if reading has not started.
         var part = ""
         var offset: Int64 = 0
 
@@ -91,7 +93,7 @@ package struct JobOutput: Sendable {
         return page
     }
 
-    /// Adds whole lines from the page's current part.
+    /// Appends complete lines from the current part file to the page.
     ///
     /// The last line of a file may lack a terminator.
     private func read(_ page: inout Page) throws(EnvironmentError) {

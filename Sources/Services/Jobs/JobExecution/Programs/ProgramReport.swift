@@ -47,7 +47,7 @@ package final class ProgramReport: RunObserver {
     /// Whether a job or a stream has failed.
     package var hasFailure: Bool { self.state.withLock { $0.jobs.contains { $0.state == .failed } } }
 
-    /// The ``StreamStatus`` of each running stream, as text.
+    /// The serialised ``StreamStatus`` of each running stream.
     package var streams: [String] {
         self.state.withLock { $0.running }.compactMap { $0.snapshot().stream?.status.text }
     }
@@ -57,7 +57,7 @@ package final class ProgramReport: RunObserver {
         self.state.withLock { $0.jobs.first { $0.state == .failed } }.map { "job \($0.name) failed: \($0.failure)" }
     }
 
-    /// A ``StreamStatus``, as text, for each failed job and for the program's top level if it failed.
+    /// A serialised ``StreamStatus`` for each failed job, and for the program's top-level code if it failed.
     package var failures: [String] {
         let (jobs, topLevel) = self.state.withLock { ($0.jobs, $0.topLevelFailure) }
         let failed = jobs.filter { $0.state == .failed }.map { ($0.name, $0.failure) }
@@ -115,8 +115,8 @@ package final class ProgramReport: RunObserver {
 
     /// Returns the result as JSON of at most `limit` bytes.
     ///
-    /// If the result is too long, the stages are dropped. After that, the output lines are dropped and the failure
-    /// message is truncated. If it is still too long, the jobs are dropped too.
+    /// To fit the limit, it first omits the stages, then omits the output lines and truncates the failure message, and
+    /// finally omits the jobs.
     package func text(failure: String?, limit: Int) -> String {
         let (summaries, lines) = self.state.withLock { ($0.jobs, $0.lines) }
         let jobs = summaries.map(Self.document)

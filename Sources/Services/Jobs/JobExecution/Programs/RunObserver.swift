@@ -26,7 +26,9 @@ package protocol RunObserver: AnyObject, Sendable {
     /// Jobs that were submitted before it may still be running.
     func topLevelFailed(_ reason: String)
 
-    /// Receives a line from `println`, which has no terminator and may not be valid UTF-8.
+    /// Receives a line from `println`.
+    ///
+    /// The line has no terminator and may not be valid UTF-8.
     func printLine(_ line: [UInt8])
 
     /// Receives a message from `log-info`, a related function, or the engine.
@@ -73,6 +75,8 @@ package protocol RunnableProgram: Sendable {
     /// Blocks until the program has ended.
     func run() -> RunOutcome
 
-    /// Makes ``run()`` return soon. Any thread may call it.
+    /// Asks ``run()`` to return as soon as possible.
+    ///
+    /// Any thread may call this method.
     func cancel()
 }

@@ -14,7 +14,7 @@ package final class KeptSink: Sink {
     package let summary: String
     private let state = Mutex(State())
 
-    /// The size limit for all parts of all attempts.
+    /// The limit on the total output size across all attempts.
     ///
     /// Simulations are meant for sample data.
     private static let bytesLimit = 1 << 30

@@ -7,14 +7,13 @@ internal import Platform
 internal import Synchronization
 package import WorkerService
 
-/// A single-threaded simulation of a batch job, in which a seed determines how workers are delayed, slowed and lost.
+/// A single-threaded simulation of a batch job, in which a seed determines worker delays, slowdowns and failures.
 ///
 /// It uses the components of a real cluster. ``BatchCoordinator`` and ``WorkerFleet`` make the decisions, and subtasks
-/// read, store, exchange and reduce real records. Only processes, connections and clocks are simulated. Equal seeds
-/// give equal runs.
+/// read, store, exchange and reduce real records. Only processes, connections and clocks are simulated. The same seed
+/// always gives the same run.
 ///
-/// ## Order of calls
-/// Call ``run()`` once.
+/// ## Order of calls Call ``run()`` once.
 package final class SimulatedJob {
     package struct Settings: Sendable {
         package var seed: UInt64 = 0
@@ -56,7 +55,7 @@ package final class SimulatedJob {
     private var checkedAt: Int64 = 0
     private var outcome: (lostWorkers: Int, lostDisks: Int, stepCount: Int) = (0, 0, 0)
 
-    /// The index of the slow worker.
+    /// The index of the simulated straggler.
     private let slowPlace: Int
 
     /// The number of steps after which the run is assumed to be stuck because of a defect.
@@ -105,7 +104,7 @@ package final class SimulatedJob {
         var random = SplitMix64(seed: settings.seed)
         self.slowPlace = random.next(in: 0..<settings.workerCount)
         var coordination = self.ends.coordination(workerCount: settings.workerCount)
-        // Simulated losses are unrelated to the records being read, so they must not fail the job.
+        // Simulated worker failures are not caused by the input, so they must not fail the job.
         coordination.restartLimit = .max
         coordination.lossLimit = .max
         coordination.outputWeightBytes = Int64(1) << random.next(in: 10..<26)
@@ -118,7 +117,7 @@ package final class SimulatedJob {
         self.state.listener = self.links
     }
 
-    /// Runs the job to its end.
+    /// Runs the job to completion.
     package func run() -> Outcome {
         self.enumerate()
         while !self.state.coordinator.state.isTerminal, self.outcome.stepCount < Self.stepLimit {
@@ -159,7 +158,7 @@ package final class SimulatedJob {
         guard !places.isEmpty else { return }
         let place = places[self.random.next(in: 0..<places.count)]
         guard let worker = self.workers[place] else { return }
-        // Losses are rare enough that the other workers make progress in between.
+        // Keep worker failures rare enough that the other workers make progress between them.
         if self.outcome.lostWorkers < self.settings.lossLimit, self.random.next(in: 0..<400) == 0 {
             return self.lose(worker)
         }

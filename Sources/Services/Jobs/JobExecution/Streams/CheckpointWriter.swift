@@ -7,7 +7,7 @@ internal import Synchronization
 
 /// The data from which a checkpoint is written.
 struct CheckpointDraft: Sendable {
-    /// The checkpoint's manifest, without its state blobs and state pieces.
+    /// The checkpoint's manifest, without the references to state blobs and their pieces.
     let manifest: CheckpointManifest
     let states: [(owner: StateOwner, snapshot: StageSnapshot)]
 
@@ -18,7 +18,7 @@ struct CheckpointDraft: Sendable {
 /// A writer that creates and removes checkpoints sequentially on its own thread, so that encoding, compression and disk
 /// I/O block no other thread.
 ///
-/// Isolation: one thread posts, waits and closes.
+/// Isolation: all calls must come from one thread.
 final class CheckpointWriter: Sendable {
     private let store: any CheckpointStore
     private let witness: InputWitness

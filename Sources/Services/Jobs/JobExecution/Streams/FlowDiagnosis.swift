@@ -16,7 +16,7 @@ struct FlowDiagnosis {
     /// The maximum number of fields that a message names.
     private static let fieldLimit = 5
 
-    /// The probe for each element of ``findings``, which describes the first edge of its operator.
+    /// The probe on the first edge of each operator, in the same order as ``findings``.
     private var probes: [StepProbe?] {
         let producers = [StreamGraph.Producer.source(0)] + self.graph.stages.indices.map { .stage($0) }
         return producers.map { producer in self.graph.outputs(of: producer).first.flatMap { self.graph.edges[$0].probe }

@@ -3,13 +3,13 @@ internal import Storage
 internal import Synchronization
 internal import WorkerService
 
-/// The origin of a stream's split, which consists of the source number and the name that the source uses for the split.
+/// The identity of a stream split, which consists of the source index and the source's own name for the split.
 struct SourceSplit: Hashable, Sendable {
     let part: Int
     let localName: String
 }
 
-/// A check, run before each checkpoint completes, that the sources are still reading the same logs as before.
+/// A check, run before each checkpoint completes, that the sources' underlying logs have not been replaced.
 ///
 /// The records at the previous checkpoint's positions must still exist, which shows that everything read since then
 /// came from the same logs. Every completed checkpoint therefore refers to the logs that the job started with.
@@ -30,7 +30,8 @@ final class InputWitness: Sendable {
 
     /// Creates the check.
     ///
-    /// `beginning` has the positions at which the job starts or resumes, by source number. `fail` ends the job.
+    /// `beginning` has the positions at which the job starts or resumes, by source number. `fail` is called to fail the
+    /// job.
     init(
         _ sources: StreamSources,
         beginning: [Int: [StreamSplit]],

@@ -125,11 +125,11 @@ final class OutboxWriter: StreamWriter {
     func close() { self.file = nil }
 }
 
-/// The delivery of checkpointed records to an exactly-once sink.
+/// The component that delivers checkpointed records to an exactly-once sink.
 ///
-/// It runs sequentially on its own thread, because it blocks on the external system.
+/// Deliveries run sequentially on a dedicated thread, because they block on the external system.
 ///
-/// Isolation: one thread queries and starts deliveries, which run on another.
+/// Isolation: one thread starts deliveries and queries their status, and another runs them.
 final class OutboxDelivery: Sendable {
     struct State {
         var isBusy = false
@@ -140,8 +140,8 @@ final class OutboxDelivery: Sendable {
     }
 
     /// The delivery for one of the job's sinks.
-    // SAFETY: only the delivery thread uses it, and the creating thread before that starts; any thread may interrupt
-    // it.
+    // SAFETY: used by the creating thread before the delivery thread starts, and only by the delivery thread
+    // afterwards. Any thread may interrupt it.
     private struct Route: @unchecked Sendable {
         let delivery: any StreamDelivery
     }
@@ -213,7 +213,7 @@ final class OutboxDelivery: Sendable {
 
     private var isAbandoned: Bool { self.state.withLock { $0.isAbandoned } }
 
-    /// Sleeps for the given time, but returns early if the stream starts to stop or the delivery is abandoned.
+    /// Sleeps for the given time, but returns early if the stream is asked to stop or the delivery is abandoned.
     private func wait(milliseconds: Int64) {
         let (end, wasStopping) = (self.now + milliseconds, self.isStopping())
         while !self.isAbandoned, self.isStopping() == wasStopping {
@@ -280,7 +280,8 @@ final class OutboxDelivery: Sendable {
         }
     }
 
-    /// Starts renewing the sink's record of the last delivered checkpoint, so that it does not expire.
+    /// Starts renewing the sink's delivery marker, which records the last delivered checkpoint, so that it does not
+    /// expire.
     ///
     /// ``isBusy`` is true until the renewal has finished.
     func startRenewal(then wake: @escaping @Sendable () -> Void) {

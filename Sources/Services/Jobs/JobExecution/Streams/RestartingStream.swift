@@ -48,7 +48,7 @@ package final class RestartingStream: Sendable {
             let job = self.state.withLock { $0.job }
             let summary = job.run()
             fruitlessCount = job.hasProgressed ? 0 : fruitlessCount + 1
-            // A stream that is being stopped is restarted too, because only then can it take its final checkpoint.
+            // Restart even a stream that is being stopped, because it must run to take its final checkpoint.
             guard let loss = job.lossOfWorker, job.canRestart else { return summary }
             guard fruitlessCount < Self.fruitlessLimit else {
                 self.note(

@@ -3,9 +3,9 @@ internal import Environment
 internal import Platform
 internal import Synchronization
 
-/// A disk that retries writes while it is full.
+/// A disk wrapper that retries writes while the disk is full.
 ///
-/// This stalls the stream, whose sink output must not be dropped.
+/// Retrying stalls the stream rather than dropping sink output.
 ///
 /// Threading: the writing thread blocks.
 final class RetryingDisk: Disk {

@@ -111,7 +111,7 @@ struct StreamDeliveries {
             let marker = try delivery.open()
             let recorded = try self.recorded(delivery.sink)
             newest = max(newest, marker ?? 0, recorded ?? 0, delivery.partialCheckpoint ?? 0)
-            // An existing marker may be about to expire, so only a missing one is treated as fresh.
+            // An existing marker may be about to expire, so treat the marker as fresh only if there is none yet.
             if marker == nil { self.renewal.noteMove(of: delivery.sink, now: self.job.now) }
             let number = manifest?.number ?? 0
             if !self.job.options.allowsDuplicates {
@@ -209,7 +209,8 @@ struct StreamDeliveries {
             guard let number = self.inProgress[delivery.sink] else { continue }
             self.spans.removeValue(forKey: delivery.sink)?.end(failure: delivery.failure?.message)
             if let failure = delivery.failure { throw failure }
-            // If the disk is full, the delivery is recorded later. Until then, only the sink's marker shows it.
+            // If the disk is full, the delivery is recorded later. Until then, the sink's marker is the only record of
+            // it.
             guard try self.record(number, delivery.sink) else { continue }
             self.renewal.noteMove(of: delivery.sink, now: self.job.now)
             self.inProgress[delivery.sink] = nil

@@ -33,7 +33,7 @@ extension StreamJob {
 
     /// Logs a one-time warning about nil keys.
     ///
-    /// A bounded stream warns when it ends and the count is final. An unbounded stream warns at the first record with a
+    /// A bounded stream warns at its end, when the count is final. An unbounded stream warns at the first record with a
     /// nil key.
     private func reportNilKeys() {
         let isDue = self.state.withLock {
@@ -67,7 +67,7 @@ extension StreamJob {
             + "do not advance event time, and their windows emit results when that time is reached or the input ends"
     }
 
-    /// A description of the record that advanced event time the most, if any records were late.
+    /// A description of the record that caused the largest jump in event time, if any records were late.
     var lateCause: String? {
         guard self.counters.lateRecords > 0,
             let leap = self.counters.findings.compactMap(\.leap).max(by: { left, right in

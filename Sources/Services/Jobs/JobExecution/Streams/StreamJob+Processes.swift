@@ -68,7 +68,7 @@ extension StreamJob {
 
     private func lose(_ reason: String) {
         self.state.withLock { state in
-            // If there was an earlier failure, it is the reason why the workers ended.
+            // If a failure was recorded earlier, it is the real cause of the workers' exit.
             if state.failure == nil { state.hasLostWorker = true }
         }
         let advice = self.canRestart ? "" : "; with --state DIR the stream would resume from its newest checkpoint"

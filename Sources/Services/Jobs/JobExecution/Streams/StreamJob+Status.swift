@@ -9,7 +9,7 @@ internal import Synchronization
 internal import WorkerService
 
 extension StreamJob {
-    /// The record that revealed that the input is not in time order, if the stream assumed that it was.
+    /// The record that was found to be out of time order, if the stream assumed ordered input.
     package var disorder: TimedPlace? { self.state.withLock { $0.disorder } }
 
     /// A description of the main output, or of all sinks of a dataflow.
@@ -71,7 +71,7 @@ extension StreamJob {
         status.writtenAt = wall
         status.warning = self.counters.warning ?? state.deliveryProblem
         status.checkpointProblem = state.checkpointProblem
-        // If windows are kept until the input ends, no split holds back event time more than another.
+        // If windows stay open until the input ends, there is no slowest split to report.
         status.slowestSplit = self.stream.order == .unknown ? nil : self.counters.slowestSplit
         status.inputRecords = self.counters.inputRecords
         status.outputRecords = self.counters.outputRecords
@@ -80,7 +80,7 @@ extension StreamJob {
         status.silence = state.monitor.silence
         status.watermark = self.counters.watermark
         status.watermarkStill = state.monitor.watermarkStill
-        // If windows are kept until the input ends, none of them closes earlier.
+        // If windows stay open until the input ends, there is no closing time to report.
         if self.stream.order != .unknown { status.closingTime = self.counters.closingTime }
         status.waitingKeys = Int64(self.counters.state.keyCount)
         let silent = self.counters.silentSplits

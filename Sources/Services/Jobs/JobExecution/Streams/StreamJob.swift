@@ -9,7 +9,7 @@ internal import Synchronization
 package import Telemetry
 package import WorkerService
 
-/// One stream that runs in this process, driven by the decisions of ``CheckpointCoordinator``.
+/// A streaming job that runs in this process, controlled by ``CheckpointCoordinator``.
 ///
 /// Isolation: ``run()`` blocks the calling thread and is called once. Everything else may be called from any thread.
 package final class StreamJob: Sendable {
@@ -19,7 +19,7 @@ package final class StreamJob: Sendable {
         var ended = 0
         var failure: JobFailure?
 
-        /// The record that revealed that the input is not in time order, if the stream assumed that it was.
+        /// The record that was found to be out of time order, if the stream assumed ordered input.
         var disorder: TimedPlace?
 
         /// Whether the warning about suspicious event times has been logged.
@@ -150,7 +150,8 @@ package final class StreamJob: Sendable {
     private func summary() -> JobSummary {
         var metrics = self.metrics
         metrics.note = metrics.note ?? metrics.status.warning
-        // For an unbounded stream, the earlier warning had only the count at the first such record.
+        // For an unbounded stream, the earlier warning reported only the count at the time of the first affected
+        // record.
         if !self.endpoints.sources.areBounded { metrics.note = metrics.note ?? metrics.status.nilKeys }
         let (phase, failure, rejected) = self.state.withLock { ($0.phase, $0.failure, $0.rejected) }
         return JobSummary(
@@ -179,7 +180,7 @@ package final class StreamJob: Sendable {
     }
 }
 
-/// An event that is reported to a stream's own thread.
+/// An event that is reported to a stream's control thread.
 enum StreamEvent {
     case snapshot(SubtaskSnapshot, StreamSubtaskID, checkpoint: Int64)
 
@@ -188,8 +189,7 @@ enum StreamEvent {
 
     /// A subtask has finished.
     ///
-    /// The snapshot is the subtask's contribution to the next checkpoint and, without its outputs, to all later
-    /// checkpoints.
+    /// Its final snapshot is included in the next checkpoint, and in all later checkpoints without its outputs.
     case finished(SubtaskSnapshot, StreamSubtaskID)
 }
 

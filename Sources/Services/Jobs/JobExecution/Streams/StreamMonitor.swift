@@ -10,7 +10,7 @@ struct StreamMonitor {
 
         /// The fraction of source subtasks that are currently blocked, from 0 to 1.
         ///
-        /// `blockedWriters` is the same for the writers.
+        /// `blockedWriters` is the corresponding fraction for sink writers.
         var blockedSources: Double
         var blockedWriters: Double
 
@@ -41,7 +41,7 @@ struct StreamMonitor {
         while self.samples.count > 2, self.isOld(self.samples[1]) { self.samples.removeFirst() }
     }
 
-    /// Returns whether the samples that precede the given sample are no longer needed.
+    /// Returns whether the given sample is old enough that all earlier samples can be discarded.
     private func isOld(_ sample: Sample) -> Bool {
         guard let last = self.samples.last else { return false }
         return last.now - sample.now >= Self.span || self.samples.count > Self.sampleLimit

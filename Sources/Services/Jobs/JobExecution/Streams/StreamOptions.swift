@@ -24,7 +24,7 @@ package struct StreamOptions: Sendable {
     /// Whether all windows fire when the stream is stopped, as if event time had reached its end.
     package var drains = false
 
-    /// Returns whether any job in the same program that feeds this stream is still running.
+    /// Returns whether any upstream job in the same program is still running.
     package var hasUpstream: @Sendable () -> Bool = { false }
 
     /// Returns whether all jobs of the program were asked to stop.
@@ -39,7 +39,7 @@ package struct StreamOptions: Sendable {
     /// The callback that receives warnings while the stream runs.
     package var warn: @Sendable (String) -> Void = { _ in }
 
-    /// A warning about this run that is already known before the run starts.
+    /// A warning about this run that is known in advance.
     package var note: String?
 
     package init() {}
@@ -49,7 +49,7 @@ package struct StreamOptions: Sendable {
 package struct StreamMetrics: Hashable, Sendable {
     package var status = StreamStatus()
 
-    /// The number of window results emitted, counting one for each key in each window.
+    /// The number of window results emitted, counted per key and window.
     package var firings: Int64 = 0
 
     /// The size of the state in memory.
@@ -64,7 +64,7 @@ package struct StreamMetrics: Hashable, Sendable {
     /// The reason why the last abandoned checkpoint failed.
     package var checkpointProblem: String?
 
-    /// A description of the record that advanced event time the most, if other records were late.
+    /// A description of the record that caused the largest jump in event time, if other records were late.
     package var lateCause: String?
 
     /// A warning about the run, such as a damaged checkpoint that was found on resuming.

@@ -7,7 +7,7 @@ internal import Platform
 internal import Storage
 internal import WorkerService
 
-/// The point from which a stream starts, which is its newest readable checkpoint if it has one.
+/// The state from which a stream starts, which is its newest readable checkpoint if there is one.
 struct StreamRecovery {
     private(set) var manifest: CheckpointManifest?
     private(set) var start = StreamStart()
@@ -79,7 +79,7 @@ struct StreamRecovery {
     private mutating func begin(_ job: StreamJob) {
         guard self.problem == nil, let (store, number) = job.options.beginning else { return }
         self.restore([number], from: store, for: job, isOwn: false)
-        // The other run's output must not be delivered by this run.
+        // This run must not deliver the output of the run that wrote the checkpoint.
         self.manifest = nil
     }
 

@@ -107,7 +107,7 @@ extension StreamRunner {
     /// Writes the end-of-input checkpoint, which has no state and commits the remaining output.
     ///
     /// Does nothing if the stream was stopped with a final checkpoint, because nothing has been read or written since
-    /// and that checkpoint must remain the newest.
+    /// then, and that checkpoint must remain the newest.
     mutating func writeEnd(_ outputs: [WrittenOutput]) throws(ConnectorError) {
         guard let store = self.job.options.store else { return }
         if self.isSuspended { return }
@@ -148,9 +148,11 @@ extension StreamRunner {
         store.removeLeftovers()
     }
 
-    /// Returns whether external stages had finished before a checkpoint, in this run or in the one that it continues.
+    /// Returns whether the external stages had already finished before a checkpoint, in this run or in the run that it
+    /// resumes.
     ///
-    /// A barrier reaches all stages or none, so a checkpoint without one has only the parts of finished subtasks.
+    /// A barrier reaches all stages or none, so a checkpoint without a barrier contains only the snapshots of finished
+    /// subtasks.
     private func hasDiscardedState(at number: Int64) -> Bool {
         guard self.job.stream.external != nil else { return false }
         let wasDiscarded = self.job.stream.operatorShapes.keys.contains {
@@ -227,8 +229,8 @@ extension StreamRunner {
 
     /// Records the watermark of each port of a dataflow.
     ///
-    /// A port has the watermark that its producer has sent. A source derives its watermark from the restored splits,
-    /// so its port needs only the watermark of the consumer, which determines the records that are late.
+    /// A port's watermark is the last one that its producer sent. A source recomputes its watermark from the restored
+    /// splits, so its port records only the consumer's watermark, which determines which records are late.
     private static func notePorts(
         _ parts: [StreamSubtaskID: SubtaskSnapshot],
         in stream: CompiledStream,
@@ -265,8 +267,8 @@ extension StreamRunner {
         manifest.stageWatermarks[id] = max(manifest.stageWatermarks[id] ?? WatermarkTracker.none, watermark)
     }
 
-    /// Wraps the in-flight records that an unaligned checkpoint overtook, so that they are stored as a separate state
-    /// of the receiving subtask.
+    /// Wraps the in-flight records that an unaligned checkpoint barrier overtook, so that they are stored as channel
+    /// state of the receiving subtask.
     private static func channels(
         _ inFlight: InFlightElements,
         before stage: Int,

@@ -18,7 +18,7 @@ extension StreamRunner {
     /// If the external system responds within it, the stream starts and then stops normally.
     private static let graceMilliseconds: Int64 = 500
 
-    /// Refuses to read further input into external stages that discarded their state when an earlier run ended.
+    /// Rejects further input for external stages that discarded their state when an earlier run ended.
     ///
     /// Their results would silently ignore the earlier input.
     func refuseDiscardedState(_ splits: [AssignedSplit]) throws(ConnectorError) {

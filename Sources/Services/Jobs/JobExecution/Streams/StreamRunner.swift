@@ -22,7 +22,7 @@ struct StreamRunner {
 
     /// The snapshots of finished subtasks, which are included in every later checkpoint.
     var finished: [StreamSubtaskID: SubtaskSnapshot] = [:]
-    /// The newest checkpoint for which a running subtask has reported its part.
+    /// The newest checkpoint for which a running subtask has reported a snapshot.
     private(set) var lastBarrier: Int64 = 0
     private var splitCount = 0
     /// The source of each split, and the name that the source uses for the split.
@@ -39,7 +39,7 @@ struct StreamRunner {
 
     /// The obsolete checkpoints to remove when the stream ends.
     ///
-    /// Until then, windows may still be read from them.
+    /// Until then, window state may still be read from them.
     var surplus: [Int64] = []
 
     /// The number of the end-of-input checkpoint, once its output has been delivered.
@@ -170,7 +170,7 @@ struct StreamRunner {
 
     /// Warns if none of the splits recorded in the checkpoint exists any more.
     ///
-    /// The same files may now be under a different path, in which case they would be read twice.
+    /// The same files may have moved to a different path, in which case they would be read twice.
     private func warnOfOtherNames(_ found: [FoundSplit]) {
         guard let known = self.recovery.splits.keys.min(), !found.isEmpty,
             found.allSatisfy({ self.recovery.splits[$0.name] == nil })
@@ -204,7 +204,7 @@ struct StreamRunner {
         self.perform(self.coordinator.step(.requested(now: self.job.now)))
     }
 
-    /// Assigns splits to the source subtasks round-robin, except that one subtask reads an ordered source.
+    /// Assigns splits to the source subtasks round-robin, except that an ordered source is read by a single subtask.
     private mutating func assign(_ splits: [AssignedSplit]) {
         let parallelism = self.job.stream.parallelism
         var shares = Array(repeating: [AssignedSplit](), count: parallelism)
@@ -302,7 +302,8 @@ struct StreamRunner {
             case .finished(let snapshot, let subtask):
                 self.finished[subtask] = SubtaskSnapshot(content: snapshot.content, outputs: [])
                 guard let number = self.coordinator.pendingNumber, self.parts[number]?[subtask] == nil else {
-                    // Output that the subtask wrote after its part of the pending checkpoint belongs to the next one.
+                    // Output written after the subtask's snapshot for the pending checkpoint belongs to the next
+                    // checkpoint.
                     self.ledger.add(snapshot.outputs, of: self.coordinator.upcomingNumber)
                     continue
                 }
@@ -315,11 +316,11 @@ struct StreamRunner {
 
     private mutating func isStopDue(_ now: Int64) -> Bool {
         let isStopping = self.job.state.withLock { $0.isStopping }
-        // Without --drain a stream that is stopped resumes later, or drops its open windows anyway.
+        // Without --drain, a stopped stream either resumes later or drops its open windows anyway.
         if isStopping, !self.job.options.drains { return true }
         guard self.job.options.drains || self.silence != nil else { return false }
         let hasUpstream = self.job.options.hasUpstream()
-        // The jobs that feed a stream continue if only that stream is cancelled.
+        // Upstream jobs keep running if only this stream is cancelled.
         if isStopping, hasUpstream, !self.job.options.isProgramStopping() { return true }
         let advance = self.job.counters.advance(ofSplits: self.splitCount)
         let upstream = self.drain.step(hasUpstream: hasUpstream, advance: advance, isStopping: isStopping, now: now)
@@ -404,7 +405,7 @@ struct StreamRunner {
             try self.commit(outputs)
             self.deliveries.close()
             for (_, sink) in self.sinks {
-                // A stopped stream's output is not marked as complete, although what was written is kept.
+                // A stopped stream's output is not marked as complete, but the data already written is kept.
                 if self.isSuspended || isCancelled { sink.abortStream() } else { try sink.endStream() }
             }
             self.removeSurplus()

@@ -15,12 +15,13 @@ package struct StreamingOptions: Sendable {
     package var checkpointTimeout: Int64 = 600_000
     package var minimumPause: Int64 = 0
 
-    /// The alignment timeout in milliseconds, after which a checkpoint overtakes in-flight records between stages.
+    /// The alignment timeout in milliseconds, after which a checkpoint becomes unaligned and its barriers overtake
+    /// in-flight records.
     ///
     /// `Int64.max` disables unaligned checkpoints.
     package var alignmentTimeout: Int64 = 10_000
 
-    /// A function that is called when a checkpoint is on disk, and returns when the checkpoint is committed.
+    /// A callback that is invoked once a checkpoint is on disk and blocks until the checkpoint is committed.
     ///
     /// If nil, a checkpoint is committed as soon as it is on disk.
     package var agree: (@Sendable (_ stream: String, _ number: Int64, _ digest: UInt64) -> Void)?
@@ -41,7 +42,7 @@ package struct StreamingOptions: Sendable {
     /// Whether state that the program no longer uses may be dropped.
     package var allowsDrop = false
 
-    /// Whether output that may already have been delivered may be delivered again.
+    /// Whether duplicate delivery of output is allowed.
     package var allowsDuplicates = false
 
     package init() {}
@@ -85,7 +86,7 @@ extension StreamingOptions {
         return options
     }
 
-    /// Returns the parallelism of a stream for which `threadCount` threads are available.
+    /// Returns a stream's parallelism, given `threadCount` available threads.
     ///
     /// Unless a parallelism is specified, a stream that resumes from a checkpoint keeps the checkpoint's parallelism,
     /// even on fewer machines, because not all checkpointed state can be repartitioned.
@@ -94,7 +95,7 @@ extension StreamingOptions {
         guard settings.parallelism == nil else { return standard }
         let options = try self.options(of: name, settings)
         var manifest: CheckpointManifest?
-        // The run itself reports an unreadable checkpoint.
+        // Ignore an unreadable checkpoint here, because the run reports it later.
         if options.resumes, let store = options.store, let newest = (try? store.list())?.numbers.last {
             manifest = try? store.manifest(newest)
         } else if let (store, number) = options.beginning {

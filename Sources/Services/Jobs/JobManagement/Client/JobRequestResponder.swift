@@ -25,7 +25,7 @@ struct JobRequestResponder: Sendable {
 
     /// Responds to a request.
     ///
-    /// `give` is called once, on any thread.
+    /// The `give` callback is called once, on any thread.
     func reply(_ request: [UInt8], _ managed: Managed, _ give: @escaping @Sendable (NodeReply) -> Void) {
         do {
             switch try NodeRequest(request) {

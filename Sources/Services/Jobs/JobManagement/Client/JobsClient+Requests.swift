@@ -5,7 +5,7 @@ package import JobsCore
 internal import Platform
 package import Telemetry
 
-/// The requests that fetch information that is not in the job catalog from the nodes that run the jobs.
+/// Requests to the nodes that run jobs, for information that the job catalog does not hold.
 extension JobsClient {
     private static let requestMilliseconds: Int64 = 500
     private static let metricsMilliseconds: Int64 = 1_000
@@ -18,7 +18,7 @@ extension JobsClient {
     /// Returns the spans of the given trace that the nodes still retain, ordered by start time.
     package func spans(of id: TraceContext.TraceID) async -> [RecordedSpan] {
         let replies = await self.replies(to: .trace(id), from: await self.node.members.map(\.id))
-        // Skip responses from nodes of another version, which cannot be decoded.
+        // Skip responses from nodes that run another version, which cannot be decoded.
         let spans = replies.flatMap { (try? [RecordedSpan](message: $0.text)) ?? [] }
         return spans.sorted { ($0.startedAt, $0.context.span) < ($1.startedAt, $1.context.span) }
     }
@@ -82,7 +82,7 @@ extension JobsClient {
 
     /// Fetches a job's progress from the node that manages it.
     ///
-    /// Returns nil if there is no information beyond what is in the catalog.
+    /// Returns nil if the node has nothing to add to the job catalog's information.
     package func progress(of job: JobCatalog.Job) async -> JobProgressReport? {
         let request = NodeRequest.progress(job: job.id)
         // The leader knows why a job without a manager is waiting.

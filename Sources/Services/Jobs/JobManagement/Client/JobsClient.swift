@@ -19,7 +19,7 @@ package struct JobsClient: Sendable {
 
     private static let pollMilliseconds: Int64 = 250
 
-    /// Whether all nodes can replace a running stream, and run streams together with actors.
+    /// Whether all nodes support replacing a running stream and running streams together with actors.
     package var supportsHandover: Bool {
         get async { await self.node.version(of: .jobs) >= JobCatalog.handoverVersion }
     }
@@ -41,8 +41,8 @@ package struct JobsClient: Sendable {
     /// ``supportsHandover``, the job being replaced may still be running, and the submission is refused if a newer job
     /// has the same name.
     ///
-    /// - Returns: The job's number, which is that of the existing job if its idempotency key was used before, or nil if
-    ///   the cluster has reached its limit of running and waiting jobs.
+    /// - Returns: The job's number (the existing job's number if the idempotency key was used before), or nil if the
+    ///   cluster has reached its limit of running and waiting jobs.
     /// - Throws: An error if no node could be reached, or if it is unknown whether the job was accepted.
     package func submit(
         _ program: JobSubmission,
@@ -85,7 +85,8 @@ package struct JobsClient: Sendable {
             guard try await self.node.hasGroup(JobCatalog.group),
                 let job = try await self.jobs(JobCatalog.query(id)).first
             else { return nil }
-            // Other jobs change often, so query the leader only when this job may have ended or the time is up.
+            // Other jobs change often, so query the leader only when this job may have ended or the timeout has
+            // expired.
             repeat {
                 let left = Int64((end - clock.now) / .milliseconds(1))
                 guard left > 0, !job.state.isTerminal, !Task.isCancelled else { return job }

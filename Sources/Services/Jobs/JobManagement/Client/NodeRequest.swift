@@ -15,7 +15,7 @@ enum NodeRequest: Hashable {
     /// Lists the names in a directory.
     case list(String)
     case size(String)
-    /// Reads at most ``bytesLimit`` bytes of a file.
+    /// Reads up to ``bytesLimit`` bytes from a file.
     case read(String, offset: Int64, count: Int)
     /// Copies checkpoints to the node's disk.
     ///
@@ -23,13 +23,14 @@ enum NodeRequest: Hashable {
     ///
     /// A copy operation is identified by its run (`job` and `epoch`) and its number.
     case copy(StreamSupervisor.CopyCommand, job: UInt64, epoch: UInt64)
-    /// Removes the state of all jobs up to `through` except the listed ones.
+    /// Removes the state of all jobs with IDs up to `through`, except the listed ones.
     case keepOnly([UInt64], through: UInt64)
     /// Returns the progress of a job that the node manages.
     case progress(job: UInt64)
     /// Copies a job's newest checkpoints into a directory on the node.
     ///
-    /// The sender chooses `request` at random, and repeats the request while the reply is ``NodeReply/working``.
+    /// `request` is a random ID that the sender chooses. The sender repeats the request while the reply is
+    /// ``NodeReply/working``.
     case save(job: UInt64, directory: String, request: UInt64)
     /// Returns the recent log output of the job's workers on the node.
     case log(job: UInt64)
@@ -49,15 +50,15 @@ enum NodeRequest: Hashable {
     case hasDirectory(String)
     /// Returns a page of the lines that a job wrote to a directory on the node.
     ///
-    /// `holding` is the size of a batch job's output.
+    /// `holding` is the expected size of a batch job's output.
     case results(String, holding: Int64?, from: JobOutput.Place)
     /// Returns the last hour of metrics of a job that the node manages.
     case history(job: UInt64)
     /// Returns the node's number of running workers and its capacity.
     case load
-    /// Returns the jobs that the node manages and that are still starting, each with the reason.
+    /// Returns the jobs managed by the node that are still starting, and what each is waiting for.
     case startups
-    /// Inspects the cells in the given splits to infer their types.
+    /// Scans the given splits to infer column types.
     ///
     /// The sender repeats the request while the reply is ``NodeReply/working``.
     case inspect(InspectionCommand)

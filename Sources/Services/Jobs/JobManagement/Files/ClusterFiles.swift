@@ -11,7 +11,7 @@ internal import WorkerService
 struct ClusterFiles: SpreadSource {
     private let input: FilePatterns
 
-    /// The source as this node sees it.
+    /// This node's local view of the source.
     private let source: any Source
     private let connectors: any ConnectorResolver
     private let workers: JobWorkers
@@ -20,7 +20,7 @@ struct ClusterFiles: SpreadSource {
 
     /// The output directories of the program's earlier jobs.
     ///
-    /// Other nodes may have files from an earlier run there.
+    /// On other nodes, they may still contain files from an earlier run.
     private let outputs: [String]
 
     /// The maximum number of sites (sets of nodes that have the same files) to verify.
@@ -98,14 +98,15 @@ struct ClusterFiles: SpreadSource {
             )
         }
         try self.place(input, listing, contents)
-        // Files that the program writes itself need no record, because a new run writes them again.
+        // Do not record files that the program writes itself, because a new run recreates them.
         let foreign = input.sites.indices.filter { site in
             self.outputs.isEmpty
                 || input.splits(of: site).contains { split in
                     !self.outputs.contains { FilePatterns.isInside(split.resource, in: $0) }
                 }
         }
-        // Files that all nodes see may be on a shared file system, which nodes that join later also see.
+        // Files that are visible on all nodes may be on a shared file system, so nodes that join later may see them
+        // too.
         self.inputSites.add(foreign.map { input.sites[$0] }.filter { !$0.isSuperset(of: nodes) })
         let up = self.workers.candidates
         let blind = nodes.filter { node in up.contains(node) && !input.sites.contains { $0.contains(node) } }
@@ -172,7 +173,7 @@ struct ClusterFiles: SpreadSource {
         return UnitedFiles.List(nodes: seeing, splits: splits)
     }
 
-    /// Returns the distinct listings of the nodes.
+    /// Returns the nodes' file listings, without duplicates.
     private func lists(
         of listing: FileListing,
         among nodes: [ReplicaID],
@@ -213,7 +214,7 @@ struct ClusterFiles: SpreadSource {
             return try self.lists(of: listing, among: self.waitForNodes(noting: note), noting: note)
         }
         try self.report(gone, noting: note)
-        // Files that only the departed nodes had are now missing.
+        // Files that existed only on the departed nodes are now missing.
         if let reason = locality.without(gone).problem { throw Self.problem(reason) }
         return lists.sorted { $0.key < $1.key }.map(\.value)
     }
@@ -234,9 +235,9 @@ struct ClusterFiles: SpreadSource {
         }
     }
 
-    /// Warns about nodes that have not listed their files.
+    /// Warns about nodes that have not returned a file listing.
     ///
-    /// Throws an error if one of them is up, because its files would be missing.
+    /// Throws an error if one of them is still up, because its files would be omitted.
     private func report(_ nodes: [ReplicaID], noting note: (String) -> Void) throws(ConnectorError) {
         let up = self.workers.candidates
         if let silent = nodes.first(where: { up.contains($0) }) { throw self.isSilent(silent) }
@@ -314,10 +315,11 @@ struct ClusterFiles: SpreadSource {
         }
     }
 
-    /// Verifies that files under the same path are identical on all their nodes, and adds nodes that have gained the
-    /// files since the listing.
+    /// Verifies that files under the same path are identical on all their nodes, and adds nodes on which the files have
+    /// appeared since the listing.
     ///
-    /// - Returns: The fingerprints of a sample of each site's files, or nil for a site that was not checked.
+    /// - Returns: For each site (a set of nodes with the same files), the fingerprints of a sample of its files, or nil
+    ///   if the site was not checked.
     private func settleSites(
         of input: inout UnitedFiles,
         _ listing: FileListing

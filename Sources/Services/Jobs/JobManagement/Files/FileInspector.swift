@@ -10,9 +10,9 @@ internal import WorkerService
 
 /// A request that asks a node to scan CSV splits so that column types can be inferred before a job starts.
 struct InspectionCommand: Hashable, Sendable {
-    /// A random number chosen by the sender.
+    /// A random request ID chosen by the sender.
     ///
-    /// A repeated request has the same number.
+    /// Retries use the same ID.
     let number: UInt64
     let listing: FileListing
     let request: InspectionRequest
@@ -51,9 +51,9 @@ final class FileInspector: Sendable {
     /// New requests are accepted once earlier ones have expired.
     private static let requestLimit = 256
 
-    /// The time after which a request that is not repeated is abandoned.
+    /// The time after which a request is abandoned unless the manager polls it again.
     ///
-    /// A manager repeats its request every few seconds.
+    /// A manager polls every few seconds.
     private static let expiry = Duration.seconds(30)
 
     private let connectors: any ConnectorResolver
@@ -73,7 +73,7 @@ final class FileInspector: Sendable {
 
     /// Replies with the encoded ``TableEvidence``.
     ///
-    /// A repeated request gets ``NodeReply/working`` until that is ready.
+    /// Until the result is ready, the reply to each poll is ``NodeReply/working``.
     func inspect(_ order: InspectionCommand, _ give: @escaping @Sendable (NodeReply) -> Void) {
         let now = self.clock.now
         let known = self.commands.withLock { commands -> NodeReply? in

@@ -10,7 +10,7 @@ struct FileListing: Hashable, Sendable {
 }
 
 extension FileListing {
-    /// Returns the same parameters for another input.
+    /// Returns a copy of these parameters for a different input.
     func of(_ input: FilePatterns) -> FileListing {
         FileListing(input: input, framing: self.framing, targetBytes: self.targetBytes)
     }

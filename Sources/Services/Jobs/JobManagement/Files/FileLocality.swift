@@ -42,9 +42,9 @@ enum InputVisibility: Hashable, Sendable {
 
 /// The nodes that can and cannot see a set of files.
 struct FileLocality: Hashable, Sendable {
-    /// The nodes that can see the files, with a fingerprint of each.
+    /// The nodes that can see the files, each with its file fingerprints.
     ///
-    /// Equal files have equal fingerprints.
+    /// Identical files have equal fingerprints.
     private(set) var seeing: [ReplicaID: [UInt64]] = [:]
 
     /// The nodes that cannot see the files, with the reasons.
@@ -122,9 +122,10 @@ package struct InputLocality: Sendable {
         return rest
     }
 
-    /// The nodes on which a stream can run, which are those that see every input that any node sees.
+    /// The nodes that are eligible to run a stream, because they can see every input that is visible on any node.
     ///
-    /// Nodes that have not responded are used only if no other qualifies. If no node qualifies, all are returned.
+    /// Nodes that have not responded are used only if no other node qualifies. If none qualifies, all nodes are
+    /// returned.
     var seeingAll: [ReplicaID] {
         let somewhere = self.locality.filter { $0.values.contains(.seen) }
         let seeing = self.nodes.filter { node in somewhere.allSatisfy { $0[node] == .seen } }
@@ -151,7 +152,7 @@ package struct InputLocality: Sendable {
         return self.locality.lazy.compactMap { self.reasonForNothing($0) }.first
     }
 
-    /// Returns the reason why no node sees an input, or nil if some node does or might.
+    /// Returns the reason why an input is not visible on any node, or nil if it is or may be visible somewhere.
     private func reasonForNothing(_ locality: [ReplicaID: InputVisibility]) -> String? {
         guard !self.nodes.isEmpty, locality.count == self.nodes.count else { return nil }
         let reasons = locality.sorted { $0.key < $1.key }.compactMap { _, visibility in
@@ -160,7 +161,7 @@ package struct InputLocality: Sendable {
         return reasons.count == self.nodes.count ? reasons.first : nil
     }
 
-    /// Returns the patterns that a node sees, merged into one input, or nil if it sees none.
+    /// Merges the patterns that match files on a node into one input, or returns nil if none match.
     ///
     /// The inputs must differ only in their patterns.
     func input(of node: ReplicaID) -> FilePatterns? {

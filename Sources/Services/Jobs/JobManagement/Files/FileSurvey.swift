@@ -17,7 +17,7 @@ package struct FileSurvey: Sendable {
     /// The timeout for requests that a node can serve without listing many files.
     private static let quickMilliseconds: Int64 = 2_000
 
-    /// The timeout for essential requests.
+    /// The timeout for requests whose replies the job cannot do without.
     ///
     /// It is longer than the time needed to declare a frozen node down.
     private static let listMilliseconds: Int64 = 60_000
@@ -32,7 +32,7 @@ package struct FileSurvey: Sendable {
     /// The interval between checks of which nodes are still up.
     private static let tickMilliseconds: Int64 = 100
 
-    /// The maximum number of an input's files that a node checks.
+    /// The maximum number of files per input that a node checks.
     ///
     /// Larger inputs are sampled evenly.
     private static let sampleCount = 256
@@ -40,9 +40,9 @@ package struct FileSurvey: Sendable {
     /// The number of attempts to fetch a list, which may change while it is being fetched.
     private static let listTries = 3
 
-    /// Creates a survey.
+    /// Creates a client.
     ///
-    /// `isAwaited` returns whether a node's reply is still worth waiting for, which is false once the node is gone.
+    /// `isAwaited` returns whether to keep waiting for a node's reply, and returns false once the node is down.
     package init(_ node: ClusterNode, isAwaited: @escaping @Sendable (ReplicaID) -> Bool = { _ in true }) {
         self.node = node
         self.isAwaited = isAwaited
@@ -59,7 +59,7 @@ package struct FileSurvey: Sendable {
         let wakeup = Wakeup()
     }
 
-    /// Repeats a request until every node has replied, is gone, or has been silent for `milliseconds`.
+    /// Resends a request until every node has replied, gone down or been silent for `milliseconds`.
     private func ask(
         _ request: NodeRequest,
         of nodes: [ReplicaID],
@@ -77,8 +77,7 @@ package struct FileSurvey: Sendable {
             }
             guard !left.isEmpty else { return replies }
             if now >= askAt {
-                // A reply to an earlier copy of the request is just as good. The backoff avoids overloading a slow
-                // node.
+                // A reply to any earlier attempt is equally valid. The backoff avoids overloading a slow node.
                 self.post(bytes, to: left, milliseconds: milliseconds, responses)
                 askAt = now + pause
                 pause = min(pause * Self.pauseFactor, Self.longestPause)
@@ -134,7 +133,7 @@ package struct FileSurvey: Sendable {
         }
     }
 
-    /// Returns the splits of an input as a node lists them, or nil if the node does not respond.
+    /// Fetches a node's list of splits for an input, or returns nil if the node does not respond.
     func list(_ order: ListCommand, on node: ReplicaID) -> Result<[Split], FileVisibilityError>? {
         for _ in 0..<Self.listTries {
             if let result = self.take(order, from: node) { return result }
@@ -209,7 +208,7 @@ package struct FileSurvey: Sendable {
     /// The result of requesting a job's output.
     package enum Results: Sendable {
         case page(JobOutput.Page)
-        /// A node that should have the output does not have it, for the given reason.
+        /// The output is missing from the node that should have it, for the given reason.
         case missing(String)
         /// No node responded.
         case silence

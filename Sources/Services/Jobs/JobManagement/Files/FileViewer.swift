@@ -24,7 +24,7 @@ final class FileViewer: Sendable {
         /// The cached listings, with the most recently used last.
         var lists: [List] = []
 
-        /// The listings that are in progress or queued.
+        /// The file listings that are queued or being computed.
         var making: Set<ListCommand> = []
 
         /// The reason and time of each failed listing.
@@ -112,7 +112,7 @@ final class FileViewer: Sendable {
         }
     }
 
-    /// The number of bytes hashed at the start of a file and before the end of a split.
+    /// The number of bytes that a fingerprint hashes at the start of the file and at the end of the split.
     private static let comparedBytes = 4_096
 
     /// Returns the fingerprint of a split.
@@ -160,7 +160,7 @@ final class FileViewer: Sendable {
 
     /// Replies with a page of an input's splits, starting at an index.
     ///
-    /// A repeated request gets ``NodeReply/working`` while the listing is in progress.
+    /// While the listing is in progress, the reply to each poll is ``NodeReply/working``.
     func list(_ order: ListCommand, from start: Int, _ give: @escaping @Sendable (NodeReply) -> Void) {
         let (failure, isKnown, isNew) = self.state.withLock { state in
             let failure = state.failures[order]?.reason

@@ -3,8 +3,8 @@ internal import Synchronization
 
 /// The sets of nodes ("sites") that hold a program's input files.
 ///
-/// They are recorded in the log in case a run's manager is lost together with a node that had some of the files. The
-/// next run would otherwise silently find fewer files.
+/// They are recorded in the log in case both the job's manager and a node with some of the files fail. Otherwise the
+/// next run would silently read fewer files.
 final class InputSites: Sendable {
     private struct State {
         var found: Set<Set<ReplicaID>> = []

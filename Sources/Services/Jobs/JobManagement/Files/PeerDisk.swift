@@ -3,7 +3,7 @@ internal import CoreTypes
 internal import Environment
 internal import JobsCore
 
-/// Read-only access to the state of streams on another node's disk.
+/// Read-only access to the stream state on another node's disk.
 struct PeerDisk: ReadOnlyDisk {
     let node: ClusterNode
     let peer: ReplicaID

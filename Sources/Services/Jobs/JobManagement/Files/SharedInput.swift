@@ -6,18 +6,19 @@ internal import WorkerService
 
 /// A check that the nodes of a SQL job see the same input files as its manager.
 ///
-/// The manager derives the plan from its own files, and any worker may read any split. A node with other files under
-/// the same pattern would therefore make the result incomplete or ambiguous.
+/// The manager derives the plan from its own files, and any worker may read any split. A node on which the pattern
+/// matches different files would therefore make the result incomplete or ambiguous.
 struct SharedInput: Sendable {
     let connectors: any ConnectorResolver
     let survey: FileSurvey
     let ownNode: ReplicaID
 
-    /// The advice in all errors about files that exist on only some nodes.
+    /// The hint that is appended to every error about files that exist on only some nodes.
     static let advice =
         "a SQL job needs the same files on every node, so put them on a shared file system or copy them to all nodes"
 
-    /// Returns the nodes that have the manager's files, omitting those that have none of them or do not respond.
+    /// Returns the nodes that have the same files as the manager, omitting nodes that have none of them or do not
+    /// respond.
     ///
     /// - Throws: An error if a node has different files.
     func nodes(reading inputs: [FilePatterns], among candidates: [ReplicaID]) throws(ConnectorError) -> Set<ReplicaID> {

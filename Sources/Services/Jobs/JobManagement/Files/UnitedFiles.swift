@@ -4,7 +4,7 @@ internal import CoreTypes
 /// The union of an input's files across nodes, each of which may have only some of them.
 ///
 /// A path denotes the same file on every node that has it. If two nodes list different sizes for a path, they must be
-/// asked to resolve the difference, because the file may have grown.
+/// queried again, because the file may have grown.
 struct UnitedFiles: Sendable {
     /// A listing that several nodes have in common.
     struct List: Sendable {
@@ -12,9 +12,9 @@ struct UnitedFiles: Sendable {
         let splits: [Split]
     }
 
-    /// A file that some nodes have listed with a smaller size than others.
+    /// A file for which some nodes have reported a smaller size than others.
     struct Doubt: Hashable, Sendable {
-        /// The last split of the larger file.
+        /// The last split of the larger copy of the file.
         let split: Split
         let sides: Sides
     }
@@ -37,9 +37,9 @@ struct UnitedFiles: Sendable {
     private(set) var splits: [Split] = []
     private(set) var doubts: [Doubt] = []
 
-    /// The distinct sets of nodes that have a file.
+    /// The distinct sets of nodes that hold the files.
     ///
-    /// `siteIndices` maps each split to its set.
+    /// `siteIndices` maps each split to the set that holds its file.
     private(set) var sites: [Set<ReplicaID>] = []
     private var siteIndices: [Int] = []
 
@@ -79,19 +79,18 @@ struct UnitedFiles: Sendable {
         }
     }
 
-    /// Returns the index in `sites` of the nodes that have the given split's file.
+    /// Returns the index in `sites` of the node set that holds the given split's file.
     func site(of split: Int) -> Int { self.siteIndices[split] }
 
     /// Returns the splits of all files that are stored on the given set of nodes.
     func splits(of site: Int) -> [Split] { zip(self.splits, self.siteIndices).filter { $1 == site }.map(\.0) }
 
-    /// Records that the given nodes also have the files of a site.
+    /// Adds nodes to the node set at the given index, because they have the same files.
     mutating func add(_ nodes: Set<ReplicaID>, to site: Int) { self.sites[site].formUnion(nodes) }
 
     private static let partPrefix = "part-"
 
-    /// A job output directory whose part files differ between nodes and therefore come from different runs, if there is
-    /// one.
+    /// A job output directory that contains part files from different runs on different nodes, if there is one.
     var dividedOutput: (directory: String, nodes: [ReplicaID])? {
         guard self.sites.count > 1 else { return nil }
         var known: [Substring: Set<ReplicaID>] = [:]
@@ -139,15 +138,15 @@ struct UnitedFiles: Sendable {
     }
 }
 
-/// An assignment of a job's workers to nodes such that its readers together can see all files.
+/// An assignment of a job's workers to nodes that lets every input file be read by at least one worker.
 struct SitePlan: Hashable, Sendable {
     /// The node of each worker, by worker index.
     private(set) var nodes: [ReplicaID] = []
 
-    /// For each worker, the nodes to which it can be moved because they have all the files that its current node has.
+    /// For each worker, the nodes to which it can move without losing access to any of its files.
     private(set) var allowed: [Set<ReplicaID>] = []
 
-    /// For each site, the indices of the workers that can read its files, or nil if all can.
+    /// For each group of co-located files, the indices of the workers that can read them, or nil if all can.
     private(set) var places: [Set<Int>?] = []
 
     /// The number of readers needed so that every file is visible to at least one of them.
@@ -184,8 +183,9 @@ struct SitePlan: Hashable, Sendable {
         }
     }
 
-    /// Returns a small set of nodes that covers all sites, greedily choosing the first node that covers the most
-    /// remaining ones.
+    /// Computes a greedy set cover, which is a small set of nodes that together hold all files.
+    ///
+    /// Each step picks the first node that covers the most remaining sites.
     private static func cover(_ sites: [Set<ReplicaID>], with nodes: [ReplicaID]) -> [ReplicaID] {
         var open = sites
         var chosen: [ReplicaID] = []

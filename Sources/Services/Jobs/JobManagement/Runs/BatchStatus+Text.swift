@@ -12,7 +12,7 @@ extension BatchStatus {
         Self.head + String(decoding: (try? JSONEncoder().encode(self)) ?? Data(), as: UTF8.self)
     }
 
-    /// Parses a batch status, or returns nil if the text is something else.
+    /// Parses a batch status, or returns nil if the text is not a batch status.
     init?(parsing text: String) {
         guard text.hasPrefix(Self.head),
             let status = try? JSONDecoder().decode(Self.self, from: Data(text.utf8.dropFirst(Self.head.utf8.count)))

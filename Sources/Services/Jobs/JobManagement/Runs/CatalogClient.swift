@@ -26,7 +26,7 @@ package struct CatalogClient {
 
     /// Applies a command, calling `isWanted` before each retry.
     ///
-    /// - Returns: The command's result, or nil if it was refused or no leader could be reached, in which case another
+    /// - Returns: The command's result, or nil if it was rejected or no leader could be reached, in which case another
     ///   node is or will soon be the leader.
     func command(_ command: JobCommand, whileWanted isWanted: () -> Bool) -> UInt64? {
         for _ in 0..<Self.tries {
@@ -46,12 +46,12 @@ package struct CatalogClient {
     /// - Returns: The epoch of the run, or nil if no run was started.
     func begin(_ job: JobCatalog.Job, by manager: ReplicaID, whileWanted isWanted: () -> Bool) -> UInt64? {
         guard !job.isCancelRequested else {
-            // The previous manager is gone. Once this command is in the log, any surviving workers of its run cannot
-            // commit.
+            // The previous manager has failed. Once this command is in the log, any surviving workers of its run are
+            // fenced off and cannot commit.
             _ = self.command(.end(job.id, epoch: job.epoch, .cancelled, detail: ""), whileWanted: isWanted)
             return nil
         }
-        // A node that was restarted or cut off may have an outdated catalog.
+        // A node that was restarted or partitioned may have an outdated catalog.
         guard let known = self.read(), known.epoch == job.epoch,
             let epoch = self.command(.begin(job.id), whileWanted: isWanted)
         else { return nil }
@@ -68,7 +68,7 @@ package struct CatalogClient {
 
     /// Ends the job, or suspends it if it is being replaced.
     ///
-    /// If no leader responds, the job gets another run, which ends immediately.
+    /// If no leader responds, the job is restarted, and the new run ends immediately.
     func end(_ ending: RunEnding, epoch: UInt64, whileWanted isWanted: () -> Bool) {
         _ = self.command(.end(self.job, epoch: epoch, ending.state, detail: ending.detail), whileWanted: isWanted)
     }

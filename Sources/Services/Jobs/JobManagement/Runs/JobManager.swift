@@ -54,7 +54,7 @@ package final class JobManager: NodeService {
     ///
     /// The node must already have been started.
     ///
-    /// `openJobsChanged` receives the jobs that have not ended, on the event loop, after every change of the catalog.
+    /// `openJobsChanged` is called on the event loop with the active jobs whenever the catalog changes.
     package init(
         node: ClusterNode,
         id: ReplicaID,
@@ -114,7 +114,7 @@ package final class JobManager: NodeService {
         self.requests.close()
     }
 
-    /// Records that the given runs have no manager, so that other nodes restart the jobs without waiting for failure
+    /// Releases the given runs in the catalog, so that other nodes restart the jobs without waiting for failure
     /// detection.
     private func handOver(_ epochs: [UInt64: UInt64]) {
         let left = Countdown(epochs.count)
@@ -207,7 +207,7 @@ package final class JobManager: NodeService {
         }
     }
 
-    /// Updates the stream placement with the nodes' slots and the streams' current workers.
+    /// Updates the stream placement data with each node's slots and each stream's current workers.
     private func notePlacements() {
         let streams = self.state.withLock { $0.scheduler.streams }.map { ($0.id, $0.workers) }
         let nodes = zip(self.workers.nodes, self.workers.slots).map { node, slots in
@@ -257,7 +257,7 @@ package final class JobManager: NodeService {
         }
         guard let update, update.isNew else { return }
         let request = NodeRequest.keepOnly(update.kept.jobs, through: update.kept.newest)
-        // A node that misses this request gets another after the next change.
+        // A node that misses this request receives another one after the next change.
         for target in nodes {
             self.node.post { $0.ask(request.bytes, of: target, .jobs, milliseconds: Self.repeatMilliseconds) { _ in } }
         }

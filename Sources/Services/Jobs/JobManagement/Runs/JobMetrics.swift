@@ -3,7 +3,7 @@ internal import JobsCore
 
 /// Prometheus metrics for the jobs that a node manages.
 extension NodeMetrics {
-    /// Adds the metrics of `jobs`, and of the `runs` that this node manages itself.
+    /// Adds the metrics for `jobs` and for the locally managed `runs`.
     mutating func add(_ jobs: [JobCatalog.Job], _ runs: [(id: UInt64, progress: JobProgressReport?)]) {
         let states = Dictionary(grouping: jobs) { "\($0.state)" }.sorted { $0.key < $1.key }
         self.add(

@@ -3,7 +3,7 @@ internal import JobPlan
 package import JobsCore
 
 extension JobSubmission {
-    /// The name suffixes of connector properties that hold a secret even though the name does not suggest it.
+    /// The name suffixes of connector properties that hold secrets but lack a typical secret name.
     private static let secretSuffixes = [".key.pem", ".oauthbearer.config"]
 
     /// The submitted parameters that may be displayed, and the names of the parameters whose values are secret.

@@ -9,8 +9,9 @@ internal import Telemetry
 
 /// One run of a program that has streams and also uses actors, data or other services of the nodes.
 ///
-/// This node evaluates the top level, and a worker process runs the streams that the top level submits. Both parts share one
-/// epoch, and the job ends when both have ended. See `docs/decisions/0088-the-manager-evaluates-a-mixed-program.md`.
+/// This node evaluates the top-level code, and a worker process runs the streams that this code submits. Both parts
+/// share one epoch, and the job ends when both have ended. See
+/// `docs/decisions/0088-the-manager-evaluates-a-mixed-program.md`.
 final class MixedProgramRun: ManagedRun {
     private struct State {
         var epoch: UInt64?
@@ -100,14 +101,14 @@ final class MixedProgramRun: ManagedRun {
         self.delegated.endAll(with: ending.flatMap { ProgramResult(json: $0.detail) })
     }
 
-    /// Combines the outcome of the top level with the outcome of the streams.
+    /// Combines the outcome of the program's top-level code with the outcome of its streams.
     private func ending(_ state: JobCatalog.Job.State, _ report: ProgramReport, _ failure: String?) -> RunEnding {
         let (streams, isCancelled) = self.state.withLock { ($0.streamEnding, $0.isCancelled) }
         let result = streams.flatMap { ProgramResult(json: $0.detail) }
         for line in result?.lines ?? [] { report.printLine(Array(line.utf8)) }
         if streams?.state == .failed { return RunEnding(.failed, report, failure: result?.failure) }
         guard isCancelled else { return RunEnding(state, report, failure: failure) }
-        // The catalog infers from a missing result that the worker may still hold its sinks.
+        // A missing result tells the catalog that the worker may still have its sinks open.
         return result == nil ? RunEnding(state: .cancelled, detail: "") : RunEnding(.cancelled, report, failure: nil)
     }
 }

@@ -11,7 +11,7 @@ internal import SecureChannels
 internal import Synchronization
 internal import Telemetry
 
-/// One run of a job that this node manages.
+/// One run of a locally managed job.
 protocol ManagedRun: Sendable {
     /// Executes the run and returns when it has ended.
     ///
@@ -33,7 +33,7 @@ protocol ManagedRun: Sendable {
     /// The groups of nodes that hold the input files, for files that are not available on every node.
     var sites: [[ReplicaID]] { get }
 
-    /// The progress of the run, or nil if there is nothing to add to the catalog's information.
+    /// The run's progress, or nil if the job catalog already has all available information.
     var progress: JobProgressReport? { get }
 }
 
@@ -45,7 +45,7 @@ extension ManagedRun {
 final class ProgramRun: ManagedRun {
     private enum End {
         case asked
-        /// Another node takes over the job.
+        /// The run was abandoned because another node is taking over the job.
         case abandoned
     }
 
@@ -57,13 +57,13 @@ final class ProgramRun: ManagedRun {
         var epoch: UInt64?
         var workerCount: Int?
 
-        /// The failure that the run is about to retry.
+        /// The error that caused the upcoming retry.
         var problem: String?
 
-        /// Whether the top level registers actors or services.
+        /// Whether the program's top-level code registers actors or services.
         var registersActors = false
 
-        /// The time at which the actors and services were first found to be registered.
+        /// The time when the program's actors and services were first seen to be registered.
         var registeredAt: Duration?
     }
 
@@ -80,7 +80,7 @@ final class ProgramRun: ManagedRun {
     /// The delegate that runs the program's streams, or nil if the program has none.
     private let streams: DelegatedStreams?
 
-    /// Whether this run must confirm a handover.
+    /// Whether this run replaces another job and must confirm the handover once it has started.
     ///
     /// If the program has streams, they confirm it instead.
     private let isOnTrial: Bool
@@ -143,7 +143,7 @@ final class ProgramRun: ManagedRun {
 
     /// Returns whether the program has started.
     ///
-    /// It has started if its top level has been evaluated, or is still running ``trialTimeout`` after registering its
+    /// It has started if its top-level code has finished, or is still running ``trialTimeout`` after registering its
     /// actors.
     private func hasStarted(_ report: ProgramReport) -> Bool {
         let (now, isDeployed) = (self.clock.now, report.isDeployed)
@@ -154,7 +154,7 @@ final class ProgramRun: ManagedRun {
         return report.isEvaluated || registeredAt.map { now - $0 > Self.trialTimeout } == true
     }
 
-    /// Descriptions of the top level's current activities, other than running jobs.
+    /// Descriptions of what the program's top-level code is currently doing, apart from running jobs.
     var activities: [String] {
         let (report, problem) = self.state.withLock { ($0.report, $0.problem) }
         return [report?.actorActivity, problem.map { "its top-level code is being retried: \($0)" }].compactMap(\.self)
@@ -171,7 +171,7 @@ final class ProgramRun: ManagedRun {
 
     // MARK: Running
 
-    /// A function that derives the outcome of the job from the outcome of the top level.
+    /// A function that derives the job's outcome from the outcome of the program's top-level code.
     typealias Conclusion = (JobCatalog.Job.State, ProgramReport, _ failure: String?) -> RunEnding
 
     func run() {
@@ -200,7 +200,8 @@ final class ProgramRun: ManagedRun {
         span.end(failure: self.run(epoch, under: span, conclude))
     }
 
-    /// The length of the trial period for a top level that keeps running after it has started its services.
+    /// How long top-level code that keeps running after starting its services must survive before the program counts as
+    /// started.
     private static let trialTimeout = Duration.seconds(5)
     private static let trialPollMilliseconds: Int64 = 20
 
@@ -243,7 +244,7 @@ final class ProgramRun: ManagedRun {
         }
         var retryPolicy = TakeoverRetryPolicy(isTakenOver: self.job.runCount > 0)
         while true {
-            // Read the outputs from the log again: an earlier run may have been allowed to write until this one
+            // Reread the outputs from the log, because an earlier run may have been allowed to write until this one
             // started.
             attempt.ownOutputs = Set(self.catalog.read()?.outputs ?? [])
             let startedAt = self.clock.now
@@ -364,7 +365,7 @@ final class ProgramRun: ManagedRun {
         )
     }
 
-    /// Creates a launcher for the nodes that have the same input files as this one.
+    /// Creates a worker launcher that uses only nodes with the same input files as this one.
     private func makeWorkers(
         on needs: NodeNeeds,
         count: Int,
@@ -380,7 +381,8 @@ final class ProgramRun: ManagedRun {
             throw ConnectorError(.user, retry: .never, message)
         }
         var needs = needs
-        // Files that all nodes see may be on a shared file system, which nodes that join later also see.
+        // Files that are visible on all nodes may be on a shared file system, so nodes that join later may see them
+        // too.
         if seeing.count < candidates.count { needs.seeing = seeing }
         return self.makeWorkers(on: needs, count: count, readerCount: count)
     }

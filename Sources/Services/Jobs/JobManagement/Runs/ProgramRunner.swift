@@ -16,7 +16,8 @@ package protocol ProgramRunner: Sendable {
     func content(of submission: JobSubmission) -> SlotQueue.Content
     func definesStream(_ submission: JobSubmission) -> Bool
 
-    /// Whether the top level must be evaluated on a node, because it uses services that worker processes lack.
+    /// Returns whether the program's top-level code must be evaluated on a node, because it uses services that worker
+    /// processes lack.
     func usesNodeServices(_ submission: JobSubmission) -> Bool
 
     /// Evaluates a program's definitions and returns the files that they refer to.
@@ -32,7 +33,7 @@ package protocol ProgramRunner: Sendable {
         observer: any RunObserver
     ) -> any RunnableProgram
 
-    /// Prepares one run of the statements of a SQL job.
+    /// Prepares one run of a SQL job's statements.
     func prepareQueries(
         _ attempt: ProgramAttempt,
         connectors: any ConnectorResolver,
@@ -53,7 +54,7 @@ package struct ProgramAttempt: Sendable {
     package let workerCount: Int
     package let cluster: ClusterRunOptions
 
-    /// A function that returns a launcher for the nodes that have the same input files as this one.
+    /// A function that returns a worker launcher restricted to nodes with the same input files as this one.
     ///
     /// It throws an error if a node has different files. SQL jobs use it, because any worker may read any split.
     package let sharedInputLauncher: @Sendable ([FilePatterns]) throws(ConnectorError) -> any WorkerLauncher
@@ -65,7 +66,7 @@ package struct ProgramAttempt: Sendable {
 
 /// The files that a program reads and writes, as far as they are known before it runs.
 package struct ProgramFiles {
-    /// The input patterns that no job of the program writes to.
+    /// The input patterns, excluding files that the program's own jobs write.
     ///
     /// Each pattern has its own entry, because different patterns may match on different nodes.
     package let inputs: [FilePatterns]

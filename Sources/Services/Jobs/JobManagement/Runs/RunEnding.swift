@@ -5,7 +5,7 @@ internal import JobsCore
 struct RunEnding: Sendable {
     let state: JobCatalog.Job.State
 
-    /// The ``ProgramResult`` encoded as JSON, or an empty string if the program was lost before it could report a
+    /// The ``ProgramResult`` encoded as JSON, or an empty string if the program's process died before it could report a
     /// result.
     let detail: String
 }

@@ -48,7 +48,7 @@ final class RunPlacements: Sendable {
         let command = JobCommand.place(job, epoch: epoch, place.nodes, sites: place.sites)
         self.node.post { node in
             node.call(.command(command.encoded), group: JobCatalog.group) { result in
-                // A failed proposal is repeated on the next call.
+                // A failed proposal is retried on the next call.
                 guard case .success = result else { return }
                 self.logged.withLock { $0[epoch] = place }
             }

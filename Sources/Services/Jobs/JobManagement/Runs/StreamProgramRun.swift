@@ -10,9 +10,10 @@ internal import WorkerService
 
 /// A run of a streaming program in the cluster.
 ///
-/// It keeps the program running by performing the effects that ``StreamSupervisor`` emits.
+/// It keeps the program running by carrying out the decisions of ``StreamSupervisor``.
 ///
-/// Isolation: a dedicated thread steps the core and performs its effects. Other threads enqueue inputs for it.
+/// Isolation: a dedicated thread drives the supervisor's state machine and performs its effects. Other threads enqueue
+/// inputs for it.
 final class StreamProgramRun: ManagedRun {
     private struct State {
         var inputs: [StreamSupervisor.Input] = []
@@ -22,7 +23,7 @@ final class StreamProgramRun: ManagedRun {
         var workerCount: Int?
         var streams: [String] = []
 
-        /// Whether the current worker has reported a stream.
+        /// Whether the current worker has reported the status of any stream.
         var hasReportedStreams = false
 
         /// The checkpoints whose log proposals failed and must be retried.
@@ -30,7 +31,7 @@ final class StreamProgramRun: ManagedRun {
 
         /// Whether the job replaces another job and the handover has not been confirmed.
         ///
-        /// `unreadReport` is the latest progress report that has not been evaluated for the handover yet.
+        /// `unreadReport` is the latest progress report that has not yet been checked for confirming the handover.
         var isOnTrial: Bool
         var unreadReport: [String]?
 
@@ -39,11 +40,11 @@ final class StreamProgramRun: ManagedRun {
         /// `requested` holds the additional workers of its streams, keyed by the numbers that the program assigned.
         var home: ReplicaID?
 
-        /// The requirements for the nodes on which the workers may run.
+        /// The placement constraints for the workers.
         var needs: NodeNeeds
         var requested: [UInt64: any LaunchedWorker] = [:]
 
-        /// The open spans of the process that runs the program.
+        /// The unfinished trace spans of the process that runs the program.
         var spans = OpenSpans()
     }
 
@@ -56,7 +57,8 @@ final class StreamProgramRun: ManagedRun {
     private let traces: NodeTraces
     private let copies: CheckpointCopies
 
-    /// The streams submitted by a top level that runs on this node, or nil if the worker evaluates the top level.
+    /// The streams submitted by top-level code that runs on this node, or nil if the worker evaluates the top-level
+    /// code.
     private let delegated: DelegatedStreams?
     private let clock = SystemMonotonicClock()
     private let state: Mutex<State>
@@ -126,7 +128,7 @@ final class StreamProgramRun: ManagedRun {
         var supervisor: StreamSupervisor
         var nodes: [ReplicaID] = []
 
-        /// The nodes that have the program's labels.
+        /// The nodes that have the labels that the program requires.
         ///
         /// `places` lists the nodes on which the program may run.
         var labelled: [ReplicaID] = []
@@ -135,7 +137,7 @@ final class StreamProgramRun: ManagedRun {
         /// The time of the next query to nodes that have not reported which files they can see.
         var nextSurveyAt: Duration?
 
-        /// The inputs of the streams that may differ between nodes.
+        /// The stream inputs whose files may differ between nodes.
         let inputs: [FilePatterns]
         var worker: (any LaunchedWorker)?
         var listener: ProgramListener?
@@ -152,7 +154,7 @@ final class StreamProgramRun: ManagedRun {
         var sent: [StreamRequest]?
     }
 
-    /// The environment variable that overrides how long a stream stays on a node before it may be moved.
+    /// The environment variable that overrides the minimum time that a stream stays on a node before it may be moved.
     private static let stayVariable = "WEIR_STREAM_STAY_SECONDS"
 
     private static func supervision(_ policy: RestartPolicy) -> StreamSupervisor.Configuration {
@@ -308,7 +310,7 @@ final class StreamProgramRun: ManagedRun {
 
     // MARK: Replacing another job
 
-    /// Confirms the handover if the streams run, and fails the worker if one of them has failed.
+    /// Confirms the handover if the streams are running, or fails the worker if one of them has failed.
     private func judge(_ report: [String], _ runState: inout RunState) {
         guard runState.trial != nil else { return }
         let statuses = report.compactMap { StreamStatus(parsing: $0) }
@@ -458,7 +460,7 @@ final class StreamProgramRun: ManagedRun {
         self.state.withLock { $0.requested[number] = requested }
     }
 
-    /// Ends all additional workers, because the process that requested them has exited.
+    /// Terminates all additional workers, because the process that requested them has exited.
     private func dismissAll() {
         let requested = self.state.withLock { state in
             defer { state.requested = [:] }

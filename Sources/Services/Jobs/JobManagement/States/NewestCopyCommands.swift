@@ -2,7 +2,8 @@ internal import JobsCore
 
 /// A filter that detects superseded copy commands.
 ///
-/// Without it, a command from a paused manager or a delayed message could remove what a newer command has copied.
+/// Without it, a command from a paused manager or a delayed message could delete the files that a newer command has
+/// copied.
 struct NewestCopyCommands {
     var epoch: UInt64
     var streams: [String: UInt64] = [:]

@@ -5,7 +5,8 @@ internal import Platform
 internal import Storage
 internal import Synchronization
 
-/// A copier that exports the state of a job's streams to a directory on this node that the cluster does not manage.
+/// A service that exports a job's stream state as a savepoint, to a directory on this node that the cluster does not
+/// manage.
 ///
 /// Isolation: any thread. A dedicated thread makes the copies one at a time.
 final class SavepointCopier: Sendable {
@@ -59,7 +60,9 @@ final class SavepointCopier: Sendable {
         return .working
     }
 
-    /// Copies the checkpoints of all of a job's streams, or of none if an error occurs.
+    /// Copies the checkpoints of all of a job's streams.
+    ///
+    /// If an error occurs, none are copied.
     ///
     /// `draft` must be a unique name, because other nodes may write to the same directory.
     private func copyStreams(

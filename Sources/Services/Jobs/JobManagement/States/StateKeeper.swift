@@ -19,7 +19,7 @@ final class StateKeeper: Sendable {
     }
 
     private struct State {
-        /// The cached replies to copy commands, which managers repeat several times a second.
+        /// The cached replies to copy commands, which managers resend several times a second.
         var copies = RememberedReplies<CopyKey>(limit: 1_024)
 
         /// The latest copy commands that this node has received, by job.
@@ -147,7 +147,7 @@ final class StateKeeper: Sendable {
     private func carryOut(_ order: StreamSupervisor.CopyCommand, job: UInt64, isFree: () -> Bool) -> NodeReply {
         let folder = "\(self.directory)/\(Self.folder(of: job))"
         do {
-            // A node that receives a copy does not run the job's current worker, so any worker here belongs to an
+            // A node that receives a copy does not run the job's current worker, so any local worker belongs to an
             // earlier run.
             let pause = Wakeup()
             for _ in 0..<Self.endTimeout / 20 where !isFree() { pause.wait(milliseconds: 20) }
@@ -185,7 +185,7 @@ final class StateKeeper: Sendable {
             "no node has checkpoint \(checkpoint.number) of \(checkpoint.stream) any more"
         )
         let source = "\(Self.folder(of: checkpoint.job))/\(checkpoint.stream)"
-        // Prefer a local copy that another job has left.
+        // Prefer a local copy left behind by another job.
         for holder in checkpoint.holders.sorted(by: { own, _ in own == self.id }) {
             let isHere = holder == self.id
             guard !isHere || checkpoint.job != job else { continue }
@@ -205,7 +205,7 @@ final class StateKeeper: Sendable {
 
     // MARK: Removing
 
-    /// Removes the state of all jobs up to `newest` that are not listed in `jobs`.
+    /// Removes the state of all jobs with IDs up to `newest`, except those listed in `jobs`.
     func keepOnly(_ jobs: [UInt64], through newest: UInt64) {
         let kept = Set(jobs)
         self.state.withLock { state in

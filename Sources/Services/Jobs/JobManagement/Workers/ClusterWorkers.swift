@@ -8,7 +8,7 @@ internal import SecureChannels
 internal import Synchronization
 internal import WorkerService
 
-/// The worker processes of a cluster, as seen from one node.
+/// One node's view of the cluster's worker processes.
 ///
 /// It starts workers on any node for locally managed jobs, and starts workers on this node for remote managers.
 final class ClusterWorkers: Sendable {
@@ -45,10 +45,10 @@ final class ClusterWorkers: Sendable {
     }
 
     private struct CommandedWorker {
-        /// The command that starts the process or, after cancellation, ends it.
+        /// The command that starts the process or, after cancellation, terminates it.
         var order: WorkerProcessCommand
 
-        /// The requirements for the nodes on which the worker may run.
+        /// The placement constraints for the worker.
         var needs: NodeNeeds
 
         /// The worker's node, or nil until a suitable node is up.
@@ -113,7 +113,7 @@ final class ClusterWorkers: Sendable {
         }
     }
 
-    /// Returns the number of workers granted to a job that requests `wanted`.
+    /// Returns how many workers a job is granted if it requests `wanted` workers.
     ///
     /// Nodes that have not reported their slot count are assumed to have the default.
     func count(wanted: Int, on needs: NodeNeeds) -> Int {
@@ -128,9 +128,9 @@ final class ClusterWorkers: Sendable {
 
     var knowsAllSlots: Bool { self.state.withLock { state in state.nodes.allSatisfy { state.slots[$0.id] != nil } } }
 
-    /// Whether workers on a node report their spans.
+    /// Returns whether a node's workers report trace spans.
     ///
-    /// Workers of older versions do not.
+    /// Workers that run older versions do not.
     func knowsTraces(_ node: ReplicaID) -> Bool { self.state.withLock { $0.slots[node].flatMap(\.self) != nil } }
 
     /// Requests the slot count of every node, since it may change when a node restarts.
@@ -158,7 +158,7 @@ final class ClusterWorkers: Sendable {
     /// The number of worker processes on this node.
     var runningCount: Int { self.state.withLock { $0.running.count } }
 
-    /// Updates the list of nodes that are up, and treats the workers on all other nodes as ended.
+    /// Updates the list of nodes that are up, and treats the workers on all other nodes as terminated.
     func present(_ nodes: [WorkerNode]) {
         let lost = self.state.withLock { state in
             state.nodes = nodes
@@ -333,7 +333,7 @@ final class ClusterWorkers: Sendable {
         } else if isOrdered {
             self.resendCommands(only: number)
         } else if let target {
-            // The worker was considered lost with its node, but that node may still be running.
+            // The worker was presumed lost with its node, but that node may still be running.
             var order = WorkerProcessCommand(number: number)
             order.isEnd = true
             self.node.post { [order] in $0.notify(.order(order), to: target) }
@@ -356,7 +356,7 @@ final class ClusterWorkers: Sendable {
         self.state.withLock { $0.commands.append((order, manager)) }
     }
 
-    /// Executes the queued commands, which start and end processes.
+    /// Executes the queued commands, which start and terminate processes.
     func executeCommands() {
         let commands = self.state.withLock { state in
             defer { state.commands = [] }
@@ -439,7 +439,7 @@ final class ClusterWorkers: Sendable {
         self.wakeup.signal()
     }
 
-    /// Ends the workers on this node, and waits until they have exited and their files are removed.
+    /// Terminates the workers on this node, and waits until they have exited and their files are removed.
     func endAll() {
         let running = self.state.withLock { state in
             state.isStopping = true
@@ -451,7 +451,7 @@ final class ClusterWorkers: Sendable {
         }
     }
 
-    /// The maximum number of polls for workers to exit, five seconds in total.
+    /// The maximum number of polls while waiting for workers to exit, which amounts to five seconds.
     ///
     /// This bounds the wait for a worker that hangs in disk I/O.
     private static let endPollCount = 50

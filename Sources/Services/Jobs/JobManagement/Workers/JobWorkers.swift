@@ -77,8 +77,7 @@ final class JobWorkers: WorkerLauncher {
     /// Restricts the workers to nodes that have input to read.
     ///
     /// `survey` asks nodes that join later whether they can see all of the input. Returns the shortfall if there are
-    /// too few
-    /// workers to cover all of the input, and nil otherwise.
+    /// too few workers to cover all of the input, or nil if there are enough.
     func keep(to input: UnitedFiles, _ survey: @escaping Survey) -> Shortage? {
         guard !input.sites.isEmpty else { return nil }
         let plan = SitePlan(
@@ -97,7 +96,7 @@ final class JobWorkers: WorkerLauncher {
         return nil
     }
 
-    /// A shortage of workers that read input.
+    /// A shortfall in the number of workers needed to read all of the input.
     struct Shortage {
         let neededCount: Int
 
@@ -113,7 +112,7 @@ final class JobWorkers: WorkerLauncher {
         }
     }
 
-    /// Returns the nodes that see the file of a split, or nil until the input has been listed.
+    /// Returns the nodes that can access a split's file, or nil until the input has been listed.
     func nodes(seeing split: SplitID) -> Set<ReplicaID>? {
         self.state.withLock { $0.input.map { $0.sites[$0.site(of: split.rawValue)] } }
     }

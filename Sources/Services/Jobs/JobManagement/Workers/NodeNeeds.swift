@@ -2,7 +2,7 @@ internal import ClusterCore
 internal import ClusterService
 internal import CoreTypes
 
-/// The requirements for the nodes on which the workers of a job may run.
+/// The placement constraints that determine which nodes may run a job's workers.
 struct NodeNeeds: Hashable, Sendable {
     var labels = NodeLabels()
 

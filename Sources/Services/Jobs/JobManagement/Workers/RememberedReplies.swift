@@ -1,4 +1,4 @@
-/// A cache of the replies to commands that may be repeated, because the sender polls until a command has completed.
+/// A reply cache for commands that the sender resends until they have completed.
 struct RememberedReplies<Key: Hashable & Sendable>: Sendable {
     private var replies: [Key: NodeReply] = [:]
 

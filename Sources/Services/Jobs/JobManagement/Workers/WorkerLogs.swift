@@ -19,7 +19,7 @@ package final class WorkerLogs: Sendable {
     /// The buffer grows to twice this size before the older half is dropped.
     static let bytesLimit = 256 << 10
 
-    /// The number of jobs whose output is retained.
+    /// The maximum number of jobs whose output is retained in memory.
     ///
     /// The output of other jobs remains only in the node's log.
     static let jobsLimit = 64

@@ -4,12 +4,12 @@ internal import CoreTypes
 internal import JobsCore
 internal import Platform
 
-/// A command from a job's manager to a node to start or end a worker process.
+/// A command from a job's manager to a node to start or terminate a worker process.
 struct WorkerProcessCommand: Hashable, Sendable {
-    /// The number by which the two nodes identify the worker.
+    /// The worker ID that the manager and the hosting node share.
     var number: UInt64
 
-    /// Whether the command ends the worker instead of starting it.
+    /// Whether the command terminates the worker instead of starting it.
     var isEnd = false
 
     /// The worker's index within its job.
@@ -64,7 +64,7 @@ enum WorkerMessage: Hashable, Sendable {
                 ($0.number, $0.isRunning, $0.end) = (number, end == nil, end?.wireText ?? "")
             }
         }
-        // Only messages with required fields can fail.
+        // Serialisation can fail only for messages with required fields.
         return message.serializedBytes()
     }
 }

@@ -9,7 +9,7 @@ internal import QueryPlan
 internal import WireFormat
 package import WorkerService
 
-/// The connectors of a program, as a batch dataflow uses them.
+/// The interface through which a batch dataflow uses a program's connectors.
 package protocol DataflowConnectors {
     func makeSource(_ call: ConnectorCall) throws(ConnectorError) -> any Source
     func makeSink(_ call: ConnectorCall) throws(ConnectorError) -> any Sink
@@ -24,10 +24,12 @@ package struct DataflowEnvironment {
     let parameters: [String: String]
     let resources: PlannedQuery.Resources
 
-    /// The function that receives warnings about the input.
+    /// The callback that receives warnings about the input.
     package var note: @Sendable (String) -> Void = { _ in }
 
-    /// Creates an environment with the parameters and resources of a description, whose memory is that of one process.
+    /// Creates an environment from the parameters and resources in a job description.
+    ///
+    /// The description's memory limit applies to one process.
     package init(
         program: SourceFile,
         connectors: any DataflowConnectors,
@@ -67,17 +69,17 @@ package struct DataflowEnvironment {
     }
 }
 
-/// The observations that the plan of a dataflow depends on, which the manager sends to its workers.
+/// The input statistics that a dataflow's plan depends on, which the manager sends to its workers.
 struct DataflowFacts {
     let nowMicroseconds: Int64
 
-    /// The estimated number of records of each source.
+    /// The estimated record count of each source.
     var estimatedRows: [String: Int64] = [:]
 
-    /// The digest of the manager's plan, or an empty string before it has planned.
+    /// The digest of the manager's plan, or an empty string before planning.
     var digest = ""
 
-    /// The size that is assumed for a source that is not a set of existing files.
+    /// The default size estimate for a source that is not a set of existing files.
     private static let unknownBytes: Int64 = 100 << 20
 
     init() { self.nowMicroseconds = SystemWallClock().millisecondsSince1970 * 1_000 }
@@ -85,7 +87,8 @@ struct DataflowFacts {
     init(_ definition: DataflowDefinition, _ environment: DataflowEnvironment) throws(QueryError) {
         self.init()
         for source in definition.sources {
-            // Listing another kind of source may consume it or contact a server. Missing files fail the job later.
+            // Listing any other kind of source might consume it or contact a server. Missing files are reported later,
+            // when the job runs.
             let files = source.call.name == "distributed-files" ? try environment.source(source.call) : nil
             let splits = try? files?.enumerateSplits(framing: RecordTable.lines, targetBytes: RecordTable.splitBytes)
             let bytes = splits?.reduce(0) { $0 + max($1.weightBytes, 0) } ?? 0

@@ -101,7 +101,7 @@ extension DataflowLowering {
         at range: SourceRange
     ) throws(QueryError) -> Records {
         let whole = RecordValue.whole(at: records.range)
-        // Without any key, an aggregate has a row even if it has no input.
+        // An aggregate without grouping keys produces a row even for empty input.
         guard key?.values.isEmpty != true else { return try self.sort(records, by: [], count: 1, at: range) }
         let keys = (key?.values ?? [whole]).map { RecordOutput($0, .key, for: "distinct") }
         let plan = try self.plan(records, keys + [RecordOutput(whole, key == nil ? .value : .ranked, for: "distinct")])
@@ -162,12 +162,12 @@ extension DataflowLowering {
     }
 }
 
-/// The SQL aggregates that compute one aggregate of a `group-by`.
+/// The SQL aggregate functions that implement one `group-by` aggregate.
 private struct GroupMethod {
     let name: String
     let output: RecordOutput?
 
-    /// The functions, each of which is applied to every column of the output.
+    /// The aggregate functions, each of which is applied to every column of the output.
     let functions: [String]
     let isDistinct: Bool
     let decoding: ValueDecoding

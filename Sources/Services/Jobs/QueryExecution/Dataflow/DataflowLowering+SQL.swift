@@ -5,20 +5,23 @@ internal import QueryPlan
 internal import SQLBinder
 internal import SQLSyntax
 
-/// The positions of the queries in a program.
+/// A source map for the SQL queries embedded in a program.
 ///
-/// Each query is parsed at its own offset after the end of the program, so that one range can refer to either.
+/// Each query is parsed at its own virtual offset past the end of the program, so that a source range can refer to
+/// either the program or a query.
 struct EmbeddedQueries: Sendable {
     private var entries: [(offset: Int, text: [UInt8], literal: SourceRange)] = []
 
-    /// Records a query, and returns its text padded with leading spaces so that it starts at its offset.
+    /// Registers a query and returns its text, padded with leading spaces so that it starts at its virtual offset.
     mutating func add(_ query: DataflowDefinition.Query, in program: SourceFile) -> [UInt8] {
         let offset = (self.entries.last.map { $0.offset + $0.text.count } ?? program.bytes.count) + 1
         self.entries.append((offset, Array(query.text.utf8), query.range))
         return [UInt8](repeating: UInt8(ascii: " "), count: offset) + query.text.utf8
     }
 
-    /// Returns the part of the program that a range refers to, which is the whole expression for a computed query.
+    /// Maps a range back to the program's source.
+    ///
+    /// For a query that is computed at run time, the result is the whole expression.
     func place(of range: Range<Int>, in program: SourceFile) -> SourceRange {
         guard let entry = self.entries.last(where: { $0.offset <= range.lowerBound }) else {
             return SourceRange(start: range.lowerBound, end: range.upperBound)
@@ -31,14 +34,14 @@ struct EmbeddedQueries: Sendable {
             positions.append(position)
             position += program.bytes[position] == backslash ? 2 : 1
         }
-        // An escape of several bytes makes the positions unreliable.
+        // Multi-byte escape sequences make the position mapping unreliable.
         guard positions.count == entry.text.count + 1 else { return literal }
         let bounds = [range.lowerBound, range.upperBound].map { positions[min($0 - entry.offset, entry.text.count)] }
         return SourceRange(start: bounds[0], end: bounds[1])
     }
 }
 
-/// A resolver that refuses files, which a dataflow reads only through its sources.
+/// A table resolver that rejects file references, because a dataflow reads files only through its sources.
 private struct NoFiles: TableResolver {
     func table(_ reference: TableReference) throws(QueryError) -> any Table {
         let help = "read it with (source NAME …), and make it a table with (flow NAME SOURCE (columns …))"

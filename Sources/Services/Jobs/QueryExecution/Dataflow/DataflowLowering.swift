@@ -13,9 +13,9 @@ internal import WorkerService
 final class DataflowLowering {
     typealias Plan = QueryPlan.LogicalPlan
 
-    /// A set of records, described by its origin and by the steps that have not been compiled yet.
+    /// A set of records, represented by its origin and the pending steps that have not been compiled yet.
     ///
-    /// The steps are compiled together with the keys of the next operator, so that a record is decoded once for both.
+    /// The steps are fused with the next operator's key extraction, so that each record is decoded only once.
     struct Records {
         enum Origin {
             case source(DataflowDefinition.Source)
@@ -27,7 +27,7 @@ final class DataflowLowering {
         let origin: Origin
         var chain = RecordChain()
 
-        /// The clause to which errors without a position of their own refer.
+        /// The source range to report for errors that have no position of their own.
         var range: SourceRange
 
         init(_ origin: Origin, at range: SourceRange) {
@@ -35,16 +35,16 @@ final class DataflowLowering {
             self.range = range
         }
 
-        /// Creates the records of a plan whose only column holds them.
+        /// Creates a record set from a plan whose single column contains the encoded records.
         init(_ plan: Plan, at range: SourceRange) { self.init(.rows(plan, .single(.value)), at: range) }
     }
 
-    /// The rows of one sink.
+    /// The root of the plan that produces one sink's rows.
     struct Root {
         let plan: Plan
         let call: ConnectorCall
 
-        /// The format of the records, or nil if the rows are finished lines of JSON.
+        /// The record format, or nil if the rows are already formatted as JSON lines.
         let format: RecordFormat?
     }
 
@@ -55,11 +55,11 @@ final class DataflowLowering {
     let identifiers = PlanIdentifiers()
     private(set) var roots: [Root] = []
 
-    /// The flows that end in `columns`, by name.
+    /// The flows that end in a `columns` step, by name.
     var tables: [String: (plan: SharedPlan, fields: [Field])] = [:]
     var queries = EmbeddedQueries()
 
-    /// Whether the functions that run as part of a scan always give the same results.
+    /// Whether the functions that run as part of a scan are deterministic.
     private(set) var areScansRepeatable = true
     private var named: [String: () -> Records] = [:]
     private var deadLetters: [Plan] = []
@@ -67,7 +67,7 @@ final class DataflowLowering {
     /// The flows in which the unmatched records of an outer join may lack fields.
     private var incompleteFlows: Set<String> = []
 
-    /// The number of steps after which a chain is compiled, which limits the depth of its function.
+    /// The maximum number of steps that are fused into one function, which limits that function's nesting depth.
     private static let chainLimit = 64
 
     init(_ definition: DataflowDefinition, _ environment: DataflowEnvironment, facts: DataflowFacts) {
@@ -125,7 +125,7 @@ final class DataflowLowering {
         guard isIncomplete, case .csv = format else {
             return self.roots.append(Root(plan: try self.encoded(records), call: call, format: format))
         }
-        // Each part file must have all columns starting with its first line, so the field names are collected first.
+        // Every part file needs the full set of columns from its first line on, so collect the field names first.
         let make = try self.sharing(records, as: "records for CSV")
         let plan = try self.encoded(make()).joined(.left, self.fieldNames(of: make()), on: .always)
         self.roots.append(Root(plan: plan, call: call, format: format))
@@ -138,7 +138,7 @@ final class DataflowLowering {
         self.named[name] = readers.count { $0 == name } > 1 ? try self.sharing(records, as: name) : { records }
     }
 
-    /// Returns a function that refers to records which are computed once.
+    /// Returns a function that creates references to a shared record set, which is computed only once.
     private func sharing(_ records: Records, as name: String) throws(QueryError) -> () -> Records {
         let shared = self.identifiers.makeShared(name, try self.encoded(records), isMaterialised: true)
         return { Records(self.reference(to: shared), at: records.range) }
@@ -216,7 +216,7 @@ final class DataflowLowering {
 
     // MARK: Compiling
 
-    /// Returns a plan whose only column holds the records.
+    /// Returns a plan whose single column contains the encoded records.
     func encoded(_ records: Records) throws(QueryError) -> Plan {
         if case .rows(let plan, .single(.value)) = records.origin, records.chain.count == 0 { return plan }
         return try self.plan(records, [self.whole(records)])
@@ -224,7 +224,7 @@ final class DataflowLowering {
 
     func whole(_ records: Records) -> RecordOutput { RecordOutput(.whole(at: records.range), .value, for: "a flow") }
 
-    /// Returns a plan that runs the pending steps, and has the columns of the given outputs.
+    /// Returns a plan that runs the pending steps and produces the columns for the given outputs.
     func plan(_ records: Records, _ outputs: [RecordOutput]) throws(QueryError) -> Plan {
         var function: Closure {
             let values = outputs.map(\.value)
@@ -341,7 +341,7 @@ extension DataflowDefinition.Operation {
 extension QueryError {
     init(_ problem: Diagnostic) { self.init(problem.code, problem.message, help: problem.help, in: problem.range) }
 
-    /// Creates an error at a range of a program.
+    /// Creates an error at a source range in a program.
     init(_ code: String, _ message: String, help: String = "", in range: SourceRange) {
         self.init(code, message, help: help, at: range.start..<range.end)
     }

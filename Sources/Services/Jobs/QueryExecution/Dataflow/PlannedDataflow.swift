@@ -10,16 +10,16 @@ internal import Storage
 internal import WireFormat
 package import WorkerService
 
-/// A batch dataflow that has been planned as the stages of a query.
+/// A batch dataflow that has been planned as query stages.
 package struct PlannedDataflow {
     private let name: String
     private var query: PlannedQuery
     private let facts: DataflowFacts
     private let errors: ErrorPlaces
 
-    /// Plans a dataflow in the process that manages it.
+    /// Plans a dataflow in the job manager's process.
     ///
-    /// The files of its sources are listed, but not read, and its sinks are not opened.
+    /// Source files are listed but not read, and sinks are not opened.
     package static func plan(
         _ definition: DataflowDefinition,
         in environment: DataflowEnvironment
@@ -120,12 +120,12 @@ package struct PlannedDataflow {
 
     package var explained: ExplainedJob { ExplainedJob(name: self.name, graph: self.query.graph, kind: "dataflow") }
 
-    /// Creates the job, which runs once.
+    /// Creates the job, which can be run only once.
     package func makeJob() -> QueryJob {
         self.query.makeJob(name: self.name) { [errors] in JobFailure($0, message: errors.text($0)) }
     }
 
-    /// The content of `JobDescription.plan`, with which a worker derives the same plan.
+    /// The content of `JobDescription.plan`, from which a worker derives the same plan.
     package var workerPlan: [UInt8] { self.facts.encoded }
 
     /// Returns the settings of a job that runs on the given cluster.
@@ -135,7 +135,7 @@ package struct PlannedDataflow {
         return settings
     }
 
-    /// Plans a dataflow in a worker process, and checks that the plan is that of the manager.
+    /// Plans a dataflow in a worker process, and checks that the plan matches the manager's.
     package static func prepare(
         _ definition: DataflowDefinition,
         in environment: DataflowEnvironment,
@@ -169,7 +169,7 @@ package struct DataflowRefusal: Error {
 package struct ErrorPlaces: Sendable {
     let program: SourceFile
 
-    /// The range of the whole form.
+    /// The source range of the whole dataflow form.
     let range: SourceRange
     var queries = EmbeddedQueries()
 

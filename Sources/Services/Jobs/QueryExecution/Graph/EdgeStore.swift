@@ -3,21 +3,21 @@ internal import QueryEngine
 internal import QueryPlan
 internal import Synchronization
 
-/// A store for the rows that stages have produced.
+/// A store for the intermediate rows that stages produce.
 ///
-/// Each partition is kept until its last reader has taken it.
+/// Each partition is retained until its last reader has consumed it.
 final class EdgeStore: Sendable {
     private struct Partition {
         var pieces: [(order: Int, rows: HeldRows)] = []
         var readerCount: Int
     }
 
-    /// The partitions of each producing stage that has readers.
+    /// The output partitions of each stage that has readers.
     private let stages: Mutex<[Int: [Partition]]>
 
     /// Creates a store.
     ///
-    /// Each edge must be listed once for each time that its partitions will be taken.
+    /// `readers` must list each edge once for every time that its partitions will be consumed.
     init(readers: [Edge]) {
         var stages: [Int: [Partition]] = [:]
         for edge in readers {
@@ -29,7 +29,7 @@ final class EdgeStore: Sendable {
         self.stages = Mutex(stages)
     }
 
-    /// Adds rows to each partition of a stage's output, after all rows with the same or a lower `order`.
+    /// Adds rows to each partition of a stage's output, placing them after all rows with the same or a lower `order`.
     func add(_ partitions: [HeldRows], stage: Int, order: Int) {
         self.stages.withLock { stages in
             for (index, rows) in partitions.enumerated() where rows.rowCount > 0 {
@@ -61,7 +61,7 @@ final class EdgeStore: Sendable {
         return HeldRows(edge.types.map(\.storage), joining: partitions)
     }
 
-    /// Frees the rows of a stage that have not been taken.
+    /// Frees a stage's unconsumed rows.
     func release(stage: Int) {
         // The rows are returned so that their disk space is freed outside of the lock.
         _ = self.stages.withLock { $0.removeValue(forKey: stage) }

@@ -5,12 +5,13 @@ internal import QueryPlan
 internal import WireFormat
 internal import WorkerService
 
-/// The writer of an edge's batches for other processes.
+/// A serialiser that sends an edge's batches to other processes.
 ///
-/// Each batch is one row of a `RecordBatch`. The first key word has the producing stage in its high half and the
-/// partition in its low half, the second has the order, and the payload is the batch in `BatchCodec` form.
+/// Each batch becomes one row of a `RecordBatch`. The first key word holds the producing stage in its upper half and
+/// the partition in its lower half. The second key word holds the sort order. The payload is the batch in `BatchCodec`
+/// format.
 struct EdgeSender {
-    /// The size above which a batch is divided, so that it fits in the windows of the exchange.
+    /// The size above which a batch is split, so that it fits in the exchange's flow-control windows.
     private static let recordBytesLimit = 256 << 10
 
     let stage: Int
@@ -30,7 +31,9 @@ struct EdgeSender {
         self.counters.addShuffled(rows: Int64(batch.count), bytes: 0)
     }
 
-    /// Encodes a batch as records that each have one row or at most `limit` bytes.
+    /// Encodes a batch as records of at most `limit` bytes each.
+    ///
+    /// A record that holds a single row may be larger.
     static func records(of batch: ColumnBatch, stage: Int, partition: Int, order: Int, limit: Int) -> [RecordBatch] {
         let payloadBytes = batch.columns.reduce(8) {
             $0 + 2 + batch.count * ($1.storage.width + ($1.nulls == nil ? 0 : 1)) + $1.outOfLineByteCount
@@ -46,14 +49,14 @@ struct EdgeSender {
         let target = UInt64(stage) << 32 | UInt64(partition)
         let space = unsafe record.append(target, UInt64(order), key: nil, keyBytes: 0, payloadBytes: payload.byteCount)
         unsafe space.copyMemory(from: payload.base, byteCount: payload.byteCount)
-        // The padding is sent too, so it must not expose earlier contents of the memory.
+        // The padding is transmitted too, so it must not leak old memory contents.
         let padding = -payload.byteCount & 7
         unsafe (space + payload.byteCount).initializeMemory(as: UInt8.self, repeating: 0, count: padding)
         return [record]
     }
 }
 
-/// The reader of the batches that a subtask receives from other processes.
+/// A receiver for the batches that other processes send to a subtask.
 ///
 /// It buffers them until the subtask runs.
 final class EdgeReceiver {
@@ -63,7 +66,9 @@ final class EdgeReceiver {
         let writer: PartitionWriter
     }
 
-    /// The number of writers that may have incomplete batches, beyond which the oldest is finished.
+    /// The maximum number of writers with partially filled batches.
+    ///
+    /// Above this limit, the oldest writer is finished.
     private static let openWriterLimit = 8
 
     private let edges: [Int: Edge]
@@ -77,7 +82,7 @@ final class EdgeReceiver {
         self.context = context
     }
 
-    /// Buffers the rows of the producing stages that are still needed, and returns their number.
+    /// Buffers the rows from producing stages that are still needed, and returns the number of rows buffered.
     func receive(_ records: RecordBatch, isNeeded: (Int) -> Bool) throws(QueryError) -> Int {
         var (offset, rowCount) = (0, 0)
         while offset < records.count {
@@ -96,7 +101,7 @@ final class EdgeReceiver {
             guard isNeeded(producer) else { continue }
             let payload = unsafe Columns.Bytes(row.payload, count: row.payloadBytes)
             let batch = try BatchCodec.decode(payload, as: edge.types.map(\.storage))
-            // Only an edge with one partition keeps its order, so the others need one writer for each producer.
+            // Only single-partition edges preserve order, so other edges need just one writer per producer.
             try self.writer(for: edge, producer, order: edge.partitionCount == 1 ? order : 0).append(
                 batch,
                 to: partition

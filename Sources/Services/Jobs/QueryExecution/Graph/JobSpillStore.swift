@@ -5,10 +5,10 @@ internal import QueryEngine
 internal import Synchronization
 internal import WorkerService
 
-/// The spill store of a job as the operators of one subtask use it.
+/// An adapter through which one subtask's operators use the job's spill store.
 ///
-/// A record is stored as one block if it is smaller than a block. Otherwise each full block is followed by another that
-/// starts with its last byte, so the final block of a record is neither full nor empty.
+/// A record smaller than a block is stored as one block. Otherwise each full block is followed by a continuation block
+/// that starts with the full block's last byte, so a record's final block is neither full nor empty.
 final class JobSpillStore: BatchSpillStore {
     private let store: any SpillStore
     private let counters: WorkerCounters
@@ -19,7 +19,7 @@ final class JobSpillStore: BatchSpillStore {
         self.counters = counters
     }
 
-    /// The size on disk of all runs that have been finished.
+    /// The total on-disk size of all finished spill runs.
     var spilledBytes: Int64 { self.stored.load(ordering: .relaxed) }
 
     func makeRun() throws(QueryError) -> any BatchRunWriter {
@@ -69,7 +69,7 @@ final class JobSpillStore: BatchSpillStore {
         private let reader: any SpillRunReader
         private let block = SourceBlock(capacity: 64)
 
-        /// The current record, if it has several blocks.
+        /// The reassembled current record, if it spans several blocks.
         private var joined: SourceBlock?
 
         init(_ reader: any SpillRunReader) { self.reader = reader }

@@ -8,7 +8,7 @@ package import QueryPlan
 internal import Synchronization
 package import WorkerService
 
-/// The destination of one result of a query.
+/// The destination of one of a query's results.
 package enum QueryDestination: Sendable {
     /// A sink, to which each subtask writes one part with an encoder that may use the subtask's resources.
     case sink(
@@ -17,19 +17,21 @@ package enum QueryDestination: Sendable {
         makeEncoder: @Sendable (OperatorContext) throws(QueryError) -> any TableEncoder
     )
 
-    /// A function that receives the batches in order, on one thread at a time, if the job runs in one process.
+    /// A callback that receives the batches in order, on one thread at a time.
+    ///
+    /// It is available only if the job runs in a single process.
     case callback(@Sendable (ColumnBatch) throws(QueryError) -> Void)
 }
 
 /// The batch job that runs the stages of a query.
 ///
-/// An instance runs once. Each process of a distributed job creates its own from the same graph.
+/// An instance runs once. Each process of a distributed job creates its own instance from the same graph.
 package final class QueryJob: GraphJob {
     private struct State {
         var firstError: QueryError?
         var metrics: [StageMeasurement]
 
-        /// The shared state of the stages that have not yet created all of their tasks, with the number of those tasks.
+        /// The shared state of each stage that still has tasks to create, with the number of remaining tasks.
         var starting: [Int: (shared: SharedStage, remaining: Int)] = [:]
     }
 
@@ -43,7 +45,7 @@ package final class QueryJob: GraphJob {
     let memory: MemoryBudget
     let spill: any SpillStore
 
-    /// The rows of the edges, if the job runs in one process.
+    /// The intermediate rows between stages, if the job runs in a single process.
     let edges: EdgeStore
     private let isDistributed: Bool
     private let render: @Sendable (QueryError) -> JobFailure
@@ -53,12 +55,12 @@ package final class QueryJob: GraphJob {
     ///
     /// - Parameters:
     ///   - name: The name of the job in statuses and messages.
-    ///   - graph: The stages, of which there is at least one.
-    ///   - destinations: The destination of each index that `QueryStage.Output.sink` uses.
-    ///   - memory: The budget of this process.
+    ///   - graph: The stage graph, which must have at least one stage.
+    ///   - destinations: The destinations, indexed by `QueryStage.Output.sink`.
+    ///   - memory: The memory budget of this process.
     ///   - spill: The store for rows that do not fit in the budget.
-    ///   - isDistributed: Whether the job runs on worker processes, which store their edges.
-    ///   - render: A function that converts an error to the failure of the job.
+    ///   - isDistributed: Whether the job runs on worker processes, which store their intermediate output.
+    ///   - render: A function that converts an error to a job failure.
     package init(
         name: String,
         graph: QueryGraph,
@@ -107,7 +109,7 @@ package final class QueryJob: GraphJob {
     /// The first error, other than a cancellation, that has caused a task in this process to fail.
     package var firstError: QueryError? { self.state.withLock { $0.firstError } }
 
-    /// The measurements of each stage, from the subtasks that have finished in this process.
+    /// The runtime metrics of each stage, collected from the subtasks that have finished in this process.
     package var metrics: [StageMeasurement] { self.state.withLock { $0.metrics } }
 
     package var isRepeatable: Bool {
@@ -144,7 +146,7 @@ package final class QueryJob: GraphJob {
         }
     }
 
-    /// Returns the partitions that a subtask reads, because the channel of a row is its partition.
+    /// Returns the exchange channels that a subtask reads, which correspond one-to-one to its partitions.
     package func channels(for subtask: SubtaskID, from producer: Int) -> [Int] {
         let stage = self.graph.stages[subtask.stage.rawValue]
         if let edge = stage.wholeInputs.first(where: { $0.stages.contains(producer) }) {
@@ -171,7 +173,7 @@ package final class QueryJob: GraphJob {
 
     package func release(stage: Int) { self.edges.release(stage: stage) }
 
-    /// Records an error, and returns it as the failure of the job.
+    /// Records an error and converts it to a job failure.
     func failure(_ error: QueryError) -> JobFailure {
         if error.cause != .cancelled { self.state.withLock { $0.firstError = $0.firstError ?? error } }
         return self.render(error)
@@ -187,7 +189,7 @@ package final class QueryJob: GraphJob {
 }
 
 extension JobFailure {
-    /// Creates the failure for an error of a query, with a message that the caller has rendered.
+    /// Creates a job failure from a query error and its rendered message.
     package init(_ error: QueryError, message: String) {
         let cause: Cause =
             switch error.cause {
@@ -203,11 +205,11 @@ extension JobFailure {
 extension QueryStage {
     private static let titleLimit = 60
 
-    // The optimiser of Swift 6.3 crashes on some callers if it inlines these.
+    // The Swift 6.3 optimiser crashes on some callers if these are inlined.
     @inline(never) var scan: ScanStep? { if case .scan(let step) = self.source { step } else { nil } }
     @inline(never) var destination: Int? { if case .sink(let index) = self.output { index } else { nil } }
 
-    /// The number of partitions of the output, which is 1 for a destination.
+    /// The number of output partitions, which is 1 if the stage writes to a final destination.
     var partitionCount: Int {
         switch self.output {
         case .hash(_, let count), .spread(let count): count
@@ -215,10 +217,12 @@ extension QueryStage {
         }
     }
 
-    /// The edges that the stage reads, once for each use.
+    /// The edges that the stage reads.
+    ///
+    /// An edge that is used several times is listed once per use.
     var inputs: [Edge] { self.partitionedInputs + self.wholeInputs }
 
-    /// The edges from which join tables and key filters are built.
+    /// The input edges from which join hash tables and key filters are built.
     var wholeInputs: [Edge] { self.broadcastInputs + (self.scan?.keyFilters.map(\.edge) ?? []) }
 
     fileprivate var title: String {

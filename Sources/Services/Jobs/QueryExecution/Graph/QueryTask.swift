@@ -17,7 +17,8 @@ final class QueryTask: StageTask {
     private let spill: JobSpillStore
     private let context: OperatorContext
 
-    /// The job's edge store if the job runs in one process, and otherwise the rows that this task has received.
+    /// The job's edge store if the job runs in one process, or otherwise a store with the rows that this task has
+    /// received.
     private let edges: EdgeStore
     private var shared: SharedStage?
     private var receiver: EdgeReceiver?
@@ -61,7 +62,7 @@ final class QueryTask: StageTask {
             guard let shared = self.shared else { return }
             let isLocal = !self.services.storesEdges
             let inputs = try shared.inputs(from: self.edges, isLocal: isLocal, self.context)
-            // If another subtask has built a table, this task's copy of its rows has not been taken.
+            // If another subtask built the join table, this task's copy of the build rows is still unconsumed.
             for producer in self.stage.wholeInputs.flatMap(\.stages) where !isLocal && !self.isPartitioned(producer) {
                 self.edges.release(stage: producer)
             }
@@ -130,7 +131,7 @@ final class QueryTask: StageTask {
         (self.runner, self.output, self.receiver, self.shared) = (nil, nil, nil, nil)
     }
 
-    /// Whether the rows of each split are kept apart, so that they can be put in the order of the splits.
+    /// Whether each split's rows are stored separately, so that the output can be arranged in split order.
     ///
     /// A stage with a single subtask already reads the splits in that order.
     private var ordersSplits: Bool { self.stage.partitionCount == 1 && self.stage.parallelism > 1 }
@@ -139,7 +140,7 @@ final class QueryTask: StageTask {
         self.stage.partitionedInputs.contains { $0.stages.contains(producer) }
     }
 
-    /// Runs a part of the task, measures its time, and converts its error.
+    /// Runs part of the task, measuring its duration and converting any error.
     private func work<Value>(_ body: () throws(QueryError) -> Value) throws(JobFailure) -> Value {
         let start = ContinuousClock.now
         defer { self.busy += ContinuousClock.now - start }

@@ -8,7 +8,7 @@ final class SharedStage: Sendable {
     private let joins: [(edge: Edge, step: JoinStep, build: Once<BroadcastBuild>)]
     private let hints: [(step: KeyFilterStep, filter: Once<KeyFilter?>)]
 
-    /// The rows that several subtasks produce for a callback, and the number of subtasks that have not finished.
+    /// The rows that the subtasks have produced for a result callback, and the number of unfinished subtasks.
     private let result: Mutex<(pieces: [(order: Int, rows: HeldRows)], remaining: Int)>
 
     init(_ stage: QueryStage) {
@@ -30,7 +30,7 @@ final class SharedStage: Sendable {
         var builds = [BroadcastBuild?](repeating: nil, count: self.joins.count)
         var filters = [KeyFilter?](repeating: nil, count: self.hints.count)
         let count = builds.count + filters.count
-        // The first pass skips what another subtask is building, so that the subtasks share the work.
+        // The first pass skips inputs that another subtask is already building, so that the subtasks share the work.
         for step in 0..<2 * count {
             let (index, waits) = (step % count, step >= count)
             if index < filters.count {
@@ -49,7 +49,7 @@ final class SharedStage: Sendable {
         return StageInputs(builds: builds.compactMap(\.self), keyFilters: filters) { edges.take($0, partition: $1) }
     }
 
-    /// Whether every table and key filter that needs the output of a stage has been built.
+    /// Returns whether all join tables and key filters that depend on a stage's output have been built.
     func hasTables(from producer: Int) -> Bool {
         self.joins.allSatisfy { !$0.edge.stages.contains(producer) || $0.build.hasValue }
             && self.hints.allSatisfy { !$0.step.edge.stages.contains(producer) || $0.filter.hasValue }
@@ -57,7 +57,7 @@ final class SharedStage: Sendable {
 
     func addResult(_ rows: HeldRows, order: Int) { self.result.withLock { $0.pieces.append((order, rows)) } }
 
-    /// Records that a subtask has added all of its rows, and returns the ordered result to the last one.
+    /// Records that a subtask has added all of its rows, and returns the ordered result if this was the last subtask.
     func finishResult() -> [HeldRows] {
         self.result.withLock { result in
             result.remaining -= 1
@@ -75,9 +75,9 @@ private final class Once<Value: Sendable>: Sendable {
 
     var hasValue: Bool { self.isComputed.load(ordering: .acquiring) }
 
-    /// Returns the value, or nil if another thread has the lock and `waits` is false.
+    /// Returns the value, or nil if another thread holds the lock and `waits` is false.
     ///
-    /// If `keepsError` is false, the next caller after a failure tries again.
+    /// If `keepsError` is false, a failure is not cached, and the next caller tries again.
     func value(waits: Bool, keepsError: Bool, _ make: () throws(QueryError) -> Value) throws(QueryError) -> Value? {
         func compute(_ outcome: inout Result<Value, QueryError>?) -> Result<Value, QueryError> {
             let result = outcome ?? Result(catching: make)

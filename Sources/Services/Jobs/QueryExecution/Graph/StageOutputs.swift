@@ -4,16 +4,18 @@ internal import QueryEngine
 internal import QueryPlan
 internal import WorkerService
 
-/// The end of a subtask's chain of operators.
+/// The final consumer in a subtask's operator pipeline.
 protocol StageOutput: BatchConsumer {
     /// Completes the output after the last flush, and returns the parts that it has written to a sink.
     func finish() throws(QueryError) -> [SinkPart]
     func discard()
 }
 
-/// An output that divides rows into the partitions of an edge, and hands them over when it is flushed.
+/// An output that partitions rows for an edge and hands the partitions over when it is flushed.
 final class EdgeOutput: StageOutput {
-    /// The position of the current rows among those of the stage, which may change only directly after a flush.
+    /// The sort position of the current rows within the stage's output.
+    ///
+    /// It may change only immediately after a flush.
     var order: Int
     private let writer: PartitionWriter
     private let spreadCount: Int?
@@ -21,7 +23,7 @@ final class EdgeOutput: StageOutput {
     private let store: ([HeldRows], Int) -> Void
     private var batchCount: Int
 
-    /// Creates an output that passes its partitions and their order to `store`.
+    /// Creates an output that passes its partitions and their sort position to `store`.
     init(
         _ stage: QueryStage,
         subtask: Int,
@@ -46,7 +48,7 @@ final class EdgeOutput: StageOutput {
         self.store = store
     }
 
-    /// Sends each batch to another process as soon as it is complete, instead of holding it.
+    /// Sends each batch to another process as soon as it is complete, instead of buffering it.
     func send(with sender: EdgeSender) {
         self.writer.destination = { [unowned self] batch, partition throws(QueryError) in
             try sender.send(batch, partition: partition, order: self.order)

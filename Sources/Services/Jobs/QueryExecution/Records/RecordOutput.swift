@@ -3,16 +3,16 @@ internal import Engine
 internal import FluentSyntax
 internal import JobPlan
 
-/// A value that is computed from a record, and the encoding in which it is stored in columns for the next operator.
+/// A value computed from a record, together with the column encoding in which it is passed to the next operator.
 struct RecordOutput: Sendable {
     enum Encoding: Hashable {
         /// The value encoded by `ValueCodec`.
         case value
-        /// A key encoding in which equal values have equal bytes.
+        /// A canonical key encoding, in which equal values have identical bytes.
         case key
-        /// A key, or NULL for nil.
+        /// The canonical key encoding, or NULL for nil.
         case optionalKey
-        /// An encoding whose bytes sort in the same order as `sort` sorts the values.
+        /// An order-preserving encoding, whose byte order matches the order of `sort`.
         case order
         /// A flag that is NULL if the value is nil.
         ///
@@ -20,13 +20,16 @@ struct RecordOutput: Sendable {
         case presence(isCondition: Bool)
         /// An integer column and a float column, at most one of which is non-NULL.
         case number
-        /// The sort key, the value and the value's length, so that the minimum or maximum cell also contains the value.
+        /// The sort key followed by the value and its length, so that the value can be recovered from the minimum or
+        /// maximum cell.
         case ranked
-        /// A number or string as in `ranked`, or NULL for nil. NaN is both the minimum and the maximum.
+        /// A number or string in the `ranked` encoding, or NULL for nil.
+        ///
+        /// NaN is treated as both the minimum and the maximum.
         case extreme(isMinimum: Bool)
-        /// The value preceded by its length, so that cells can be concatenated, or NULL for nil.
+        /// The length-prefixed value, so that cells can be concatenated, or NULL for nil.
         case element
-        /// The names of a map's fields as ``RecordPadding`` reads them, or NULL for any other value.
+        /// A map's field names in the format that ``RecordPadding`` reads, or NULL if the value is not a map.
         case fieldNames
         case sql(SQLType)
     }
@@ -34,7 +37,7 @@ struct RecordOutput: Sendable {
     let value: RecordValue
     let encoding: Encoding
 
-    /// The name of the step or aggregate, for errors.
+    /// The name of the step or aggregate, for error messages.
     let operation: String
 
     static let wideInteger = SQLType.decimal(precision: SQLType.precisionLimit, scale: 0)
@@ -74,7 +77,7 @@ struct RecordOutput: Sendable {
         throw EvaluationError(code, at: self.value.range)
     }
 
-    /// Appends the cells of a value, or returns false if it has the wrong type.
+    /// Encodes a value into its cells, or returns false if the value has the wrong type.
     private func encode(_ value: Value, to rows: RowBuilder) throws(ValueWalkError) -> Bool {
         switch self.encoding {
         case .optionalKey where value.has(.nil), .extreme where value.has(.nil), .element where value.has(.nil):
@@ -130,9 +133,9 @@ enum ValueDecoding: Sendable {
     /// A cell that was encoded as `ranked` or `extreme`.
     case ranked
     case sql(SQLType)
-    /// The sum of the integers and the sum of the floats.
+    /// A sum, stored as separate partial sums for integers and floats.
     case sum
-    /// The sums and the counts of the integers and of the floats.
+    /// A mean, stored as separate sums and counts for integers and floats.
     case mean
     /// Concatenated elements, from which the given function computes its result.
     case elements(WindowAggregate.Function)
@@ -145,7 +148,7 @@ enum ValueDecoding: Sendable {
         }
     }
 
-    /// Returns the value in one row of the columns that start at position `first`.
+    /// Decodes one row's value from the columns that start at index `first`.
     func value(
         in columns: [Column],
         from first: Int,
@@ -196,7 +199,7 @@ enum ValueDecoding: Sendable {
             offset = end
         }
         var walk = ValueWalk()
-        // Decoded values are within the limit on depth, so the comparison cannot fail.
+        // Decoded values are within the nesting limit, so the comparison cannot fail.
         values.sort { ((try? Value.compare($0, $1, walk: &walk)) ?? 0) < 0 }
         switch function {
         case .top(let count): return try arena.collection(.list, of: values.suffix(count).reversed())

@@ -1,14 +1,14 @@
 internal import Columns
 internal import Engine
 
-/// A converter that gives all records the same fields in the same order, with nil for those that a record lacks.
+/// A converter that pads records with nil fields, so that all records have the same fields in the same order.
 ///
-/// A list of names is its length in bytes, followed by the length and the key encoding of each name.
+/// A name list is encoded as its length in bytes, followed by the length-prefixed key encoding of each name.
 final class RecordPadding {
     /// The maximum number of distinct field names.
     private static let fieldLimit = 10_000
 
-    /// The key encoding of each name, in the order of the columns.
+    /// The key encoding of each field name, in column order.
     private let names: [Buffer]
     private var arena = Arena(limitBytes: ValueCodec.encodedBytesLimit)
     private var buffer = ByteBuffer()
@@ -55,7 +55,9 @@ final class RecordPadding {
         return parts
     }
 
-    /// Returns an encoded record with all fields, which is valid until the next call.
+    /// Returns the encoded record, padded to include all fields.
+    ///
+    /// The result is valid until the next call.
     func padded(_ encoded: Engine.Bytes) throws(EngineError) -> Engine.Bytes {
         self.arena.reset()
         let record = try self.decode(encoded)
@@ -81,7 +83,7 @@ final class RecordPadding {
         return self.buffer.bytes
     }
 
-    /// Returns the position of a name, which usually follows that of the previous field.
+    /// Returns the column index for a field name, which usually directly follows the previous field's column.
     private func column(named name: Columns.Bytes, after previous: Int) throws(EngineError) -> Int {
         for step in 0..<self.names.count {
             let column = (previous + 1 + step) % self.names.count

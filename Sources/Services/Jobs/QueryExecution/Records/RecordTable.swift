@@ -9,7 +9,7 @@ internal import JobsCore
 internal import QueryPlan
 internal import WorkerService
 
-/// A source of a dataflow together with the steps that directly follow it, as a table of their results.
+/// A table that exposes a dataflow source, with the steps that directly follow the source already applied.
 final class RecordTable: Table {
     let summary: String
     let fields: [Field]
@@ -18,17 +18,17 @@ final class RecordTable: Table {
     fileprivate let code: RecordCode
     fileprivate let function: SourceFunction
 
-    /// The source from which the splits are listed, and from which failed records are read again.
+    /// The source that is used to list the splits and to reread failed records.
     fileprivate let source: any Source
 
-    /// The source that reads splits.
+    /// The source that is used to read the splits.
     fileprivate let records: any Source
     private let note: @Sendable (String) -> Void
 
     static let splitBytes: Int64 = 16 << 20
     static let lines = Framing.lines(lengthLimit: CompiledJob.lineBytesLimit)
 
-    /// The assumed size of a record in a file and in a column.
+    /// The estimated size of a record, both in a file and in a column.
     static let recordBytes: Int64 = 100
 
     init(
@@ -94,7 +94,7 @@ final class RecordTable: Table {
 }
 
 extension QueryError {
-    /// The code of an error whose message already shows its position in the program.
+    /// The error code for errors whose message already includes the position in the program.
     static let renderedCode = "job-failed"
 
     init(_ error: EngineError, _ text: FailureText) {
@@ -104,7 +104,7 @@ extension QueryError {
     }
 }
 
-/// A reader that decodes the records of splits and runs the steps over them.
+/// A reader that decodes records from splits and applies the dataflow steps to them.
 private final class RecordTableReader: TableReader {
     private let table: RecordTable
     private let positions: [Int]
@@ -114,12 +114,12 @@ private final class RecordTableReader: TableReader {
     private let block = SourceBlock(capacity: 256 << 10)
     private var input: (reader: any SourceReader, split: Split)?
 
-    /// Whether the decoder may have more records before it needs the next block.
+    /// Whether the decoder may still hold records from the current block.
     private var hasRecords = false
 
-    /// The rows that have been produced.
+    /// The most recently produced batch of rows.
     ///
-    /// The rows in `current` are being read.
+    /// `current` selects the rows that are being read.
     private var batch = ColumnBatch([], count: 0)
     private var current = 0..<0
     private(set) var consumedBytes: Int64 = 0
@@ -220,9 +220,9 @@ private final class RecordTableReader: TableReader {
     func location(ofRow row: Int) -> String? { nil }
 }
 
-/// An encoder that writes a column of records, or of finished lines if it has no writer.
+/// An encoder that writes a column of records, or a column of preformatted lines if it has no record writer.
 ///
-/// A second column, if there is one, has the field names with which ``RecordPadding`` completes each record.
+/// An optional second column holds the field names that ``RecordPadding`` uses to pad each record.
 final class RecordEncoder: TableEncoder {
     private let writer: RecordLineWriter?
     private let source: SourceFile

@@ -11,7 +11,7 @@ struct RecordCode: Sendable {
     enum Policy {
         case fail
         case skip
-        /// A failed record becomes a row whose last column is its dead letter, and whose other columns are NULL.
+        /// A failed record becomes a row with the dead letter in its last column and NULL in all others.
         case deadLetter
     }
 
@@ -25,12 +25,12 @@ struct RecordCode: Sendable {
 
     var fields: [Field] { self.outputs.flatMap(\.fields) + (self.policy == .deadLetter ? [Field("error", .text)] : []) }
 
-    /// Returns whether a record that fails with an error is skipped.
+    /// Returns whether a record that fails with the given error is skipped.
     func tolerates(_ code: EvaluationError.Code) -> Bool {
         self.policy != .fail && !code.isProgramFault && code != .cancelled
     }
 
-    /// Creates a machine that appends a row to `rows` for each result of the steps.
+    /// Creates a virtual machine that appends a row to `rows` for each record that the steps emit.
     func makeMachine(_ rows: RowBuilder, failure: OutputFailure) throws(QueryError) -> RecordMachine {
         let tables: [LookupTable]
         do { tables = try self.tables.read() } catch { throw QueryError("input", error.message) }
@@ -51,13 +51,14 @@ struct RecordCode: Sendable {
     }
 }
 
-/// The error that the outputs of the current record have raised.
+/// An error raised while encoding the current record's outputs.
 ///
-/// The machine would report it at the generated `emit`, and not at the field or function that caused it.
+/// It is stored separately because the virtual machine would attribute it to the generated `emit` call, not to the
+/// field or function that caused it.
 final class OutputFailure {
     var error: EvaluationError?
 
-    /// The size of the batch before the current record.
+    /// The size of the batch before the current record was added.
     var startBytes = 0
 }
 
@@ -66,9 +67,9 @@ enum RecordInput: Sendable {
     case single(ValueDecoding)
     /// A map with one entry for each field.
     case fields([(name: String, decoding: ValueDecoding)])
-    /// The result of calling a function with two encoded records.
+    /// The result of calling a function on two encoded records.
     ///
-    /// The result is dropped if it is nil.
+    /// A nil result is dropped.
     case pair(Closure)
 
     /// Creates the form of a record that has a field for each SQL column.
@@ -106,7 +107,7 @@ final class RecordTransform: RowTransform {
     fileprivate let input: RecordInput
     fileprivate let steps: FunctionIndex
 
-    /// The compiled function of a pair.
+    /// The compiled function that combines a pair of records.
     fileprivate let combiner: FunctionIndex?
 
     init(_ label: String, _ code: RecordCode, input: RecordInput, steps: FunctionIndex, combiner: FunctionIndex?) {

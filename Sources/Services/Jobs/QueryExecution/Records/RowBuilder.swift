@@ -1,18 +1,18 @@
 internal import Columns
 internal import Engine
 
-/// A batch that grows cell by cell, and from which the rows of a failed record can be removed.
+/// A cell-by-cell batch builder that can roll back the rows of a failed record.
 final class RowBuilder {
     private let storages: [Storage]
 
-    /// The cells in row order, each in the two words of a view.
+    /// The cells in row-major order, each stored as a two-word view.
     private var cells: [TextView] = []
     private var nulls: [Bool] = []
     private var arena = TextArena()
     private var scratch = ByteBuffer()
     private(set) var count = 0
 
-    /// The size above which a batch is passed on even if it has fewer than the maximum number of rows.
+    /// The size above which a batch is emitted even if it has fewer than the maximum number of rows.
     private static let batchBytes = 512 << 10
 
     init(_ types: [SQLType]) { self.storages = types.map(\.storage) }
@@ -36,7 +36,7 @@ final class RowBuilder {
 
     func append(bytes: Engine.Bytes) { self.append(self.arena.store(Columns.Bytes(bytes))) }
 
-    /// Appends a cell with the bytes that `write` appends to an empty buffer.
+    /// Appends a cell whose contents `write` produces in an initially empty buffer.
     func appendBytes(_ write: (inout ByteBuffer) throws(ValueWalkError) -> Void) throws(ValueWalkError) {
         self.scratch.removeAll(capacityLimit: Self.batchBytes)
         try write(&self.scratch)
@@ -44,7 +44,7 @@ final class RowBuilder {
         self.append(bytes: self.scratch.bytes)
     }
 
-    /// Completes a row, whose remaining cells are NULL.
+    /// Completes a row, filling its remaining cells with NULL.
     func endRow() {
         self.count += 1
         while self.cells.count < self.count * self.storages.count { self.appendNull() }
@@ -64,7 +64,7 @@ final class RowBuilder {
         self.nulls.removeLast(self.nulls.count - self.cells.count)
     }
 
-    /// Removes and returns all rows, which may be more than `ColumnBatch.rowLimit`.
+    /// Removes and returns all rows, whose number may exceed `ColumnBatch.rowLimit`.
     func take() -> ColumnBatch {
         let batch = ColumnBatch(self.storages.indices.map(self.column), count: self.count)
         self.truncate(to: 0)

@@ -36,9 +36,9 @@ extension Arena {
 extension Column {
     private static let millisecondsPerDay: Int64 = 86_400_000
 
-    /// Returns a row as a value, whose text may point into the column.
+    /// Converts one cell of the column to a Lisp value, whose text may point into the column.
     ///
-    /// Dates and times become milliseconds, and decimals with a scale become floats.
+    /// Dates and times become milliseconds, and decimals with a non-zero scale become floats.
     func value(at row: Int, _ type: SQLType, in arena: inout Arena) throws(EvaluationError.Code) -> Value {
         guard !self.isNull(row) else { return .nil }
         switch type {
@@ -53,7 +53,7 @@ extension Column {
         case .decimal(_, let scale):
             let unscaled = self.storage == .int64 ? Int128(self.int64s[row]) : self.int128s[row]
             guard scale > 0 else { return try arena.integer(unscaled) }
-            // The quotient of two exact floats is correctly rounded.
+            // Dividing two exactly representable floats gives a correctly rounded result.
             guard unscaled.magnitude < 1 << 53, scale <= 22 else {
                 return Value(Double("\(unscaled)e-\(scale)") ?? .nan)
             }
@@ -76,8 +76,8 @@ extension RowBuilder {
 
     /// Appends a value as a cell of a SQL type, or returns false if it is not a valid value of that type.
     ///
-    /// Strings are accepted for the types that Lisp lacks. If `parsesText` is set, they are accepted for all types, and
-    /// an empty one is NULL, as in a CSV file.
+    /// Strings are accepted for SQL types that have no Lisp equivalent. If `parsesText` is set, they are accepted for
+    /// all types, and an empty string is NULL, as in a CSV file.
     func append(_ value: Value, as type: SQLType, parsesText: Bool) throws(ValueWalkError) -> Bool {
         switch (type, value.tag) {
         case (_, .nil): self.appendNull()
@@ -142,7 +142,7 @@ extension RowBuilder {
 extension Value {
     private static let excerptLimit = 120
 
-    /// The start of the value as JSON, for a message.
+    /// A truncated JSON representation of the value, for error messages.
     var excerpt: String {
         var buffer = ByteBuffer()
         var json = ValueJSON(byteLimit: 64 << 10)

@@ -5,7 +5,7 @@ internal import FluentSyntax
 internal import SQLBinder
 
 extension UserFunction {
-    /// Checks and compiles the lambda of a function, and reports its errors at `range`.
+    /// Checks and compiles a user-defined function's lambda, reporting any errors at `range`.
     init(compiling definition: FunctionDefinition, at range: Range<Int>?) throws(QueryError) {
         let source = SourceFile(name: definition.name, bytes: Array(definition.body.utf8))
         func refusal(_ problem: Diagnostic) -> QueryError {
@@ -40,14 +40,14 @@ extension UserFunction {
 }
 
 extension SourceFile {
-    /// Describes a position in the body of a function.
+    /// Describes a source position within a function's body.
     fileprivate func place(of range: SourceRange) -> String {
         let location = self.location(of: range.start)
         return "line \(location.line), column \(location.column) of the function \(self.name)"
     }
 }
 
-/// One thread's machine for the lambda of a SQL function.
+/// A per-thread virtual machine that evaluates the lambda of a user-defined SQL function.
 private final class LambdaKernel {
     private let definition: FunctionDefinition
     private let index: FunctionIndex

@@ -11,15 +11,15 @@ internal import TableFormats
 /// The bound statements of one job, with everything that a worker needs to bind them again.
 struct JobDraft {
     struct Member {
-        /// The offset of the statement in its text.
+        /// The offset of the statement in the SQL text.
         let offset: Int
         let catalog: Catalog
 
-        /// The statement that defined each view and each declared external table of the catalog, by name in lower case.
+        /// The defining statement of each view and declared external table in the catalog, keyed by lower-case name.
         let views: [String: Statement]
         let query: BoundQuery
 
-        /// The destination of the rows, or nil if they are passed to the session.
+        /// The destination of the rows, or nil if they are returned to the session.
         var target: WriteTarget?
     }
 
@@ -38,7 +38,7 @@ struct JobDraft {
 
     var targets: [WriteTarget] { self.members.compactMap(\.target) }
 
-    /// Adds a statement if it has a query.
+    /// Adds a statement to the job if it contains a query.
     mutating func add(_ statement: BoundStatement, at offset: Int, _ catalog: Catalog, views: [String: Statement]) {
         guard let query = statement.query else { return }
         self.members.append(
@@ -46,7 +46,7 @@ struct JobDraft {
         )
     }
 
-    /// Writes the rows of a job that has one query to a reference, instead of passing them to the session.
+    /// Redirects the result of a single-query job to a table reference, instead of returning it to the session.
     mutating func redirect(to reference: TableReference) {
         self.members[0].target = WriteTarget(reference: reference, table: nil)
     }
@@ -57,9 +57,9 @@ struct JobDraft {
             || self.inputs.contains { $0.reference.overlaps(target.reference) }
     }
 
-    /// The query of each output of the job.
+    /// The query for each of the job's outputs.
     ///
-    /// Several insertions into the same table are combined into one union.
+    /// Multiple inserts into the same table are combined into one union.
     var outputs: [(query: BoundQuery, target: WriteTarget?)] {
         var groups: [[Member]] = []
         for member in self.members {
@@ -77,7 +77,7 @@ struct JobDraft {
     }
 }
 
-/// Files or a connector that a statement writes.
+/// The files or connector that a statement writes to.
 struct WriteTarget {
     let reference: TableReference
 
@@ -88,9 +88,9 @@ struct WriteTarget {
         self.table != nil && self.table?.name == other.table?.name && self.reference == other.reference
     }
 
-    /// Returns the destination of rows with the given fields.
+    /// Returns the destination for rows with the given fields.
     ///
-    /// Existing output is replaced if `overwrites` is set, and otherwise only if the statement's options allow it.
+    /// Existing output is replaced only if `overwrites` is set or the statement's options allow it.
     func destination(
         _ fields: [Field],
         _ formats: FormatCatalog,
@@ -109,7 +109,7 @@ struct WriteTarget {
             reference = try StreamFormats.batchReference(reference)
         }
         if reference.filePatterns != nil, reference.paths != ["-"], reference.paths != ["/dev/stdout"] {
-            // An insertion cannot append to a file, and must not silently discard the file's existing rows.
+            // `INSERT` cannot append to a file, and must not silently discard the file's existing rows.
             if self.table != nil, reference.options["overwrite"] == nil {
                 reference.options["overwrite"] = TableOption(.text("false"))
             }
@@ -149,7 +149,7 @@ private final class CheckingEncoder: TableEncoder {
 }
 
 extension BoundStatement {
-    /// The files or the connector that the statement writes when it runs.
+    /// The files or connector that the statement writes to.
     var target: WriteTarget? {
         switch self {
         case .copy(_, let reference): WriteTarget(reference: reference, table: nil)
@@ -162,6 +162,6 @@ extension BoundStatement {
 }
 
 extension TableReference {
-    /// The files that the reference reads, or nil if it refers to another connector.
+    /// The file patterns that the reference reads, or nil if it refers to a non-file connector.
     var filePatterns: FilePatterns? { FormatCatalog.filesCall(of: self).flatMap { FilePatterns($0) } }
 }

@@ -10,9 +10,11 @@ internal import Storage
 internal import TableFormats
 internal import WorkerService
 
-/// The stages and destinations of one job, which the manager and its workers derive in the same way.
+/// The stages and destinations of one job.
+///
+/// The manager and its workers each derive an identical copy.
 struct PlannedQuery {
-    /// The resources of one process of a job.
+    /// The resources available to one process of a job.
     struct Resources {
         let planning: PlannerOptions
         let threadCount: Int
@@ -20,7 +22,9 @@ struct PlannedQuery {
         let spillDirectory: String
         let isDistributed: Bool
 
-        /// The zstd level of spilled rows, which takes less processor time and more disk space than level 1.
+        /// The zstd compression level for spilled rows.
+        ///
+        /// It uses less CPU time and more disk space than level 1.
         private static let spillLevel = -5
 
         var spill: any SpillStore {
@@ -40,7 +44,8 @@ struct PlannedQuery {
 
     /// Plans a job.
     ///
-    /// `receive` gets the rows of a query without a target. `overwrites` returns whether existing output is replaced.
+    /// `receive` is called with the result rows of a query that has no write target. `overwrites` returns whether
+    /// existing output may be replaced.
     init(
         _ draft: JobDraft,
         formats: FormatCatalog,
@@ -64,7 +69,9 @@ struct PlannedQuery {
         self.graph = try QueryPlanner.plan(roots, identifiers: draft.identifiers, options: resources.planning)
     }
 
-    /// Creates the job, whose errors refer to the statement at `offset` unless they have a range.
+    /// Creates the job.
+    ///
+    /// Errors without a source range are attributed to the statement at `offset`.
     func makeJob(text: QueryText, at offset: Int) -> QueryJob {
         self.makeJob(name: text.jobName(at: offset)) { JobFailure($0, message: text.failure($0, at: offset).text) }
     }

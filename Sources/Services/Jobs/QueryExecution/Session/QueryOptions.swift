@@ -12,27 +12,27 @@ package struct QueryOptions: Sendable {
     package var parameters: [String: String] = [:]
     package var settings = RunSettings()
 
-    /// The memory limit of each job over all of its processes, or nil for half of the memory of its machines.
+    /// The total memory limit of each job across all of its processes, or nil to use half of the machines' memory.
     package var memoryBytes: Int64?
 
-    /// The memory that each table of a job may use before it spills, or nil for its share of the limit.
+    /// The memory that each table in a job may use before it spills, or nil to derive this from the job's memory limit.
     package var tableBytes: Int64?
     package var spillDirectory = LocalScratchSpace.standardDirectory
 
     /// The cluster on which worker processes run, or nil to run them on this machine.
     package var cluster: QueryCluster?
 
-    /// The parent of the jobs' spans, or nil to record none.
+    /// The parent span for the jobs' traces, or nil to disable tracing.
     package var trace: SpanParent?
 
-    /// The initial mode, which applies until a statement changes it.
+    /// The initial execution mode, which applies until a statement changes it.
     package var mode = QueryMode.auto
     /// The planner of streaming queries, or nil if streaming queries are rejected.
     package var streams: (any StreamBackend)?
     package var streaming = StreamingOptions()
-    /// Whether this process runs the stream of a job for a node of a cluster.
+    /// Whether this process is a cluster worker that runs a job's stream on behalf of a node.
     package var isClusterWorker = false
-    /// The cluster on which the other processes of that stream run, if it has any.
+    /// The cluster on which the stream's other processes run, if there are any.
     package var streamCluster: ClusterRunOptions?
 
     package init() {}
@@ -42,7 +42,7 @@ package struct QueryOptions: Sendable {
 
     private var machineCount: Int { (self.cluster?.options ?? self.streamCluster)?.machineCount ?? 1 }
 
-    /// The total number of threads in all processes, each of which has at least one.
+    /// The total number of threads across all processes, with at least one per process.
     var threadCount: Int {
         max(self.settings.parallelism ?? Processors.count * self.machineCount, self.settings.workerCount ?? 1)
     }
@@ -54,14 +54,15 @@ package struct QueryOptions: Sendable {
     }
 }
 
-/// A request to stop statements, which any thread may make at any time.
+/// A cancellation token for running statements, which any thread may trigger at any time.
 package final class QueryCancellation: Sendable {
     private let state = Mutex<(isCancelled: Bool, cancelJob: (@Sendable () -> Void)?)>((false, nil))
     private let isWanted: @Sendable () -> Bool
 
-    /// Creates a cancellation that has not been requested.
+    /// Creates a token that has not been cancelled.
     ///
-    /// `isWanted` is polled between statements and while files are opened, and stops them if it returns false.
+    /// `isWanted` is polled between statements and while files are being opened. If it returns false, the statements
+    /// are cancelled.
     package init(unless isWanted: @escaping @Sendable () -> Bool = { true }) { self.isWanted = isWanted }
 
     package func cancel() {

@@ -4,7 +4,7 @@ package import JobExecution
 
 /// A file of SQL statements that runs as a program, locally or on a cluster.
 ///
-/// Its `INSERT` and `COPY` statements are one job, unless one of them depends on the files of another.
+/// Its `INSERT` and `COPY` statements run as a single job, unless one of them depends on files that another one uses.
 package final class QueryProgram: RunnableProgram {
     private let source: SourceFile
     private let options: QueryOptions
@@ -26,7 +26,8 @@ package final class QueryProgram: RunnableProgram {
 
     /// Runs the statements.
     ///
-    /// The diagnostics of a refusal must be rendered with ``QueryText/displayed``, so a cluster only gets their text.
+    /// Validation diagnostics must be rendered against ``QueryText/displayed``, so a cluster receives them only as
+    /// rendered text.
     package func run() -> RunOutcome {
         let session = QuerySession(options: self.options, connectors: self.connectors, observer: self.observer)
         let output = ResultOutput(.table) { [observer] bytes in
@@ -54,10 +55,10 @@ package final class QueryProgram: RunnableProgram {
 package struct QueryCluster: Sendable {
     let options: ClusterRunOptions
 
-    /// The tickets of the outputs that earlier runs of the job have written, and that this run may overwrite.
+    /// The sink tickets that identify output from earlier runs of the job, which this run may overwrite.
     let ownOutputs: Set<String>
 
-    /// A function that returns a launcher for the nodes that have the given input files.
+    /// A function that returns a worker launcher for the nodes that have the given input files.
     let launcher: @Sendable ([FilePatterns]) throws(ConnectorError) -> any WorkerLauncher
 
     package init(

@@ -16,10 +16,10 @@ package final class QuerySession {
     var catalog = Catalog()
     var settings = QuerySettings()
 
-    /// The rows of the in-memory tables, keyed by name in lower case.
+    /// The rows of the in-memory tables, keyed by lower-case name.
     var tables: [String: StoredTable] = [:]
 
-    /// The statement that defined each view and each declared external table, by name in lower case.
+    /// The defining statement of each view and declared external table, keyed by lower-case name.
     var viewStatements: [String: Statement] = [:]
 
     /// Creates a session with an empty catalog.
@@ -32,10 +32,10 @@ package final class QuerySession {
         self.observer = observer
     }
 
-    /// Parses all statements of a text, and then runs them in order until one fails.
+    /// Parses all statements in a SQL text, and then runs them in order until one fails.
     ///
-    /// If `combinesWrites` is set, the statements that write external tables and files are deferred and run as one job,
-    /// which ends early only before a statement that depends on its files.
+    /// If `combinesWrites` is set, statements that write to external tables and files are deferred and run as one job.
+    /// That job runs early only if a later statement depends on its files.
     package func run(
         _ source: SourceFile,
         output: ResultOutput,
@@ -48,7 +48,7 @@ package final class QuerySession {
         .outcome
     }
 
-    /// Prints the columns of the files that a path or a pattern matches.
+    /// Prints the schema of the files that match a path or pattern.
     package func describe(path: String, output: ResultOutput) -> QueryOutcome {
         let source = SourceFile(name: path, bytes: [])
         return self.perform(source, output: output, QueryCancellation()) { run, _ throws(QueryError) in
@@ -59,7 +59,7 @@ package final class QuerySession {
 
     /// Binds and plans the statements of a file without running them.
     ///
-    /// The files that they read are opened. Their tables are added to the catalog, but stay empty.
+    /// Input files are opened. Tables that the statements create are added to the catalog but stay empty.
     package func check(_ source: SourceFile, cancellation: QueryCancellation = QueryCancellation()) -> QueryFindings {
         let (outcome, findings) = self.perform(source, output: nil, cancellation) {
             run,
@@ -71,7 +71,9 @@ package final class QuerySession {
         return result
     }
 
-    /// Parses a text and passes its statements to `body`, which only checks them if `output` is nil.
+    /// Parses a SQL text and passes its statements to `body`.
+    ///
+    /// If `output` is nil, the statements are only checked.
     private func perform(
         _ source: SourceFile,
         output: ResultOutput?,
@@ -105,7 +107,7 @@ package struct QueryFindings: Sendable {
     /// The first error.
     package internal(set) var failure: QueryFailure?
 
-    /// The reason why the later statements could not be checked, if any.
+    /// A warning that explains why the remaining statements could not be checked, if any.
     package internal(set) var warning: Diagnostic?
 
     /// The files that the checked statements read.
@@ -120,7 +122,8 @@ package struct QueryFindings: Sendable {
 ///
 /// Its stack size does not depend on the process's resource limits.
 enum DeepStack {
-    // SAFETY: the calling thread waits until the other thread has ended, so they never access the call at the same time.
+    // SAFETY: the calling thread waits until the other thread has ended, so the two never access this object
+    // concurrently.
     private final class Call<Value>: @unchecked Sendable {
         let body: () -> Value
         var value: Value?
@@ -128,7 +131,7 @@ enum DeepStack {
         init(_ body: @escaping () -> Value) { self.body = body }
     }
 
-    /// Runs `body` on such a thread, or on this one if no thread can be started.
+    /// Runs `body` on a large-stack thread, or on the current thread if no thread can be started.
     static func run<Value>(_ body: @escaping () -> Value) -> Value {
         let call = Call(body)
         let thread = try? PinnedThreads(count: 1, name: "weir-sql", isPinned: false) { _ in call.value = call.body() }

@@ -10,13 +10,13 @@ internal import QueryPlan
 internal import SQLBinder
 internal import WorkerService
 
-/// A job that has run to its end without an error.
+/// A job that has completed successfully.
 struct FinishedJob {
     let summary: JobSummary
     let graph: QueryGraph
     let metrics: [StageMeasurement]
 
-    /// The plan with the measurements of its stages, as `EXPLAIN ANALYZE` prints it.
+    /// The plan annotated with each stage's runtime metrics, as printed by `EXPLAIN ANALYZE`.
     var measuredPlan: String {
         self.graph.text(metrics: self.metrics) + "finished in \(Quantity.duration(self.summary.elapsed))\n"
     }
@@ -36,7 +36,7 @@ extension StatementRun {
     /// How long a job waits for space to be freed on a node's full disk before it fails.
     private static let spaceMilliseconds: Int64 = 60_000
 
-    /// The maximum number of tickets in one command of the job catalog.
+    /// The maximum number of sink tickets in one job catalog command.
     private static let ticketsPerCommand = 16
 
     private var options: QueryOptions { self.session.options }
@@ -75,9 +75,12 @@ extension StatementRun {
         return nil
     }
 
-    /// Runs a job, and passes the rows of a query without a target to `receive`.
+    /// Runs a job.
     ///
-    /// - Returns: The job, or nil if the statements are only checked, in which case its plan is recorded.
+    /// If the query has no write target, its rows are passed to `receive`.
+    ///
+    /// - Returns: The finished job, or nil if the statements are only being checked, in which case the plan is
+    ///   recorded.
     func run(
         _ draft: JobDraft,
         receive: @escaping @Sendable (ColumnBatch) throws(QueryError) -> Void

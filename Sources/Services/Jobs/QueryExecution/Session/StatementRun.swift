@@ -12,12 +12,12 @@ internal import SQLSyntax
 internal import Synchronization
 internal import TableFormats
 
-/// The execution of the statements of one input of a ``QuerySession``.
+/// The execution state for one batch of statements submitted to a ``QuerySession``.
 final class StatementRun {
     /// The maximum total size of the in-memory tables on a node, whose memory is shared with other jobs.
     private static let nodeTableBytesLimit = 256 << 20
 
-    /// The error with which binding stops if a statement reads a file that a deferred statement writes.
+    /// The error that interrupts binding if a statement reads a file that a deferred statement writes.
     private static let dependency = QueryError("depends-on-output", "the statement reads the output of an earlier one")
 
     let session: QuerySession
@@ -29,22 +29,24 @@ final class StatementRun {
     let output: ResultOutput?
     var findings = QueryFindings()
 
-    /// The failure of a job that is already rendered, which replaces the error that ends the run.
+    /// A job failure that has already been rendered.
+    ///
+    /// It is reported instead of the error that ends the run.
     var jobFailure: QueryFailure?
 
-    /// The start of the statement to which errors without a range refer.
+    /// The offset of the current statement, to which errors without a source range are attributed.
     private var offset = 0
 
-    /// Whether an error at this point means that the statement is invalid.
+    /// Whether the run is in its validation phase, in which an error means that the statement itself is invalid.
     var isValidating = true
 
-    /// The job that the statement being bound belongs to.
+    /// The job to which the statement that is being bound is added.
     private var draft = JobDraft()
 
-    /// The statements that write files and have not run yet.
+    /// The deferred statements, which write files and have not run yet.
     private var deferred: JobDraft?
 
-    /// The files that the checked statements would have written by now.
+    /// The files that the statements checked so far would have written if they had run.
     private var unwritten: [TableReference] = []
 
     init(_ session: QuerySession, text: QueryText, output: ResultOutput?, cancellation: QueryCancellation) {
@@ -75,7 +77,7 @@ final class StatementRun {
             let writes = self.writesFiles(statement)
             var isDeferred = writes && (combinesWrites || self.deferred != nil)
             guard var bound = try self.bind(statement, isDeferred: isDeferred) else { return }
-            // A stream does not end, so it must start together with the later statements.
+            // A stream never ends, so it must start together with the statements that follow it.
             if !isDeferred, self.draft.isStream, writes || (combinesWrites && statement.isQuery) {
                 if self.deferred != nil { bound = try self.bind(statement, isDeferred: true) ?? bound }
                 isDeferred = true
@@ -148,9 +150,9 @@ final class StatementRun {
         }
     }
 
-    /// Returns whether the deferred statements must end before another statement can use their input or output.
+    /// Returns whether the deferred statements must finish before another statement can use their input or output.
     ///
-    /// The statements of a stream can be connected by a topic.
+    /// Streaming statements that are connected by a topic can run together.
     private func mustFollowDeferred(_ reference: TableReference) -> Bool {
         self.deferred?.isStream != true || reference.filePatterns != nil
     }
@@ -251,7 +253,7 @@ final class StatementRun {
 
     /// Runs a statement whose rows are not printed.
     ///
-    /// - Returns: The measured plan, if `needsJob` is set.
+    /// - Returns: The plan with its runtime metrics, if `needsJob` is set.
     private func store(_ statement: BoundStatement, needsJob: Bool = false) throws(QueryError) -> String? {
         var table: StoredTable?
         switch statement {
@@ -311,7 +313,7 @@ final class StatementRun {
         try self.show(["column_name", "column_type", "null"], rows: rows)
     }
 
-    /// Prints rows of text in full.
+    /// Prints rows of text without truncation.
     private func show(_ names: [String], rows: [[String]]) throws(QueryError) {
         guard var output = self.output else { return }
         (output.rowLimit, output.widthLimit) = (nil, nil)
@@ -344,7 +346,7 @@ extension StatementRun: TableResolver {
             self.draft.inputs.append(JobDraft.Input(reference: reference, table: table, description: description))
             return table
         } catch {
-            // Only an error in an option has a range. The others concern the files, and not the statement.
+            // Only errors in options have a source range. Other errors concern the files, not the statement.
             self.isValidating = error.range != nil || (try? StreamFormats.isStreamOnly(reference)) != false
             throw error
         }
@@ -355,19 +357,19 @@ extension Statement {
     fileprivate var isQuery: Bool { if case .query = self.kind { true } else { false } }
 }
 
-/// The rows of a query that are kept in memory.
+/// An in-memory buffer for a query's result rows.
 final class CollectedRows: Sendable {
     private let state = Mutex<(batches: [ColumnBatch], byteCount: Int)>(([], 0))
     private let limitBytes: Int
     private let error: QueryError
 
-    /// Creates a collection that throws `error` if it exceeds the limit.
+    /// Creates a buffer that throws `error` if its size exceeds the limit.
     init(limitBytes: Int, error: QueryError) {
         self.limitBytes = limitBytes
         self.error = error
     }
 
-    /// Creates a collection for the rows that are about to be inserted into an in-memory table.
+    /// Creates a buffer for the rows that are about to be inserted into an in-memory table.
     convenience init(limitBytes: Int, table: String) {
         let free = Quantity.memory(Int64(max(0, limitBytes)))
         let error = QueryError(
@@ -379,7 +381,7 @@ final class CollectedRows: Sendable {
     }
 
     func add(_ batch: ColumnBatch) throws(QueryError) {
-        // The copy does not retain any input blocks.
+        // Copy the batch so that it does not keep any input blocks alive.
         var builder = BatchBuilder(batch.columns.map(\.storage), capacity: batch.count)
         builder.append(batch)
         let (copy, size) = (builder.batch, builder.byteCount)

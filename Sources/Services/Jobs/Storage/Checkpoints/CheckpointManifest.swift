@@ -43,7 +43,7 @@ package struct CheckpointManifest: Hashable, Sendable {
     package struct Piece: Hashable, Sendable {
         package let owner: StateOwner
 
-        /// The checkpoint that the piece's blob was written for.
+        /// The number of the checkpoint for which the piece's blob was written.
         ///
         /// `index` is the piece's position in that blob.
         package let checkpoint: Int64
@@ -81,7 +81,7 @@ package struct CheckpointManifest: Hashable, Sendable {
     package var number: Int64
     package var job: String
 
-    /// The shape of each operator, as described by the job.
+    /// The state layout of each operator, as described by the job.
     ///
     /// It determines how the state is interpreted.
     package var operators: [String: String] = [:]
@@ -106,7 +106,7 @@ package struct CheckpointManifest: Hashable, Sendable {
 
     /// The pieces of state.
     ///
-    /// Those of each owner are listed in the order in which they are restored.
+    /// Each owner's pieces are listed in restore order.
     package var pieces: [Piece] = []
     package var deliveries: [Delivery] = []
 
@@ -212,7 +212,7 @@ extension CheckpointManifest {
         }
     }
 
-    /// Applies the fields of one line, and returns false if they are not a valid entry.
+    /// Parses the fields of one manifest line into this value, and returns false if they are not a valid entry.
     private mutating func take(_ fields: [String]) -> Bool {
         let numbers = fields.map { Int64($0) }
         switch (fields[0], fields.count) {

@@ -9,12 +9,12 @@ extension CheckpointManifest {
 extension DiskCheckpointStore {
     private static let outboxPrefix = "outbox-"
 
-    /// Whether a file is one of the small metadata files that apply across checkpoints.
+    /// Returns whether a file is one of the small metadata files that are shared by all checkpoints.
     private static func isRecord(_ name: String) -> Bool {
         name == "lineage" || (name.hasPrefix("delivered-") && !name.hasSuffix(".new"))
     }
 
-    /// Whether this store has the checkpoint with exactly this number and digest.
+    /// Returns whether this store has the checkpoint with exactly this number and digest.
     package func holds(_ number: Int64, digest: UInt64) -> Bool { (try? self.manifest(number))?.digest == digest }
 
     /// Removes all complete and incomplete checkpoints, except those that `kept` lists by number and digest.
@@ -22,7 +22,8 @@ extension DiskCheckpointStore {
         for number in try self.attempts() {
             if let digest = kept[number], self.holds(number, digest: digest) { continue }
             self.remove(number)
-            // The removal must succeed, because a run that resumes here uses the newest checkpoint that it finds.
+            // The removal must succeed, because a run that resumes on this node uses the newest checkpoint that it
+            // finds.
             guard (try? self.manifest(number)) == nil else {
                 throw .state(
                     "cannot remove the obsolete checkpoint \(number) from '\(self.directory)'"

@@ -28,9 +28,9 @@ package protocol CheckpointStore: Sendable {
     /// The directory that contains all files of the store.
     var directory: String { get }
 
-    /// Durably writes a subtask's contribution to a checkpoint.
+    /// Durably writes a subtask's state for a checkpoint.
     ///
-    /// The blob belongs to no checkpoint until one is committed, and a savepoint's blobs are not shared.
+    /// The blob is unreferenced until a checkpoint is committed. A savepoint's blobs are never shared.
     func writeBlob(
         of owner: StateOwner,
         checkpoint: Int64,
@@ -74,8 +74,8 @@ package protocol CheckpointStore: Sendable {
 
     /// Removes incomplete checkpoints that a killed process left behind.
     ///
-    /// Those after the latest complete checkpoint are retained, because their directories record which numbers were
-    /// used.
+    /// Incomplete checkpoints newer than the latest complete one are retained, because their directories record which
+    /// numbers were used.
     ///
     /// - Important: Do not write concurrently, as with ``remove(_:)``.
     func removeLeftovers()
@@ -178,8 +178,8 @@ package struct DiskCheckpointStore: CheckpointStore {
         }
         try result.get()
         try file.synchronize()
-        // The directory entries of the blobs must be durable before that of the manifest, and so must the directory
-        // itself.
+        // The blobs' directory entries and the checkpoint directory itself must be durable before the manifest's entry
+        // is.
         try self.disk.synchronizeDirectory(directory)
         try self.disk.rename("\(path).new", to: path)
         try self.disk.synchronizeDirectory(directory)
@@ -193,7 +193,7 @@ package struct DiskCheckpointStore: CheckpointStore {
         try self.disk.synchronizeDirectory("\(self.directory)/\(Self.blobsName)")
     }
 
-    /// Gives a savepoint its own copies of the shared blobs.
+    /// Copies the shared blobs into a savepoint, so that it is self-contained.
     private func copyShared(_ manifest: CheckpointManifest) throws(CheckpointError) {
         // Blobs with equal content have the same name.
         var files = Set(manifest.ownBlobs.map(\.file))
@@ -224,7 +224,7 @@ package struct DiskCheckpointStore: CheckpointStore {
         try into.synchronize()
     }
 
-    /// The parent directory, in which this directory's entry must also be durable.
+    /// The parent directory, which must also be synced to make this directory's entry durable.
     private var parent: String {
         guard let slash = self.directory.lastIndex(of: "/") else { return "." }
         return slash == self.directory.startIndex ? "/" : String(self.directory[..<slash])
@@ -368,7 +368,7 @@ package struct DiskCheckpointStore: CheckpointStore {
         self.removeUnnamedBlobs()
     }
 
-    /// Whether a file in the blob directory or a checkpoint directory has a name that this store uses.
+    /// Returns whether a file in the blob directory or a checkpoint directory has a name that this store uses.
     private static func isOwn(_ name: String) -> Bool {
         name == self.manifestName || name == self.fingerprintsName || name.hasSuffix(".blob") || name.hasSuffix(".new")
     }

@@ -12,9 +12,9 @@ package import ConnectorKit
 /// An entry with headers is preceded by ``headersMark``, the length of its ``MessageHeaders`` in 4 bytes, and the
 /// headers.
 package enum RecordEntries {
-    /// The marker of an entry with headers.
+    /// The marker that precedes an entry with headers.
     ///
-    /// No key has this length, so earlier versions report such an entry as truncated.
+    /// It is not a valid key length, so earlier versions report such an entry as truncated.
     private static let headersMark = UInt32.max - 1
 
     /// An error indicating that the bytes end in the middle of an entry.

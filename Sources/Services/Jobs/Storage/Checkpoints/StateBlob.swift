@@ -16,7 +16,7 @@ package struct StateOwner: Hashable, Sendable, Comparable {
     }
 }
 
-/// A writer for a subtask's contribution to a checkpoint.
+/// A writer for a subtask's state in a checkpoint.
 ///
 /// It writes the chunks of the subtask's pieces to one file, which is named by the hash of its content.
 ///

@@ -45,7 +45,7 @@ struct RocksFailure {
     }
 
     func error(_ message: String) -> SpillError {
-        // Match the text forms of RocksDB's `Status` codes.
+        // Match the string representations of RocksDB's `Status` codes.
         let (reason, advice): (SpillError.Reason, String) =
             if message.contains("No space left") || message.hasPrefix("IO error: No space") {
                 (.noSpace, "free some space there, choose another disk with TMPDIR, or give the stream more --memory")

@@ -236,7 +236,7 @@ extension Bytes {
         unsafe self.init(start: UnsafeRawPointer(characters).assumingMemoryBound(to: UInt8.self), count: count)
     }
 
-    /// An empty value, at an address that is never read.
+    /// An empty byte range whose base address is never dereferenced.
     fileprivate static var nothing: Bytes {
         unsafe Bytes(start: UnsafePointer(bitPattern: 16).unsafelyUnwrapped, count: 0)
     }

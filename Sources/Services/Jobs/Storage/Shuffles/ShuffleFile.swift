@@ -3,7 +3,7 @@ package import Engine
 package import Environment
 package import WireFormat
 
-/// A file with the output of a map, with one channel for each downstream subtask.
+/// A file that holds a map task's shuffle output, with one channel for each downstream subtask.
 ///
 /// | bytes | part                                                                                    |
 /// | ----: | --------------------------------------------------------------------------------------- |

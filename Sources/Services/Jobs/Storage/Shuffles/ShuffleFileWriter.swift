@@ -3,10 +3,10 @@ package import Engine
 package import Environment
 package import WireFormat
 
-/// A writer that stores batches for many channels in one file, grouping those of the same channel.
+/// A writer that stores batches for many channels in one file, grouped by channel.
 ///
-/// ## Order of calls
-/// Call `append` any number of times, then `finish` once. If the writer is released before that, its file is removed.
+/// ## Order of calls Call `append` any number of times, then `finish` once. If the writer is released before that, its
+/// file is removed.
 @safe
 package final class ShuffleFileWriter {
     private struct Waiting {

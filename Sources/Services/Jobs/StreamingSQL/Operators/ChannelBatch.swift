@@ -2,9 +2,9 @@ internal import Columns
 internal import Engine
 internal import StreamQuery
 
-/// The changes that are sent on a channel between two stages.
+/// A batch of changes that is sent on a channel between two stages.
 ///
-/// Between processes they are encoded by `BatchCodec`, with the weights as an additional last column if there are any.
+/// Between processes it is encoded by `BatchCodec`, with any row weights as an additional last column.
 final class ChannelBatch: ExternalBatch {
     let changes: ChangeBatch
     let byteCount: Int
@@ -20,7 +20,7 @@ final class ChannelBatch: ExternalBatch {
         unsafe Self.withEncoding(of: self.changes) { unsafe EncodedBatch($0, rowCount: self.rowCount) }
     }
 
-    /// Calls `body` with the bytes of the changes.
+    /// Encodes the changes and calls `body` with the resulting bytes.
     static func withEncoding<Value>(of changes: ChangeBatch, _ body: (UnsafeRawBufferPointer) -> Value) -> Value {
         let columns = changes.rows.columns + (changes.weights.map { [$0] } ?? [])
         let buffer = BatchCodec.encode(ColumnBatch(columns, count: changes.count))
@@ -47,7 +47,7 @@ final class ChannelBatch: ExternalBatch {
         return ChangeBatch(rows, weights: weights)
     }
 
-    /// The size of the row count and the column count.
+    /// The size of the header, which holds the row count and the column count.
     private static let headerBytes = 8
     private static let damaged = QueryError(
         "damaged-rows",

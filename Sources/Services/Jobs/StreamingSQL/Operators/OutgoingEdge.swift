@@ -3,9 +3,9 @@ internal import Engine
 internal import StreamOperators
 internal import StreamQuery
 
-/// The steps of one edge in a producing subtask, with the channel that receives their rows.
+/// The producer side of an edge, which consists of the edge's per-row steps and the channel that receives their output.
 ///
-/// After each other call, call ``step()`` until it returns false.
+/// After calling any other method, call ``step()`` until it returns false.
 final class OutgoingEdge {
     /// A row on which a step has failed.
     struct Failure {
@@ -15,12 +15,12 @@ final class OutgoingEdge {
 
     private let edge: EdgeOperator
     private let channel: ExternalChannel
-    /// A function that creates the edge's steps without routing.
+    /// A factory that creates the edge's steps without the routing step.
     ///
     /// It is set only if rows that cause errors are skipped.
     private let makeSteps: (() throws(QueryError) -> EdgeOperator)?
     private var steps: EdgeOperator?
-    /// The output of ``steps`` that has not been routed, with the next batch last.
+    /// The output of ``steps`` that has not been routed yet, in reverse order.
     private var waiting: [ChangeBatch] = []
 
     init(
@@ -47,15 +47,15 @@ final class OutgoingEdge {
 
     var memoryBytes: Int { self.edge.memoryBytes }
 
-    /// Accepts rows, and returns those that were skipped.
+    /// Processes a batch of rows, and returns the rows that were skipped because of errors.
     func take(_ batch: ChangeBatch) throws(QueryError) -> [Failure] {
         guard self.makeSteps != nil else {
             try self.edge.take(batch)
             return []
         }
         var failures: [Failure] = []
-        // Bisection finds the failed rows even if the steps renumber them. The last element is the part with the first
-        // row.
+        // Bisection finds the failing rows even if the steps renumber them. The ranges form a stack with the earliest
+        // rows on top.
         var parts = [0..<batch.count]
         while let part = parts.popLast() {
             do {
@@ -76,7 +76,7 @@ final class OutgoingEdge {
         return failures
     }
 
-    /// Returns the complete output of the steps.
+    /// Runs the steps on a batch and returns their complete output.
     ///
     /// After a failure, the steps are discarded because they may still hold rows.
     private func apply(_ batch: ChangeBatch) throws(QueryError) -> [ChangeBatch] {

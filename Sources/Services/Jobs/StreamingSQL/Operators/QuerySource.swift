@@ -5,7 +5,7 @@ internal import Expressions
 internal import StreamFormats
 internal import StreamQuery
 
-/// One subtask's decoder of a table, together with the table's edge.
+/// A source subtask's table decoder, together with the table's outgoing edge.
 final class QuerySource: ExternalSource {
     private enum Input {
         case lines(SourceBlock, resource: String)
@@ -16,7 +16,7 @@ final class QuerySource: ExternalSource {
     /// A separate decoder for the first record of each file, so that decoding of the current block is not affected.
     private let probe: ChangeDecoder
     private let edge: OutgoingEdge
-    /// The evaluator of the event time, or nil if the table has no watermark.
+    /// The evaluator for the event-time expression, or nil if the table has no watermark.
     private let time: Evaluator?
     private let requiresTime: Bool
     private let skipsErrors: Bool
@@ -27,7 +27,7 @@ final class QuerySource: ExternalSource {
     ///
     /// An earlier run has read the lines before it.
     private var firstRecord = 0
-    /// Whether the edge has rows to process.
+    /// Whether the outgoing edge still has rows to process.
     private var isBusy = false
     /// The buffers that the last result points to, which are retained until the next result.
     private var shown: (times: Column?, records: Selection)?
@@ -38,7 +38,7 @@ final class QuerySource: ExternalSource {
         self.edge = edge
         self.errors = errors
         self.skipsErrors = table.onError != .fail
-        // A deletion has only its key, and no operator uses the time of rows from an updating table.
+        // A deletion carries only its key, and no operator uses the event time of rows from an updating table.
         self.requiresTime = table.streaming.changes == .appends
         self.time = try table.streaming.watermark.map { watermark throws(QueryError) in
             let time = watermark.expression ?? .column(watermark.field, table.fields[watermark.field].type)
@@ -59,7 +59,7 @@ final class QuerySource: ExternalSource {
         (self.input, self.consumed, self.firstRecord) = (.messages(messages, name: name), 0, 0)
     }
 
-    /// Does nothing, because a block has only whole lines.
+    /// Does nothing, because blocks contain only complete lines.
     func end(_ number: Int) {}
 
     func firstTime(of block: SourceBlock, split: Split) -> Int64? {
@@ -106,7 +106,7 @@ final class QuerySource: ExternalSource {
                 times = changes.count == 0 ? nil : try time.evaluate(changes.rows)[0]
             }
         }
-        // The first rejected record fails the job, so an expression must not report a later one.
+        // The first rejected record fails the job, so keep expressions from reporting an error in a later record first.
         if !self.skipsErrors, !result.rejected.isEmpty { keep([]) }
         let failures = changes.count == 0 ? [] : try self.edge.take(changes)
         self.isBusy = try self.edge.step()

@@ -9,13 +9,13 @@ internal import Storage
 internal import StreamOperators
 internal import StreamQuery
 
-/// One subtask of a stage of a query: its operator, followed by its edges or its destination.
+/// One subtask of a query stage, which consists of an operator followed by its outgoing edges or its destination.
 final class QueryStageOperator: ExternalOperator {
-    /// An edge that leads to the stage.
+    /// An incoming edge of the stage.
     struct Port {
-        /// The input of the operator.
+        /// The index of the operator input that the edge feeds.
         let input: Int
-        /// The storage of the columns on the edge's channels.
+        /// The storage types of the columns on the edge's channels.
         let storages: [Storage]
     }
 
@@ -41,9 +41,9 @@ final class QueryStageOperator: ExternalOperator {
     ///
     /// They all result from a single incoming event.
     private var requests: [Request] = [.expire]
-    /// Whether the operator may have output.
+    /// Whether the operator may have pending output.
     private var isBusy = false
-    /// The first edge that may have work left.
+    /// The index of the first outgoing edge that may have pending work.
     private var busyEdge = Int.max
     private var examples = RejectedExamples()
     private var rejectedCount = 0

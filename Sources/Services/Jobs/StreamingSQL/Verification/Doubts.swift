@@ -8,9 +8,10 @@ internal import Storage
 internal import StreamFormats
 internal import StreamQuery
 
-/// The reasons why a correct sink of a stream may differ from a recomputation of its query.
+/// The reasons why a stream's sink may differ from a batch recomputation of its query even though the stream is
+/// correct.
 struct Doubts {
-    /// The reasons why the comparison is inconclusive even if the recomputed rows equal those of the sink.
+    /// The reasons why the comparison is inconclusive even if the recomputed rows match the sink's rows.
     private(set) var aboutAnyResult: [String] = []
     /// The reasons why a difference does not necessarily indicate an error.
     private(set) var aboutDifferences: [String] = []
@@ -70,7 +71,7 @@ struct Doubts {
                     self.note("the result of \(call.function) may depend on the order in which rows arrive")
                 }
             case .window: self.hasSums = true
-            // The statements that fill in-memory tables from queries do not run during a verification.
+            // Statements that populate in-memory tables from queries are not run during verification.
             case .scan(let table, _) where !(table is StreamInputTable) && table.statistics.rowCount == 0:
                 self.aboutAnyResult = [
                     "the table '\(table.summary)' is empty during verification, but the job may have filled it"
@@ -88,7 +89,7 @@ struct Doubts {
         "first", "last", "any_value", "string_agg", "list", "array_agg", "json_agg", "arg_min", "arg_max",
     ]
 
-    /// Examines the stages and sources from which the rows of a sink come.
+    /// Examines the stages and sources that are upstream of a sink.
     private mutating func examineStages(of sink: Int, in lowered: LoweredQuery) {
         let stages = lowered.query.stages
         var pending = stages.indices.filter { index in

@@ -20,17 +20,19 @@ final class RowBudget: Sendable {
     }
 }
 
-/// The rows that remain after a sequence of changes, each with the number of times that it occurs.
+/// The net result of a sequence of changes, stored as a multiset of rows.
 struct NetRows: Sendable {
-    /// The cells of a row, in which a double is stored as its bit pattern so that NaN equals itself.
+    /// The cells of a row.
+    ///
+    /// Doubles are stored as bit patterns, so that NaN equals itself.
     typealias Row = [Scalar]
 
     private(set) var counts: [Row: Int64] = [:]
     private var rowsByKey: [Row: Row] = [:]
     private let budget: RowBudget
-    /// The key columns, if a row replaces the earlier row with the same key.
+    /// The upsert key columns, if a row replaces the earlier row with the same key.
     private let keys: [Int]
-    /// Whether the retraction of an unknown row is ignored, as it is in a source.
+    /// Whether retractions of unknown rows are ignored, as they are in a source.
     private let ignoresUnknown: Bool
 
     /// The largest relative difference between two floating-point sums that are considered equal.
@@ -67,13 +69,13 @@ struct NetRows: Sendable {
         let new = old + weight
         self.counts[row] = new == 0 ? nil : new
         guard (old == 0) != (new == 0) else { return }
-        // The estimate includes the headers of the arrays and the slots of the dictionaries.
+        // The estimate includes array headers and dictionary slots.
         var size = self.keys.isEmpty ? 96 : 256
         for cell in row { if case .bytes(let bytes) = cell { size += 80 + bytes.count } else { size += 32 } }
         try self.budget.charge(old == 0 ? size : -size)
     }
 
-    /// Returns the value of a cell of a row.
+    /// Converts a stored cell back to its value.
     static func value(_ cell: Scalar, _ type: SQLType) -> Scalar {
         type == .double && cell != .null ? .double(self.double(cell)) : cell
     }
@@ -82,7 +84,7 @@ struct NetRows: Sendable {
         if case .int64(let bits) = cell { Double(bitPattern: UInt64(bitPattern: bits)) } else { .nan }
     }
 
-    /// Passes the rows to `body` in batches, with each row repeated as often as it occurs.
+    /// Passes the rows to `body` in batches, repeating each row according to its multiplicity.
     func forEachBatch(_ types: [SQLType], _ body: (ColumnBatch) throws(QueryError) -> Void) throws(QueryError) {
         let rows = self.counts.flatMap { repeatElement($0.key, count: Int(max($0.value, 0))) }
         for start in stride(from: 0, to: rows.count, by: ColumnBatch.rowLimit) {
@@ -94,9 +96,10 @@ struct NetRows: Sendable {
         }
     }
 
-    /// Returns the rows whose counts differ from those in `other`, each with its count here minus its count there.
+    /// Returns the multiset difference, which maps each row to its count in this set minus its count in `other`,
+    /// omitting zeros.
     ///
-    /// Two rows cancel out if they differ only within the tolerance, and only in the `inexact` columns.
+    /// Two rows cancel out if they differ only in the `inexact` columns and only within the tolerance.
     func subtracting(_ other: NetRows, inexact: [Int]) -> [Row: Int64] {
         var excess = self.counts.merging(other.counts.lazy.map { ($0.key, -$0.value) }, uniquingKeysWith: +)
             .filter { $0.value != 0 }

@@ -20,7 +20,7 @@ package struct SinkVerdict: Sendable {
     package var unexpectedCount: Int64 = 0
     /// The first rows that differ, as text that may contain control characters.
     package var rows: [String] = []
-    /// The reasons why the outcome is undecided.
+    /// The reasons why the comparison is inconclusive.
     package var reasons: [String] = []
 }
 
@@ -46,13 +46,13 @@ struct VerifiedCheckpoint {
 
 /// A backend that verifies streams instead of running them, by comparing their sinks with a recomputation.
 package final class StreamVerifier: StreamBackend {
-    /// The verdicts on the sinks of one stream.
+    /// The verification results for one stream's sinks.
     package struct Report: Sendable {
         package let checkpoint: Int64
         package let verdicts: [SinkVerdict]
     }
 
-    /// The maximum number of attempts to read the sinks between two checkpoints.
+    /// The maximum number of attempts to read the sinks without a new checkpoint intervening.
     private static let attemptLimit = 5
     private static let pauseMilliseconds: Int64 = 200
 
@@ -84,7 +84,7 @@ package final class StreamVerifier: StreamBackend {
         self.options = options
     }
 
-    /// The report of each stream that has been planned.
+    /// The verification report for each stream that has been planned.
     package var reports: [Report] { self.results.withLock { $0 } }
 
     package func plan(_ draft: StreamDraft) throws(QueryError) -> any PlannedStream {

@@ -7,11 +7,11 @@ internal import StreamFormats
 internal import StreamQuery
 internal import TableFormats
 
-/// A reader of the changes of a table, from its start to the positions of a checkpoint or to its current end.
+/// A reader that replays a table's changes from the beginning, up to a checkpoint's positions or to the current end.
 struct TableReplay {
     typealias Receiver = (ChangeBatch) throws(QueryError) -> Void
 
-    /// The time in milliseconds without a message after which a source is considered unavailable.
+    /// The idle timeout in milliseconds, after which a source is considered unavailable.
     private static let silenceLimit: Int64 = 30_000
     private static let pollMilliseconds: Int64 = 20
 
@@ -20,7 +20,7 @@ struct TableReplay {
     private let decoder: ChangeDecoder
     /// The positions at which to stop, keyed by split name, or nil to read all records.
     private let ends: [(name: String, position: Int64)]?
-    /// The evaluator of the event time, if the stream rejects the rows that have none.
+    /// The evaluator for the event-time expression, if the stream rejects rows without an event time.
     private let time: Evaluator?
 
     init(_ table: StreamInputTable, fields: [Int], ends: [(name: String, position: Int64)]?) throws(QueryError) {
@@ -70,7 +70,7 @@ struct TableReplay {
     }
 
     private func readFiles(_ source: any Source, _ receive: Receiver) throws {
-        // The name of a split is its file and its start, which are joined by "@".
+        // A split name consists of the file name and the start offset, joined by "@".
         var ranges: [String: [Range<Int64>]] = [:]
         for (name, position) in self.ends ?? [] {
             guard let mark = name.lastIndex(of: "@"), let start = Int64(name[mark...].dropFirst()) else {

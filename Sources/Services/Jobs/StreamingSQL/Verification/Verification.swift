@@ -14,7 +14,7 @@ internal import Synchronization
 internal import TableFormats
 internal import WorkerService
 
-/// One comparison of the sinks of a stream with a batch query over the input that a checkpoint covers.
+/// A comparison of a stream's sinks with the result of a batch query over the input that a checkpoint covers.
 struct Verification {
     static let undelivered = QueryError.undecided(
         "the output of the checkpoint has not been delivered yet; resume the job to deliver it"
@@ -23,7 +23,7 @@ struct Verification {
     /// The maximum number of missing rows, and of unexpected rows, that are shown for a sink.
     private static let shownRowLimit = 20
     private static let shownCellLimit = 200
-    /// The options of a table that do not apply when its contents are read once.
+    /// The table options that do not apply to a one-off read of the table's contents.
     private static let unreadOptions: Set = [
         "overwrite", "durable", "directories", "compression", "follow", "source.monitor-interval", "on_error",
         "ignore_errors", "dead_letter_path",
@@ -96,7 +96,7 @@ struct Verification {
         return rows
     }
 
-    /// Returns whether a sink may have rows, and throws if the output of the checkpoint has not reached it.
+    /// Returns whether a sink may contain rows, and throws if the checkpoint's output has not been delivered to it yet.
     private func hasDelivered(_ name: String, to sink: ConnectorSettings) throws(QueryError) -> Bool {
         let key = WrittenOutput.Sink.side(name).rawValue
         let tokens = self.manifest.deliveries.filter { $0.sink == key }.map(\.token)
@@ -107,7 +107,7 @@ struct Verification {
             }
             return true
         }
-        // A token is the path of a part that has not been moved into the directory yet.
+        // Each token is the path of a part file that has not been moved into the output directory yet.
         for parts in tokens.map({ $0.split(separator: "/").map(String.init) }) {
             let staged = try? LocalDisk().list(([path] + parts.dropLast()).joined(separator: "/"))
             if staged?.contains(parts.last ?? "") == true { throw Self.undelivered }
@@ -128,7 +128,7 @@ struct Verification {
 
     // MARK: Recomputation
 
-    /// Returns the rows that a source had delivered at the checkpoint.
+    /// Returns the rows that a source had produced as of the checkpoint.
     private func replay(_ source: StreamQuery.Source, _ table: StreamInputTable) throws(QueryError) -> MemoryTable {
         let prefix = source.name + ":"
         let ends = self.manifest.splits.filter { $0.name.hasPrefix(prefix) }.map {

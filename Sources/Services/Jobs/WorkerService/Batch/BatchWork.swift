@@ -4,10 +4,12 @@ package import Engine
 internal import JobPlan
 package import JobsCore
 
-/// A batch job of either kind, with the sinks that this process uses for it.
+/// A map-reduce or graph batch job, together with the sinks that this process uses for it.
 package struct BatchWork: Sendable {
     package enum Kind: Sendable {
-        /// A map and an optional reduce, whose sinks are the output and then the dead letters, if there are any.
+        /// A map with an optional reduce.
+        ///
+        /// Its sinks are the main output, followed by the dead-letter sink if there is one.
         case mapReduce(CompiledJob, WorkerEndpoints)
         case graph(any GraphJob)
     }
@@ -17,14 +19,14 @@ package struct BatchWork: Sendable {
     package let stages: [StageShape]
     package private(set) var sinks: [any Sink]
 
-    /// Whether a lost output can be computed again without restarting the whole job.
+    /// Whether a lost shuffle output can be recomputed without restarting the whole job.
     package let isRepeatable: Bool
 
     /// The index of the last consumer of each stage, or nil for a stage without consumers.
     let lastConsumers: [Int?]
     let exchangeBytes: Int64
 
-    /// The index of the dead letter sink of a map-reduce job.
+    /// The index of a map-reduce job's dead-letter sink.
     package static let deadLetterSink = 1
 
     package init(_ job: CompiledJob, _ endpoints: WorkerEndpoints) {
@@ -32,7 +34,7 @@ package struct BatchWork: Sendable {
         self.name = job.graph.name
         self.stages = job.graph.stageShapes
         self.sinks = [endpoints.sink, endpoints.deadLetters].compactMap(\.self)
-        // Dead letters are written separately from the output, so those of a lost reader are lost with it.
+        // Dead letters are not part of the shuffle output, so they are lost if their reader is lost.
         self.isRepeatable = job.isRepeatable && endpoints.deadLetters == nil
         self.lastConsumers = self.stages.lastConsumers
         self.exchangeBytes = job.graph.memory.exchangeBytes
@@ -79,7 +81,7 @@ package struct BatchWork: Sendable {
         return work
     }
 
-    /// Returns the channels that a subtask receives from the stored outputs of an input stage.
+    /// Returns the channels of an input stage's stored outputs that a subtask receives.
     func channels(for subtask: SubtaskID, from producer: Int) -> [Int] {
         self.graph?.channels(for: subtask, from: producer) ?? [subtask.index]
     }

@@ -41,7 +41,7 @@ private final class TablePartReader: SourceReader {
     private let starts: RecordStarts
     private var reader: (any SourceReader)?
 
-    /// The offset at which the part's records end, or nil until the end of the part is reached.
+    /// The end offset of the part's records, or nil until the end of the part has been reached.
     private var end: Int64?
     private var hasHead = false
 
@@ -82,7 +82,7 @@ private final class TablePartReader: SourceReader {
         let reader = try self.source.makeReader(for: self.split.beginning(at: 0), framing: .stream)
         defer { reader.close() }
         let reply = try reader.poll(into: block)
-        // These bytes are counted by the part that contains them.
+        // These bytes are counted by the reader of the part that contains them.
         block.consumedBytes = 0
         return reply
     }
@@ -146,7 +146,7 @@ private final class RecordStarts: Sendable {
     }
 
     private func find(_ edge: Int64, in resource: String, _ table: Table) throws(ConnectorError) -> Int64 {
-        // If the header line does not end in the first block, the first part gets the whole file.
+        // If the header line does not end in the first block, the first part covers the whole file.
         guard let first = table.beginning.firstRecord else { return .max }
         guard let before = table.starts.last(where: { $0 <= edge }) else { return first }
         if before == edge { return edge }

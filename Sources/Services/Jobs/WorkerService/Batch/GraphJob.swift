@@ -12,15 +12,18 @@ package import WireFormat
 package protocol GraphJob: Sendable {
     var name: String { get }
 
-    /// The stages, of which there is at least one.
+    /// The job's stages.
     ///
-    /// The job has finished when all stages without consumers have finished.
+    /// The list is never empty.
+    ///
+    /// The job has finished when all terminal stages have finished.
     var stages: [StageShape] { get }
 
-    /// Whether an output that is computed again is interchangeable with the lost one, channel by channel.
+    /// Whether a recomputed output is interchangeable with the lost one, channel by channel.
     ///
-    /// This requires that the channel of a row depends only on the row, and not on the reader, the order of arrival or
-    /// the grouping of splits into outputs. If it is false, any failure restarts all stages.
+    /// This requires deterministic partitioning, in which a row's channel depends only on the row, and not on the
+    /// reader, the arrival order or the grouping of splits into outputs. If this property is false, any failure
+    /// restarts all stages.
     var isRepeatable: Bool { get }
 
     /// A description of the input, such as file patterns.
@@ -29,75 +32,77 @@ package protocol GraphJob: Sendable {
     /// The memory that one stage may use for batches that are in transit between processes.
     var exchangeBytes: Int64 { get }
 
-    /// The sinks, which are all committed at the end of the job or all aborted.
+    /// The sinks, which are committed or aborted together at the end of the job.
     ///
-    /// Stages that write the same sink must use different partitions. In a worker process, these are the sinks
-    /// that were joined with the tickets of the job description.
+    /// Stages that write to the same sink must use different partitions. In a worker process, these are the sinks that
+    /// were opened with the sink tickets in the job description.
     var sinks: [any Sink] { get }
 
     /// Lists the splits of a stage that reads splits.
     ///
-    /// Only the managing process calls this method, once per stage and before any stage starts. The IDs are replaced.
-    /// Positions must not be negative.
+    /// Only the managing process calls this method, once per stage and before any stage starts. The caller reassigns
+    /// the split IDs. Positions must not be negative.
     func splits(ofStage stage: Int) throws(JobFailure) -> [Split]
 
-    /// Returns the channels that a subtask receives from the stored outputs of one of its input stages.
+    /// Returns the channels of an input stage's stored outputs that a subtask receives.
     ///
-    /// Each producing stage numbers its channels from 0 to below ``ChannelWriter/channelLimit``. A channel that several
-    /// subtasks list is broadcast, and each of them receives its own copy.
+    /// Each producing stage numbers its channels from 0 up to but excluding ``ChannelWriter/channelLimit``. A channel
+    /// that several subtasks list is broadcast, and each of them receives its own copy.
     func channels(for subtask: SubtaskID, from producer: Int) -> [Int]
 
-    /// Creates the task of an attempt, on the thread that will run it.
+    /// Creates the task for an attempt.
+    ///
+    /// This is called on the thread that will run the task.
     func makeTask(_ attempt: SubtaskAttempt, context: StageContext) throws(JobFailure) -> any StageTask
 
     /// Frees the rows that a stage has kept in memory for its consumers.
     ///
-    /// This method is called only if the job runs in one process, once for each stage that has consumers: before the
-    /// first stage after its last consumer starts, or else when the job ends in any way.
+    /// This method is called only if the job runs in one process, once for each stage that has consumers. The call
+    /// happens before the stage that follows its last consumer starts, or otherwise when the job ends for any reason.
     func release(stage: Int)
 }
 
-/// The work of one attempt of a subtask of a ``GraphJob``.
+/// The work that one subtask attempt performs in a ``GraphJob``.
 ///
-/// ## Order of calls
-/// 1. `receive` is called for each batch of stored input, and then `endInput` once, even if the stage has no inputs.
-/// 2. In a stage that reads splits, `open` is called for each assigned split, followed by `step` until it returns
-///    false. In any other stage, `step` is called until it returns false.
-/// 3. `flush` is called once, and then `finish`.
+/// ## Order of calls 1. `receive` is called for each batch of stored input, and then `endInput` once, even if the stage
+/// has no inputs. 2. In a stage that reads splits, `open` is called for each assigned split, followed by `step` until
+/// it returns false. In any other stage, `step` is called until it returns false. 3. `flush` is called once, and then
+/// `finish`.
 ///
 /// `discard` replaces the remaining calls after a failure or a cancellation.
 ///
-/// ## Readers with consumers
-/// The outputs of a stage that reads splits and has consumers are identified by their splits, so that any reader can
-/// compute a lost one again. Step 3 therefore differs for such a stage:
+/// ## Readers with consumers The outputs of a stage that reads splits and has consumers are identified by their splits,
+/// so that any reader can recompute a lost output. Step 3 therefore differs for such a stage:
 ///
 /// - `flush` is called after each group of splits, and more splits may follow. What the task emits for a group must
-///   depend only on those splits and on the stage's inputs. A reader that gets no split is not flushed.
-/// - The stage as a whole is flushed at least once. If it has no splits, one reader is flushed without any `open`, so
-///   a partial aggregate over no rows reaches the consumers.
+///   depend only on those splits and on the stage's inputs. A reader that is assigned no split is not flushed.
+/// - The stage as a whole is flushed at least once. If it has no splits, one reader is flushed without any `open`, so a
+///   partial aggregate over no rows reaches the consumers.
 /// - A reader is flushed at most once if the job runs in one process, or if it is the only reader of its stage.
 ///
-/// The only reader of a stage, with or without consumers, gets the splits in the order in which they were listed.
+/// The only reader of a stage, with or without consumers, receives the splits in the order in which they were listed.
 ///
 /// Isolation: one thread, which may run other tasks between calls. A call may therefore block only for work that
 /// another thread completes within a single call.
 package protocol StageTask: AnyObject {
     /// Takes ownership of a batch of stored input.
     ///
-    /// The batches of all inputs are interleaved, so their rows must identify their edge. Only the batches of one
-    /// channel of one output keep their order.
+    /// The batches of all inputs are interleaved, so their rows must identify their edge. Order is preserved only
+    /// within one channel of one output.
     func receive(_ batch: RecordBatch) throws(JobFailure)
 
     func endInput() throws(JobFailure)
 
-    /// Starts reading a split, which has the index `position` in the list of ``GraphJob/splits(ofStage:)``.
+    /// Starts reading a split.
+    ///
+    /// `position` is its index in the list that ``GraphJob/splits(ofStage:)`` returned.
     func open(_ split: Split, position: Int) throws(JobFailure)
 
     /// Does a few milliseconds of work, and returns false once the open split, or the input of a stage without splits,
     /// has been processed completely.
     func step() throws(JobFailure) -> Bool
 
-    /// Emits all rows that the task still holds back.
+    /// Emits all rows that the task is still buffering.
     func flush() throws(JobFailure)
 
     /// Ends the task and returns the parts that it has written to its sink.
@@ -116,15 +121,18 @@ package struct StageContext {
     /// Once it has returned true, the task may return early or throw any failure, because its results are discarded.
     package let isCancelled: @Sendable () -> Bool
 
-    /// The sink that the stage writes, which may be a relay to the managing process, or nil if it writes none.
+    /// The sink that the stage writes to, or nil if there is none.
+    ///
+    /// It may be a relay to the managing process.
     package let sink: (any Sink)?
 
-    /// Whether edges are stored in files.
+    /// Whether the data between stages is stored in files.
     ///
-    /// If not, the job runs in one process, no attempt is repeated, and the job keeps the rows of its edges itself.
+    /// If not, the job runs in one process, attempts are never retried, and the job keeps its intermediate rows itself.
     package let storesEdges: Bool
 
-    /// The destination of rows for consumers, or nil if edges are not stored or the stage has no consumers.
+    /// The writer for rows sent to downstream stages, or nil if intermediate data is not stored in files or the stage
+    /// has no consumers.
     package let output: ChannelWriter?
     package let group: StageGroup
     package let counters: WorkerCounters
@@ -143,7 +151,9 @@ package final class StageGroup: Sendable {
         self.subtasks = subtasks
     }
 
-    /// Returns the group's value of a type, which the first caller creates with `make` while the others wait.
+    /// Returns the group's shared value of the given type.
+    ///
+    /// The first caller creates it with `make` while other callers wait.
     package func shared<Value: Sendable>(_ make: () -> Value) -> Value {
         self.values.withLock { values in
             if let known = values[ObjectIdentifier(Value.self)] as? Value { return known }
@@ -157,17 +167,19 @@ package final class StageGroup: Sendable {
 extension SplitID {
     private static let positionBits = 32
 
-    /// The position of the split that stands for the input of a stage without splits, and is never opened.
+    /// The position of the placeholder split that represents the input of a stage without splits.
+    ///
+    /// That split is never opened.
     package static let placeholderPosition = (1 << Self.positionBits) - 1
 
-    /// Creates the ID of a split of a ``GraphJob``, which is unique in the job.
+    /// Creates a job-wide unique ID for a split in a ``GraphJob``.
     package init(stage: Int, position: Int) {
         self.init(rawValue: stage << Self.positionBits | position)
     }
 
-    /// The stage that reads this split of a ``GraphJob``.
+    /// The ``GraphJob`` stage that reads this split.
     package var stage: Int { self.rawValue >> Self.positionBits }
 
-    /// The index of this split of a ``GraphJob`` within its stage.
+    /// The index of this split within its ``GraphJob`` stage.
     package var position: Int { self.rawValue & Self.placeholderPosition }
 }

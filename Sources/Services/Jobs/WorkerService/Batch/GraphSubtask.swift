@@ -3,16 +3,16 @@ internal import CoreTypes
 internal import JobsCore
 internal import WireFormat
 
-/// A subtask that runs a ``StageTask``: it passes on the input and the splits, and stores the task's outputs.
+/// A subtask that drives a ``StageTask`` by feeding it input and splits and storing its outputs.
 ///
-/// Each step makes at most one long call, so that the busy time of a call is counted before its result is reported.
+/// Each step makes at most one long call, so that the call's busy time is recorded before its result is reported.
 ///
 /// Isolation: one worker thread.
 final class GraphSubtask: Subtask {
     private enum Phase {
         case starting
         case receiving
-        /// A reader opens its next split, or asks the coordinator what to do.
+        /// The reader is between splits, and either opens the next one or asks the coordinator for more work.
         case idle
         case working
         case flushing
@@ -26,19 +26,21 @@ final class GraphSubtask: Subtask {
     private let shape: StageShape
     private let hasConsumers: Bool
 
-    /// The stored input, or nil if the stage has none or its edges stay in this process.
+    /// The inbox for stored shuffle input, or nil if the stage has no inputs or the job runs in one process.
     private let inbox: Inbox?
     private let output: ChannelWriter?
     private let wiring: SubtaskWiring
     private var phase = Phase.starting
 
-    /// The assigned splits that have not been finished, of which the first may be open.
+    /// The assigned splits that are not finished yet.
+    ///
+    /// The first one may be open.
     private var splits: ArraySlice<Split> = []
     private var hasRequested = false
 
     /// The splits finished since the last output was stored.
     ///
-    /// `storedMetrics` holds the metrics as of that output.
+    /// `storedMetrics` holds the metrics at the time when that output was stored.
     private var readSplits: [SplitID] = []
     private var storedMetrics = WorkMetrics()
 
@@ -144,7 +146,7 @@ final class GraphSubtask: Subtask {
         return .progressed
     }
 
-    /// Ends the open split, or the work of a stage without splits.
+    /// Finishes the open split or, in a stage without splits, the subtask's work.
     private func endWork() {
         guard let split = self.splits.popFirst() else {
             self.phase = .flushing
@@ -170,7 +172,9 @@ final class GraphSubtask: Subtask {
         self.wiring.report.store(stored, of: self.attempt)
     }
 
-    /// The ID of an output that stays in this process, in which each subtask has at most one.
+    /// The ID of this subtask's in-memory output.
+    ///
+    /// In a single-process job, each subtask has at most one output.
     private var keptOutputID: ShuffleOutput.ID {
         let subtask = self.attempt.subtask
         return ShuffleOutput.ID(rawValue: UInt64(subtask.stage.rawValue) << 32 | UInt64(subtask.index))

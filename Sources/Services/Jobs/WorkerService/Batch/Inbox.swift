@@ -31,8 +31,8 @@ protocol BatchOrigin: AnyObject, Sendable {
 /// The bounded input queue of batches for one subtask.
 ///
 /// A full inbox rejects a batch. Its producer keeps the batch, does other work, and is woken when there is space again.
-/// Batches from other processes are never rejected, because they are sent within a window that is replenished as
-/// batches are consumed.
+/// Batches from other processes are never rejected, because they are limited by a flow-control window that is
+/// replenished as batches are consumed.
 ///
 /// Isolation: any number of producers, one consumer.
 final class Inbox: BatchTarget {
@@ -95,7 +95,7 @@ final class Inbox: BatchTarget {
         return isTaken
     }
 
-    /// Enqueues a batch that arrived within its sender's window.
+    /// Enqueues a batch from a remote sender, which flow control has already admitted.
     func deliver(_ batch: RecordBatch, from origin: any BatchOrigin) {
         let item = Batch(batch: batch, origin: origin)
         self.state.withLock { $0.batches.append(item) }

@@ -6,7 +6,7 @@ internal import Synchronization
 /// A source of CSV files with `:types 'infer`, which ensures that all splits use the same column types.
 ///
 /// The process that coordinates a batch job scans the files in advance and sends the results to its workers. Any other
-/// reader scans the files itself when it first asks for the location of a split.
+/// reader scans the files itself when it first requests a split's location.
 ///
 /// Isolation: any thread. A lock is held during the scan, because every reader needs the result.
 package final class InferringSource: Source {
@@ -18,7 +18,7 @@ package final class InferringSource: Source {
         var evidence: TableEvidence?
         var schema: TableSchema?
 
-        /// The pipe whose first block was read ahead.
+        /// The pipe whose first block has already been read for type inference.
         var opened: (resource: String, reader: ReplayingReader)?
     }
 
@@ -38,7 +38,7 @@ package final class InferringSource: Source {
     /// Wraps `source` for type inference, or returns it unchanged if `step` does not infer types or it is a stream
     /// source.
     ///
-    /// A source that decodes its records itself is restricted to the fields of `step` instead.
+    /// A source that decodes its own records is not wrapped, but is projected to the fields of `step`.
     ///
     /// `call` is needed only if other nodes may have to read some of the files.
     package static func wrapping(
@@ -84,7 +84,7 @@ package final class InferringSource: Source {
     package func place(of split: Split) -> SplitPlace? {
         guard var place = self.source.place(of: split) else { return nil }
         let schema = self.state.withLock { state in
-            // A failure recurs, and is reported, when the split is opened.
+            // Ignore errors here, because they recur and are reported when the split is opened.
             try? self.inferOnDemand(&state)
             return state.schema
         }
@@ -136,7 +136,7 @@ package final class InferringSource: Source {
             } else {
                 evidence = try scan.evidence(of: files)
             }
-            // Opening a second pipe now could deadlock with a writer that fills one pipe after the other.
+            // Opening a second pipe now could deadlock with a writer that writes to the pipes sequentially.
             if let pipe {
                 let reader = try ReplayingReader(self.source.makeReader(for: pipe, framing: .stream))
                 var collector = CSVInspection.Collector(inspection, split: pipe, place: self.source.place(of: pipe))
@@ -161,9 +161,9 @@ package final class InferringSource: Source {
     }
 }
 
-/// A reader that returns the first block of a pipe again after it has been inspected.
+/// A reader that replays the first block of a pipe after that block has been inspected.
 ///
-/// SAFETY: it is handed from the thread that inspected the pipe to the one that reads it, under the lock of the source.
+/// SAFETY: it is handed from the thread that inspected the pipe to the one that reads it, under the source's lock.
 private final class ReplayingReader: SourceReader, @unchecked Sendable {
     let first = SourceBlock(capacity: TableScan.blockBytes)
     private let reader: any SourceReader

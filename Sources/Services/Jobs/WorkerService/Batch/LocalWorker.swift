@@ -4,13 +4,13 @@ package import JobsCore
 internal import Platform
 internal import Synchronization
 
-/// The threads of a job that runs in one process, which run its regions (sets of subtasks that start together).
+/// A thread pool that runs the regions (sets of subtasks that start together) of a single-process job.
 ///
-/// The threads last for the whole job, so that a stage of a short query costs no thread creation.
+/// The threads live for the whole job, so that short queries do not pay for thread creation in every stage.
 ///
-/// ## Order of calls
-/// For each region, call `open` and then `begin`, after all subtasks of the previous region have ended. `post` and
-/// `cancel` apply to the region that was opened last. Call `join` once, after all subtasks have ended.
+/// ## Order of calls For each region, call `open` and then `begin`, after all subtasks of the previous region have
+/// ended. `post` and `cancel` apply to the region that was opened last. Call `join` once, after all subtasks have
+/// ended.
 ///
 /// Isolation: any thread.
 package final class LocalWorker: Sendable {
@@ -21,7 +21,7 @@ package final class LocalWorker: Sendable {
         var queues: [[Worker]]
         var isEnding = false
 
-        /// The stages whose rows have not been released, in descending order of their last consumer.
+        /// The stages whose intermediate rows have not been released, sorted by last consumer in descending order.
         var kept: [(stage: Int, lastConsumer: Int)]
     }
 
@@ -46,11 +46,11 @@ package final class LocalWorker: Sendable {
     /// The current metrics of each subtask, by stage.
     package var metrics: [[WorkMetrics]] { self.counters.map { $0.map(\.metrics) } }
 
-    /// Creates a region without starting it or calling any code of the job.
+    /// Creates a region without starting it or calling any of the job's code.
     package func open(_ attempts: [SubtaskAttempt], report: any WorkerReport) {
         var share = WorkerShare(attempts)
         share.isTimed = self.work.graph != nil
-        // The stages of a graph keep their rows themselves, whereas a map sends its rows to the inboxes of the reduce.
+        // Graph stages keep their own output rows, whereas a map sends its rows to the reducers' inboxes.
         if self.work.graph == nil, self.work.stages.count > 1 { share.consumingStage = 1 }
         let region = Worker(
             work: self.work,
@@ -62,7 +62,9 @@ package final class LocalWorker: Sendable {
         self.state.withLock { $0.region = region }
     }
 
-    /// Starts the region that was opened last, whose first stage is `stage`.
+    /// Starts the most recently opened region.
+    ///
+    /// `stage` is its first stage.
     package func begin(stage: Int) throws(EnvironmentError) {
         self.release(before: stage)
         let busy = self.state.withLock { state -> [Int] in
@@ -82,7 +84,7 @@ package final class LocalWorker: Sendable {
     /// Makes one subtask abort at its next step.
     package func cancel(_ subtask: SubtaskID) { self.state.withLock { $0.region }?.cancel(subtask) }
 
-    /// Ends the threads, and releases the rows that stages still keep.
+    /// Stops the threads and releases any intermediate rows that stages still hold.
     package func join() {
         self.state.withLock { $0.isEnding = true }
         for wakeup in self.threads.wakeups { wakeup.signal() }

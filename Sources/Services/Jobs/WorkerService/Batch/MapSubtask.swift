@@ -35,7 +35,7 @@ final class MapSubtask: Subtask {
 
     /// The splits finished since the last output was stored.
     ///
-    /// `storedMetrics` holds the metrics as of that output.
+    /// `storedMetrics` holds the metrics at the time when that output was stored.
     private var readSplits: [SplitID] = []
     private var storedMetrics = WorkMetrics()
     private var isStoring = false
@@ -216,7 +216,7 @@ final class MapSubtask: Subtask {
         return writer
     }
 
-    /// Finishes the shuffle output file for the splits that were read since the previous one.
+    /// Finishes the shuffle output file, which covers the splits read since the previous file was finished.
     private func storeOutput() throws(EngineError) -> SubtaskStep {
         try self.stage.flush()
         self.outbox += self.stage.takeReady()
@@ -243,7 +243,7 @@ final class MapSubtask: Subtask {
         return .progressed
     }
 
-    /// Waits for space, or fails if the target of the next batch has failed.
+    /// Waits until the next batch's target has capacity, or fails if that target has failed.
     private func waitForCapacity() -> SubtaskStep {
         guard let next = self.outbox.first, let failure = self.targets[next.destination].failure else {
             return .waiting

@@ -2,7 +2,7 @@ package import ConnectorKit
 package import Engine
 
 extension SourceFunction {
-    /// Returns a source whose splits this function's decoder can read, even if they start inside a file.
+    /// Wraps a source so that this function's decoder can read splits that start in the middle of a file.
     package func splittable(_ source: any Source) -> any Source {
         self.tableParts.map { DividedTables(source, $0) } ?? self.recordSource(source)
     }

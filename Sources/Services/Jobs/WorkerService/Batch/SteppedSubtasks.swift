@@ -7,7 +7,7 @@ final class SteppedSubtasks {
 
     /// Creates the set.
     ///
-    /// `threads` are never started and only report whether the subtasks have started and ended.
+    /// `threads` is never started, and is used only to report whether the subtasks have started and ended.
     init(_ steps: [() -> SubtaskStep], insteadOf threads: SubtaskThreads) {
         self.steps = steps
         self.threads = threads

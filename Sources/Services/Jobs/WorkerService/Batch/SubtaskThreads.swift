@@ -19,7 +19,8 @@ final class SubtaskThreads: Sendable {
 
     /// Creates the set.
     ///
-    /// `isPinned` gives each thread its own processor; processes that share a machine leave scheduling to the kernel.
+    /// If `isPinned` is true, each thread is pinned to its own processor. Processes that share a machine leave
+    /// scheduling to the kernel.
     init(count: Int, name: String, isPinned: Bool = true) {
         precondition(count >= 1, "a worker has at least one thread")
         self.wakeups = (0..<count).map { _ in Wakeup() }
@@ -42,10 +43,10 @@ final class SubtaskThreads: Sendable {
     /// Whether the threads were started.
     var hasStarted: Bool { self.isStarted.load(ordering: .acquiring) }
 
-    /// Whether every thread was started and has nothing left to do.
+    /// Whether all threads have been started and have finished their work.
     var isOver: Bool { self.runningCount.load(ordering: .acquiring) == 0 }
 
-    /// Records that the caller has started stepping the subtasks itself, and whether all of them have ended.
+    /// Records that the caller is running the subtasks manually, and whether all of them have ended.
     func noteStepping(isOver: Bool) {
         self.isStarted.store(true, ordering: .releasing)
         if isOver { self.runningCount.store(0, ordering: .releasing) }

@@ -40,7 +40,7 @@ package struct TableScan: Sendable {
         let progress = Progress()
         let work: @Sendable (Int) -> Void = { _ in self.work(on: splits, progress) }
         let helperCount = min(self.threadCount, splits.count) - 1
-        // If no thread can be started, this one reads everything.
+        // If no thread can be started, the current thread reads all splits.
         let helpers = helperCount > 0 ? SubtaskThreads(count: helperCount, name: "weir-infer", isPinned: false) : nil
         try? helpers?.start(work)
         work(0)

@@ -93,7 +93,7 @@ private struct RecordTable: Sendable {
         try self.add(&builder) { builder throws(LookupTableError) in try builder.endSplit() }
     }
 
-    /// Reads a topic from the beginning up to the first end position that the reader reports.
+    /// Reads a topic from the beginning up to the end offsets that the reader first reports.
     private func read(
         _ source: any StreamSource,
         into builder: inout LookupTableBuilder
@@ -158,7 +158,7 @@ private struct RecordTable: Sendable {
 private struct TopicProgress {
     private var next: [Int64]
 
-    /// The first known end position of each split.
+    /// The end position that was first reported for each split.
     private var ends: [Int64?]
 
     init(_ splits: [StreamSplit]) {

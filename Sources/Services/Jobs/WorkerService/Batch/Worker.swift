@@ -50,7 +50,7 @@ package final class Worker: Sendable {
         self.counters = counters
         self.report = report
         self.threads = threads
-        // Consumers come first, because they drain the queues that would otherwise block the readers.
+        // Schedule consumers first, because they drain the queues that would otherwise block the readers.
         let stages = Dictionary(grouping: share.attempts, by: \.subtask.stage).sorted { $0.key > $1.key }
         var members: [[SubtaskAttempt]] = threads.wakeups.map { _ in [] }
         var mailboxes: [SubtaskID: Mailbox] = [:]
@@ -307,7 +307,7 @@ extension Worker {
         return (own + self.share.routes).sorted { $0.channel < $1.channel }
     }
 
-    /// Returns a server for a thread's share of the stored output, or nil if that share is empty.
+    /// Returns an output server for one thread's share of the stored shuffle output, or nil if that share is empty.
     private func makeServer(thread: Int) -> OutputServer? {
         let outputs = self.share.served.enumerated().filter { $0.offset % self.members.count == thread }.map(\.element)
         guard !outputs.isEmpty, let store = self.share.store, let stage = self.share.consumingStage else { return nil }
@@ -355,7 +355,8 @@ struct WorkerShare {
     /// The index of the worker within its job.
     var place = 0
 
-    /// Returns the number of local producers: the readers of a pipelined map, or one server of stored output per thread.
+    /// Returns the number of local producers, which are either the readers of a pipelined map or one output server per
+    /// thread.
     func producerCount(threadCount: Int) -> Int {
         let readerCount = self.attempts.count { $0.subtask.stage.rawValue == 0 }
         return readerCount + min(self.served.count, threadCount)

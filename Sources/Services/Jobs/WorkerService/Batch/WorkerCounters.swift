@@ -37,12 +37,12 @@ package final class WorkerCounters: Sendable {
     /// The number of keys that were reduced.
     package var reducedKeys: Int64 { self.keys.load(ordering: .relaxed) }
 
-    /// The number of pairs that were written.
+    /// The number of output records written.
     package var outputRecords: Int64 { self.results.load(ordering: .relaxed) }
 
-    /// The size on disk of the spilled sorted runs.
+    /// The on-disk size of the sorted runs that were spilled.
     ///
-    /// `spilledRuns` is their number.
+    /// `spilledRuns` is the number of those runs.
     package var spilledBytes: Int64 { self.spilled.load(ordering: .relaxed) }
     package var spilledRuns: Int64 { self.runs.load(ordering: .relaxed) }
 
@@ -85,7 +85,7 @@ package final class WorkerCounters: Sendable {
 
     /// Counts rows that were received from earlier stages.
     ///
-    /// A ``StageTask`` counts them itself, because one row of a stored batch may encode many of its rows.
+    /// A ``StageTask`` calls this itself, because one row of a stored batch may encode many logical rows.
     package func addReceived(rows: Int64, bytes: Int64) {
         self.receivedRowCount.wrappingAdd(rows, ordering: .relaxed)
         self.receivedByteCount.wrappingAdd(bytes, ordering: .relaxed)

@@ -11,7 +11,7 @@ package protocol WorkerReport: AnyObject, Sendable {
 
     /// Reports that a subtask is about to process a split from `offset`.
     ///
-    /// This is reported in advance because a record may crash the process.
+    /// This is reported in advance so that a record that crashes the process can be located.
     func willRead(_ split: SplitID, from offset: Int64, by attempt: SubtaskAttempt)
 
     /// Delivers the output of a subtask, before the subtask reports that it has finished.
@@ -20,7 +20,7 @@ package protocol WorkerReport: AnyObject, Sendable {
     /// Reports that a subtask has written a shuffle output to this worker's disk or, if the job runs in one process,
     /// has completed an output in memory.
     ///
-    /// The output of a reader covers the splits finished since its previous output.
+    /// A reader's output covers the splits that it has finished since its previous output.
     func store(_ output: StoredOutput, of attempt: SubtaskAttempt)
 
     /// Reports that an output on this worker's disk cannot be read.
@@ -54,7 +54,7 @@ package struct SubtaskOutput: Sendable {
     package var deadLetterParts: [SinkPart] = []
     package var rejectedExamples: [RejectedRecord] = []
 
-    /// The records whose values were rejected by the aggregate for their key.
+    /// The records whose values the aggregate function rejected.
     package var misfits: [MisfitRecord] = []
 
     package init() {}
@@ -64,6 +64,6 @@ package struct SubtaskOutput: Sendable {
 package enum SubtaskMessage: Sendable {
     case assign([SplitID])
     case noMoreSplits
-    /// Store the output produced since the previous store.
+    /// Store the shuffle output produced since the previous `store` message.
     case store
 }

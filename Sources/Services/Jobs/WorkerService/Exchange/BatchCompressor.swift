@@ -8,7 +8,7 @@ struct LinkGauge: Sendable {
 
     /// The time after which an estimate expires.
     ///
-    /// Compressed traffic does not reveal that a link has become faster.
+    /// Expiry is needed because compressed traffic does not reveal that a link has become faster.
     private static let lifetime = Duration.seconds(10)
 
     /// The minimum interval between rate queries, each of which briefly blocks the connection in the kernel.
@@ -39,7 +39,7 @@ struct LinkGauge: Sendable {
 
 /// A policy that compresses batches if sending them uncompressed takes longer than compressing and sending them.
 struct CompressionChoice: Sendable {
-    /// The cost in nanoseconds per byte and the compression ratio of the last compressed batch.
+    /// The compression cost in nanoseconds per byte and the compression ratio of the most recently compressed batch.
     private var last: (cost: Double, rest: Double)?
     private var plainCount = 0
 
@@ -55,7 +55,7 @@ struct CompressionChoice: Sendable {
     /// The number of batches between trial compressions, since later batches may compress better.
     private static let trialInterval = 64
 
-    /// Whether to compress the next batch.
+    /// Returns whether to compress the next batch.
     ///
     /// `link` is the cost of the link in nanoseconds per byte.
     mutating func compressesNext(_ link: Double) -> Bool {

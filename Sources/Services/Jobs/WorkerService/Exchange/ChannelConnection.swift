@@ -20,7 +20,7 @@ final class ChannelConnection: ExchangeConnection {
 
     /// The number of bytes passed to the channel at a time.
     ///
-    /// A larger part is passed whole.
+    /// A larger buffer is passed in one piece.
     private static let writtenBytes = 64 << 10
 
     /// The maximum capacity of a buffer that is reused.

@@ -9,9 +9,9 @@ protocol ExchangeConnection: AnyObject, Sendable {
     /// A human-readable description of the other end.
     var peer: String { get }
 
-    /// The cost of the link in nanoseconds per byte, or nil if it has not been the bottleneck recently.
+    /// The link's transmission time in nanoseconds per byte, or nil if the link has not been the bottleneck recently.
     ///
-    /// Read this only from scheduled work.
+    /// Read this only from work that runs on the writing thread.
     var linkCost: Double? { get }
 
     /// Schedules work to run soon on the writing thread.
@@ -19,7 +19,7 @@ protocol ExchangeConnection: AnyObject, Sendable {
 
     /// Writes all parts in order.
     ///
-    /// Call this only from scheduled work. A write failure is reported to the reader.
+    /// Call this only from work that runs on the writing thread. A write failure is reported to the reader.
     func write(_ parts: [UnsafeRawBufferPointer])
 
     /// Closes the connection in both directions.
@@ -53,7 +53,8 @@ protocol ConnectionEnd: AnyObject {
 
 /// The source of a connection's bytes.
 protocol ByteSource: AnyObject {
-    /// Reads the available bytes into `buffer`, which may be empty, and may continue into `next`.
+    /// Performs a scatter read of the available bytes into `buffer`, which may be empty, and optionally continues into
+    /// `next`.
     ///
     /// Returns the number of bytes read, which is 0 if none are available or the input has ended.
     func read(

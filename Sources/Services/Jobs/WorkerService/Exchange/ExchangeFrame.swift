@@ -22,7 +22,7 @@ struct ExchangeFrame: Hashable {
     enum Kind: UInt8 {
         /// The first frame of a connection, sent by the side that opened it.
         case join = 1
-        /// The reply for each channel, which grants the number of bytes that may be in flight.
+        /// A flow-control grant, which tells the sender how many bytes may be in flight on a channel.
         case window
         case batch
         /// The receiver has consumed the given number of bytes.
@@ -30,17 +30,17 @@ struct ExchangeFrame: Hashable {
         /// The channel has ended.
         case end
 
-        // The frames of streams; see ``StreamElement``.
+        // The frame kinds used by streams. See ``StreamElement``.
         case slice
         case timed
         case watermark
         case idle
         case tick
         case barrier
-        /// An ``EncodedBatch``, whose number of rows is in the time field.
+        /// An ``EncodedBatch``, whose row count is stored in the time field.
         case external
 
-        /// Whether the frame header is followed by rows.
+        /// Whether the frame header is followed by row data.
         var hasRows: Bool {
             switch self {
             case .batch, .slice, .timed, .external: true

@@ -23,7 +23,7 @@ protocol ExchangeRoute: AnyObject, Sendable {
     /// Attaches the sender once the connection is open.
     func attach(_ sender: ExchangeSender)
 
-    /// Applies the window that the receiver has granted.
+    /// Applies the flow-control window that the receiver has granted.
     func promise(_ window: ExchangeWindow)
 
     /// Records that the receiving subtask has consumed `byteCount` bytes.

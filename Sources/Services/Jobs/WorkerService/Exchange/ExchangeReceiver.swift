@@ -2,7 +2,7 @@ internal import WireFormat
 
 /// A handler for an incoming connection from another worker.
 ///
-/// The first frame must identify the region. Otherwise the connection is dropped and this worker's manager is notified.
+/// The first frame must identify the region. Otherwise the connection is dropped and the job's manager is notified.
 ///
 /// Isolation: see ``ConnectionEnd``.
 final class ExchangeReceiver: ConnectionEnd {

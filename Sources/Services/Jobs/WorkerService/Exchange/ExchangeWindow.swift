@@ -2,13 +2,13 @@ internal import Synchronization
 
 /// The flow-control window of a channel between workers.
 ///
-/// It limits the bytes buffered by the sender, the receiver and the kernel. The receiver returns credit in quarters of
-/// the window, to keep the number of messages low. The sender cannot know whether the last quarter has been consumed,
-/// so it treats that quarter as free.
+/// It limits the bytes buffered by the sender, the receiver and the kernel. The receiver returns credit a quarter of
+/// the window at a time, to keep the number of messages low. The sender cannot know whether the last quarter has been
+/// consumed, so it treats that quarter as free.
 struct ExchangeWindow: Hashable, Sendable {
     let byteCount: Int
 
-    /// The minimum credit that is returned at a time.
+    /// The minimum amount of flow-control credit that the receiver returns at once.
     var returnedBytes: Int { max(1, self.byteCount / 4) }
 
     /// Returns whether `byteCount` more bytes may be sent.
@@ -19,7 +19,7 @@ struct ExchangeWindow: Hashable, Sendable {
     }
 }
 
-/// An accumulator that returns credit to the sender for the consumed part of a window.
+/// An accumulator that counts consumed bytes and returns them to the sender as flow-control credit.
 ///
 /// Isolation: the subtask that consumes the channel.
 final class WindowReturn: Sendable {

@@ -17,7 +17,7 @@ struct FrameReader: ~Copyable {
 
     /// The read-ahead buffer.
     ///
-    /// The bytes from `start` to `end` follow the last frame.
+    /// The range from `start` to `end` holds the bytes that follow the last frame read.
     private let ahead: UnsafeMutableRawBufferPointer
     private var start = 0
     private var end = 0

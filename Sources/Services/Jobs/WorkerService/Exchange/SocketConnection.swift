@@ -80,7 +80,7 @@ final class SocketThreads: Sendable {
     /// Each takes two threads, whichever side opened it.
     private static let limit = 4_096
 
-    /// The read timeout of an incoming connection before this side has sent anything.
+    /// The read timeout for an incoming connection, which applies until this side has sent its first frame.
     ///
     /// It prevents an unauthenticated peer from occupying a thread.
     private static let firstMilliseconds: Int64 = 10_000

@@ -21,10 +21,9 @@ package struct WorkerAddress: Hashable, Sendable {
 
 /// The network transport between the processes of a job.
 ///
-/// Connections for messages share one I/O thread. Connections for batches have their own threads.
+/// Control message connections share one I/O thread. Data connections, which carry batches, have their own threads.
 ///
-/// ## Order of calls
-/// Call ``close()`` last, and not from the transport's own thread.
+/// ## Order of calls Call ``close()`` last, and not from the transport's own thread.
 final class Transport: Sendable {
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     private let security: NodeTLS?
@@ -74,9 +73,9 @@ final class Transport: Sendable {
         }
     }
 
-    /// Accepts connections for messages, each with its own handler, and returns the port.
+    /// Listens for control message connections, each with its own handler, and returns the port.
     ///
-    /// For port 0, the system chooses one.
+    /// If the port is 0, the system chooses one.
     func listen(
         on host: String,
         port: Int = 0,
@@ -104,7 +103,7 @@ final class Transport: Sendable {
         }
     }
 
-    /// Opens a connection for messages, and calls `fail` if the connection cannot be established.
+    /// Opens a control message connection, and calls `fail` if the connection cannot be established.
     func connect(
         to address: WorkerAddress,
         makeEnd: @escaping @Sendable () -> any ChannelHandler,
@@ -125,7 +124,7 @@ final class Transport: Sendable {
 
     // MARK: Batches
 
-    /// Accepts connections for batches, and returns the port that the system chose.
+    /// Listens for data connections, and returns the port that the system chose.
     ///
     /// `makeEnd` creates the handler of each connection.
     func listen(
@@ -135,16 +134,16 @@ final class Transport: Sendable {
         try self.listen(on: host, port: 0) { self.build($0, isServer: true, makeEnd, fail: { _ in }) }
     }
 
-    /// Opens a connection for batches, and calls `fail` if the connection cannot be established.
+    /// Opens a data connection, and calls `fail` if the connection cannot be established.
     func connect(
         to address: WorkerAddress,
         makeEnd: @escaping @Sendable () -> any ConnectionEnd,
         fail: @escaping @Sendable (any Error) -> Void
     ) { self.connect(to: address, fail: fail) { self.build($0, isServer: false, makeEnd, fail: fail) } }
 
-    /// Sets up a connection for batches.
+    /// Sets up a data connection.
     ///
-    /// The channel is used only with TLS. Otherwise, threads use the socket directly, which is faster.
+    /// The NIO channel is used only with TLS. Otherwise, threads use the socket directly, which is faster.
     private func build(
         _ channel: any Channel,
         isServer: Bool,
@@ -185,7 +184,7 @@ final class Transport: Sendable {
     }
 }
 
-/// A handler that takes the socket from a channel as soon as it is connected, before anything is read.
+/// A handler that takes over a channel's socket as soon as it is connected, before anything is read.
 ///
 /// Isolation: the transport's thread.
 private final class SocketHandOver: ChannelInboundHandler {

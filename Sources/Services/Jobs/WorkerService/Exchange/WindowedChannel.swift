@@ -2,7 +2,8 @@ internal import Platform
 
 /// The sender-side flow-control state of a channel to another process.
 ///
-/// The data in flight is limited to the window that the receiver has granted, and anything larger is sent alone.
+/// The data in flight is limited to the window that the receiver has granted, and a batch larger than the window is
+/// sent alone.
 ///
 /// Isolation: its owner's lock.
 struct WindowedChannel {
@@ -28,7 +29,7 @@ struct WindowedChannel {
         return sender
     }
 
-    /// Counts bytes that are sent without checking the window.
+    /// Accounts for bytes that were sent without a flow-control check.
     mutating func add(byteCount: Int) { self.sentBytes += byteCount }
 
     mutating func attach(_ sender: ExchangeSender) { self.sender = sender }

@@ -9,7 +9,7 @@ extension ManagerMessage {
         case job = 1
         case open, begin, assign, noMoreSplits, cancel, stream, store, removeOutputs
 
-        // These extend `job` and `open` with the fields that only graph jobs use.
+        // These cases extend `job` and `open` with the fields that only graph jobs use.
         case graphJob, openStage
     }
 
@@ -80,8 +80,8 @@ extension ManagerMessage {
 extension JobDescription {
     /// Returns the key that identifies a job's stored shuffle output, so that readers can reuse existing output.
     ///
-    /// Jobs that compute the same output from the same input have the same key, regardless of the number of workers. A
-    /// key that is already set in the description makes the result unique.
+    /// Jobs that compute the same output from the same input have the same key, regardless of the number of workers. If
+    /// the description already has a key, the result is unique to that key.
     package func outputKey(reading splits: [Split]) -> String {
         var same = JobDescription()
         same.source = self.source
@@ -103,7 +103,7 @@ extension JobDescription {
     /// The number of hexadecimal digits in a key (128 bits).
     private static let outputKeyCount = 32
 
-    /// The number of sinks whose tickets are part of every description.
+    /// The number of sinks whose tickets are included in every job description.
     private static let basicSinkCount = 2
 
     private var furtherTickets: [(key: Int, value: String)] {

@@ -58,7 +58,7 @@ final class MessageAssembler: ChannelInboundHandler {
 
     /// The callbacks of a connection.
     struct Receiver {
-        /// Called first, when the connection is open.
+        /// Called once the connection is open, before any other callback.
         let open: (MessageLink) -> Void
         /// Called with each message.
         ///
@@ -73,7 +73,7 @@ final class MessageAssembler: ChannelInboundHandler {
 
     /// The size limit of all other messages.
     ///
-    /// A program has at most 16 MiB, but the values that its lambdas captured may be larger.
+    /// A program is at most 16 MiB, but the values that its lambdas captured may be larger.
     static let bytesLimit = 512 << 20
 
     private static let beat = TimeAmount.seconds(1)

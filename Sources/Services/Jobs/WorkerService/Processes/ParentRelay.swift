@@ -26,8 +26,8 @@ package struct ParentAddress: Hashable, Sendable {
 
 /// A listener that passes requests from this process's child workers to a handler as opaque bytes.
 ///
-/// The first message of a connection is the token. Every later message is a number and a request, and its response has
-/// the same number. A worker's threads wait for their responses, which bounds the requests in flight.
+/// The first message of a connection is the token. Every later message consists of a request ID and a request, and the
+/// response carries the same ID. A worker's threads wait for their responses, which bounds the requests in flight.
 package final class ParentListener: Sendable {
     /// A request handler.
     ///

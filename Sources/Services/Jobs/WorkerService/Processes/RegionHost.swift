@@ -2,7 +2,7 @@ internal import Environment
 
 /// The environment in which a worker runs its regions (sets of subtasks that start together).
 ///
-/// It is either real threads and connections, or a simulation.
+/// It provides either real threads and connections or a simulation of them.
 protocol RegionHost {
     associatedtype Links: RegionLinks
 
@@ -41,8 +41,7 @@ protocol ManagerRoute: Sendable {
     /// Sends a message without blocking.
     func send(_ message: WorkerMessage)
 
-    /// Sends a message and waits until its delivery no longer depends on this worker staying alive, or until the
-    /// connection ends.
+    /// Sends a message and waits until it will be delivered even if this worker dies, or until the connection ends.
     func sendAndWait(_ message: WorkerMessage)
 }
 

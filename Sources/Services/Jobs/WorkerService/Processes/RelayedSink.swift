@@ -12,12 +12,12 @@ package struct RelayedPiece: Hashable, Sendable {
 
     private static let tokenPrefix = "relayed "
 
-    /// The token that identifies the part until it is written.
+    /// The token that identifies the output part until the manager has written it.
     package var token: String { Self.token(partition: self.partition, attempt: self.attempt) }
 
     static func token(partition: Int, attempt: Int) -> String { "\(Self.tokenPrefix)\(partition).\(attempt)" }
 
-    /// Whether a token identifies a relayed part, as opposed to one that its worker wrote.
+    /// Returns whether a token identifies a relayed part, as opposed to one that a worker wrote directly.
     package static func isToken(_ token: String) -> Bool { token.hasPrefix(Self.tokenPrefix) }
 
     package init(partition: Int, attempt: Int, content: SinkContent, bytes: [UInt8]) {

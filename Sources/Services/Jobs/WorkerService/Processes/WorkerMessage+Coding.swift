@@ -14,7 +14,7 @@ extension WorkerMessage {
         case join = 1
         case ready, refused, opened, report, output, metrics, note, piece, reading, stream, stored, lost
 
-        /// A `piece` whose sink index does not fit in a flag.
+        /// A `piece` message whose sink index is too large for the original one-flag encoding.
         case indexedPiece
     }
 

@@ -42,15 +42,15 @@ package struct JobDescription: Hashable, Sendable {
     package var outputDirectory = ""
     package var outputKey = ""
 
-    /// The timeout for readers to wait for space on a full disk.
+    /// How long readers wait for space on a full disk.
     package var spaceMilliseconds: Int64 = 0
 
-    /// The tickets that link the workers' sinks to the sinks that commit the output, by the index of the sink.
+    /// The tickets that link the workers' sinks to the sinks that commit the output, by sink index.
     ///
-    /// A sink that only the manager can write has none.
+    /// A sink that only the manager can write to has no ticket.
     package var sinkTickets: [Int: String] = [:]
 
-    /// The information that a worker needs to build the same ``GraphJob`` as the manager, in a format of the job's own.
+    /// The information that a worker needs to build the same ``GraphJob`` as the manager, in a job-specific format.
     ///
     /// It is empty for other jobs.
     package var plan: [UInt8] = []
@@ -64,7 +64,7 @@ package enum ManagerMessage: Hashable, Sendable {
     ///
     /// The reply is `ready` or `refused`.
     case job(JobDescription)
-    /// Open this worker's end of a region, then reply with `opened`.
+    /// Open this worker's exchange endpoint for a pipelined region, then reply with `opened`.
     case open(ExchangePlan, [SubtaskAttempt])
     case begin(RegionNumber)
     /// Read the given splits.
@@ -74,7 +74,7 @@ package enum ManagerMessage: Hashable, Sendable {
     /// each block.
     case assign([Split], to: SubtaskAttempt, isWatched: Bool)
     case noMoreSplits(SubtaskAttempt)
-    /// Store the output produced since the previous store, then reply with `stored`.
+    /// Store the shuffle output produced since the previous `store` message, then reply with `stored`.
     case store(SubtaskAttempt)
     /// Stop these attempts.
     case cancel([SubtaskAttempt])
@@ -106,7 +106,7 @@ package enum WorkerMessage: Hashable, Sendable {
     case output(SubtaskAttempt, SubtaskResult)
     /// Records for a sink that only the manager can write to.
     case piece(RelayedPiece)
-    /// The current metrics of each attempt that has changed since the last report.
+    /// The current metrics of the attempts whose metrics have changed since the last report.
     case metrics([SubtaskMetrics])
     /// A human-readable log message.
     case note(String)

@@ -19,7 +19,7 @@ final class WorkerRegions<Links: RegionLinks>: Sendable {
         let worker: Worker
         let links: Links
 
-        /// Whether the region can be discarded when the next region with an exchange starts.
+        /// Whether the region can be discarded once the next region that exchanges records starts.
         var isOver: Bool { self.worker.isOver || (!self.plan.consumers.isEmpty && !self.worker.hasStarted) }
     }
 
@@ -32,7 +32,7 @@ final class WorkerRegions<Links: RegionLinks>: Sendable {
         /// The metrics that have already been reported together with stored outputs, by attempt.
         var stored: [SubtaskAttempt: WorkMetrics] = [:]
 
-        /// The splits that an earlier worker was processing when it was lost.
+        /// The splits that an earlier worker was processing when it crashed.
         var watched: Set<SplitID> = []
     }
 
@@ -47,7 +47,7 @@ final class WorkerRegions<Links: RegionLinks>: Sendable {
         self.manager = manager
     }
 
-    /// Returns this worker's end of a region, or nil if it has none.
+    /// Returns this worker's exchange endpoint for a region, or nil if it has none.
     func links(of region: RegionNumber) -> Links? { self.state.withLock { $0.regions[region]?.links } }
 
     /// The links of all regions, in region order.
@@ -110,7 +110,7 @@ extension WorkerRegions {
         region?.worker.post(message, to: attempt.subtask)
     }
 
-    /// Creates this worker's end of a region without starting it.
+    /// Creates this worker's exchange endpoint for a region without starting the region.
     ///
     /// Other workers may connect from then on.
     private func open<Host: RegionHost>(
@@ -180,7 +180,7 @@ extension WorkerRegions {
     private func begin<Host: RegionHost>(_ number: RegionNumber, by host: Host) throws(ExchangeError)
     where Host.Links == Links {
         guard let region = self.state.withLock({ $0.regions[number] }) else { throw .unknownRegion(number) }
-        // A region that was cancelled earlier has already been started, only to report the cancellation.
+        // If the region was cancelled earlier, it has already been started so that it could report the cancellation.
         guard !region.worker.hasStarted else { return }
         host.connect(region.links)
         self.start(region, by: host)
@@ -220,7 +220,7 @@ extension WorkerRegions: WorkerReport {
     }
 
     func willRead(_ split: SplitID, from offset: Int64, by attempt: SubtaskAttempt) {
-        // Waiting for guaranteed delivery is worthwhile only for splits on which a worker has been lost before.
+        // Wait for guaranteed delivery only for splits that have crashed a worker before.
         guard self.state.withLock({ $0.watched.contains(split) }) else { return }
         self.manager.sendAndWait(.reading(split, from: offset))
     }

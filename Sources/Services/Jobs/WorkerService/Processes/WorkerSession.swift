@@ -21,7 +21,7 @@ package struct PreparedJob: Sendable {
     /// The maximum size of a record, including its key.
     package let recordBytesLimit: Int
 
-    /// The indexes of the sinks that this process cannot write, and whose output it relays to the job's manager.
+    /// The indexes of the sinks that this process cannot write to, and whose output it relays to the job's manager.
     ///
     /// Sinks without a ticket are always relayed.
     package var relayedSinks: Set<Int> = []
@@ -49,7 +49,7 @@ package struct PreparedJob: Sendable {
         self.outputs = outputs
         self.threadCount = threadCount
         self.recordBytesLimit = recordBytesLimit
-        // The tasks of a graph report failures that are already readable.
+        // Graph tasks report failures that are already human-readable.
         self.failure = { JobFailure(.permanent, message: "internal error: \($0)") }
     }
 
@@ -60,7 +60,7 @@ package struct PreparedJob: Sendable {
     func findOutputs() -> [StoredOutput] { self.work.stages.count > 1 ? self.outputs.find() : [] }
 }
 
-/// The work that a worker process has prepared from a job description.
+/// The batch job or stream that a worker process has built from a job description.
 package enum PreparedWork: Sendable {
     case job(PreparedJob)
     case stream(PreparedStream)
@@ -87,7 +87,7 @@ package final class WorkerSession: Sendable {
         /// The regions, if the worker runs part of a batch job.
         var regions: WorkerRegions<Exchange>?
 
-        /// The stream member, if the worker runs part of a stream.
+        /// The worker's part of a stream, or nil if it does not run a stream.
         var member: StreamMember?
 
         /// The reason why the connection to the manager has ended, or nil while it is open.

@@ -15,12 +15,12 @@ struct AlignedInput {
         case timed(RecordBatch, port: Int)
         /// The rows of an external edge.
         case external(any ExternalBatch, port: Int)
-        /// The combined watermark of all channels, or the set of channels that hold it back, may have changed.
+        /// The combined watermark may have changed, or a different set of channels may be holding it back.
         case time(Int64)
-        /// The clock time up to which all channels have sent their data.
+        /// The processing time up to which all channels have sent their data.
         case clock(Int64)
-        /// A control element with no data: a barrier, the end of a channel, or a tick that yields no combined clock
-        /// time.
+        /// A control element without data, which is a barrier, the end of a channel, or a tick that arrives before all
+        /// channels have reported a processing time.
         case mark
     }
 
@@ -28,14 +28,15 @@ struct AlignedInput {
     private let meter: SubtaskMeter
     private var clock: ChannelClock
 
-    /// The clock that replaces ``clock`` in a dataflow.
+    /// The per-port watermark tracker, which replaces ``clock`` in a dataflow.
     private var ports: PortClock?
     private var ended: [Bool]
     private var aligned: [Bool]
 
-    /// The last clock time that each channel's sender has reported.
+    /// The last processing time that each channel's sender has reported.
     private var ticks: [Int64]
-    /// Whether a channel is blocked after a tick until all other channels have reached that time.
+    /// Whether processing-time ticks are aligned, so that a channel is blocked after a tick until all other channels
+    /// have reached that time.
     private let alignsTicks: Bool
     private var nextChannel = 0
 
@@ -73,7 +74,7 @@ struct AlignedInput {
     /// Whether all channels have ended.
     var hasEnded: Bool { self.ended.allSatisfy { $0 } }
 
-    /// Whether no channel holds event time back.
+    /// Whether all channels are idle, so that none holds back the watermark.
     var isIdle: Bool { self.ports?.isFullyIdle ?? self.clock.isFullyIdle }
 
     /// Returns the next element, polling the channels in turn, or nil if none is available.
@@ -90,7 +91,7 @@ struct AlignedInput {
         return nil
     }
 
-    /// The time that all open channels have reached.
+    /// The minimum processing time across all open channels.
     private var leastTick: Int64? { self.ticks.indices.lazy.filter { !self.ended[$0] }.map { self.ticks[$0] }.min() }
 
     private mutating func take(_ element: StreamElement, from channel: Int) -> Arrival {
@@ -132,7 +133,7 @@ struct AlignedInput {
     /// Returns the in-flight elements that an unaligned checkpoint overtakes, or nil until its barrier has arrived on
     /// every channel.
     func waiting(before checkpoint: Int64) -> ChannelElements? {
-        // A channel that is waiting at the barrier has no elements before it.
+        // A channel that is blocked at the barrier has no earlier elements left.
         let isAt = self.checkpoint == checkpoint
         let numbers = self.aligned.indices.filter { !self.ended[$0] && !(isAt && self.aligned[$0]) }
         guard let waiting = self.inbox.waiting(before: checkpoint, in: numbers) else { return nil }

@@ -7,7 +7,7 @@ internal import Engine
 final class BranchOutput: KeyedOutput {
     private let outputs: [any KeyedOutput]
 
-    /// The output that is processing the current records.
+    /// The index of the output that is processing the current records.
     private var current = 0
 
     init(_ outputs: [any KeyedOutput]) { self.outputs = outputs }

@@ -3,13 +3,13 @@ internal import Storage
 
 /// An external operator together with the consumers of its output.
 ///
-/// Watermarks and ticks are forwarded after all output that they have caused.
+/// Watermarks and ticks are forwarded only after all the output that they triggered.
 struct ExternalStage: StageOperator {
     private let operation: any ExternalOperator
     private let output: BranchOutput
-    /// Whether the stage only writes sinks, which must not see a part of an update.
+    /// Whether the stage only writes to sinks, which must never see a partial update.
     private let isSink: Bool
-    /// The records for the edges that apply a function, or nil if there are none.
+    /// The records emitted to edges that apply a function, or nil if there are no such edges.
     private let emitted: EmittedRecords?
     /// The buffer for the records that arrive on an edge that applies a function.
     private var received: EmittedRecords?
@@ -17,17 +17,17 @@ struct ExternalStage: StageOperator {
     private var restoring: RestoredChunks?
     /// Whether the operator's results are final, because an earlier run has processed all input.
     private var isFinished = false
-    /// Whether the operator has been given work that `step` has not completed.
+    /// Whether the operator has pending work that `step` has not completed.
     private var isBusy = false
     /// Whether ``output`` is processing the records in ``emitted``.
     private var hasOpenRecords = false
-    /// Whether the operator may be holding back output.
+    /// Whether the operator may have buffered output.
     private var needsFlush = true
     private var watermark = WatermarkTracker.none
     private var isIdle = false
     private var lastTick = Int64.min
     private var pendingTick: Int64?
-    /// The checkpoint whose pieces have not been released.
+    /// The checkpoint whose state snapshot has not been released yet.
     private var frozen: Int64?
 
     init(_ operation: any ExternalOperator, outputs: [any KeyedOutput], emitted: EmittedRecords?) {
@@ -42,7 +42,9 @@ struct ExternalStage: StageOperator {
 
     // MARK: State
 
-    /// Restores the state, or only prepares to do so if its files stay in place while the stream runs.
+    /// Restores the state.
+    ///
+    /// If the checkpoint's files stay in place while the stream runs, this only sets up a lazy restore.
     mutating func restore(_ id: String, from state: RestoredState, subtask: Int, parallelism: Int) throws(EngineError) {
         self.isFinished = state.hasDiscarded(id)
         guard !self.isFinished, !state.lost.contains(id), state.manifest.operators[id] != nil else { return }
@@ -62,7 +64,7 @@ struct ExternalStage: StageOperator {
     }
 
     mutating func freeze(_ checkpoint: Int64) throws(EngineError) -> StageSnapshot {
-        // The barrier of an abandoned checkpoint can be followed by the next one before its outcome has arrived.
+        // After a checkpoint is abandoned, the next barrier can arrive before the abandoned checkpoint's outcome does.
         if let previous = self.frozen { self.operation.settle(previous, isStored: false) }
         self.frozen = checkpoint
         let pieces = try self.operation.freeze(checkpoint)
@@ -96,7 +98,7 @@ struct ExternalStage: StageOperator {
                 self.watermark = watermark
                 try self.operation.advance(to: watermark)
             }
-            // Event time advances without an idle stage, so rows that it holds back would become late.
+            // The watermark advances without an idle stage, so flush any buffered rows before they become late.
             if isIdle, !self.isIdle, !self.isSink { try self.operation.tick() }
         case .clock(let now):
             guard now > self.lastTick else { return }
@@ -116,7 +118,7 @@ struct ExternalStage: StageOperator {
     }
 
     mutating func step() throws(EngineError) -> Bool {
-        // A finished operator receives no rows, and must not repeat its result for empty input.
+        // A finished operator receives no rows, and must not emit its empty-input result again.
         if self.isFinished, self.isBusy {
             self.isBusy = false
             self.output.pass(self.watermark, isIdle: self.isIdle)
@@ -159,7 +161,7 @@ struct ExternalStage: StageOperator {
     var rejectedExamples: [RejectedRecord] { self.operation.rejectedExamples + self.output.rejectedExamples }
 }
 
-/// The output of an external edge, to whose channel the operator adds the rows itself.
+/// The output for an external edge, whose operator writes rows directly to the channel.
 final class ExternalOutput: KeyedOutput {
     private let channel: ExternalChannel
     private var channels: OutgoingChannels

@@ -13,7 +13,7 @@ protocol KeyedOutput: AnyObject {
     /// Forwards a watermark after all records emitted so far.
     func pass(_ watermark: Int64, isIdle: Bool)
 
-    /// Forwards the clock time, which windows need in order to fire early.
+    /// Forwards the processing time, which windows need for early firing.
     func pass(clock now: Int64)
 
     /// Inserts the barrier of a checkpoint.
@@ -36,7 +36,7 @@ protocol KeyedOutput: AnyObject {
 
     var flow: StepFlow { get }
 
-    /// The number of records that were rejected because one of the output's functions failed.
+    /// The number of records that were rejected because a function applied to the output failed.
     var rejectedCount: Int { get }
     var rejectedExamples: [RejectedRecord] { get }
 }
@@ -46,7 +46,7 @@ final class StageOutput: KeyedOutput {
     private var stage: StreamMapStage
     private var channels: OutgoingChannels
 
-    /// Whether the next stage may have other ports, which must not wait for this one while it is idle.
+    /// Whether the next stage may have other input ports, which must not be held back while this one is idle.
     private let isPort: Bool
 
     init(_ stage: consuming StreamMapStage, _ channels: OutgoingChannels, isPort: Bool) {
@@ -65,7 +65,7 @@ final class StageOutput: KeyedOutput {
 
     func pass(_ watermark: Int64, isIdle: Bool) {
         self.stage.pass(watermark, isIdle: isIdle, isForced: true)
-        // A call that advances the watermark does not also report idleness.
+        // A single call either advances the watermark or reports idleness, so report idleness separately.
         if isIdle, self.isPort { self.stage.pass(watermark, isIdle: true, isForced: true) }
         self.channels.add(self.stage.takeReady())
     }

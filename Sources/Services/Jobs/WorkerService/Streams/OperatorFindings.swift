@@ -5,16 +5,17 @@ internal import WireFormat
 package struct OperatorFindings: Hashable, Sendable {
     /// The number of records that a keyed stage has received.
     ///
-    /// `nilKeyCount` is the number of those records that had a nil key and should be reported.
+    /// `nilKeyCount` is the number of those records that had a nil key and warrant a warning.
     package var takenCount: Int64 = 0
     package var nilKeyCount: Int64 = 0
 
-    /// The flow of records through the steps after the source or the keyed stage.
+    /// Record counts for the steps that follow the source or the keyed stage.
     package var steps = StepFlow()
 
     /// An event time that appears to be in a unit other than milliseconds.
     package var oddTime: Int64?
-    /// The retractions that an external stage dropped because their row was not stored, and the keys that expired.
+    /// The number of retractions that an external stage dropped because their row was not stored, and the number of
+    /// expired keys.
     package var unknownRetractionCount: Int64 = 0
     package var expiredKeyCount: Int64 = 0
 

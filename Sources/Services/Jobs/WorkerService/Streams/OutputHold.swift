@@ -5,7 +5,7 @@ internal import Synchronization
 
 /// A gate that delays a stream's output until all input has been read, for sinks that display output immediately.
 ///
-/// Until then, an out-of-order record may still force the stream to restart.
+/// The delay is needed because until then an out-of-order record may force the stream to restart.
 ///
 /// Isolation: any thread.
 package final class OutputHold: Sendable {
@@ -221,7 +221,7 @@ struct HeldRecords {
 }
 
 extension StreamEndpoints {
-    /// Returns endpoints that display no output until all input has been read.
+    /// Returns endpoints that withhold all output until all input has been read.
     package func held(sourceCount: Int) -> StreamEndpoints {
         let hold = OutputHold(sourceCount: sourceCount)
         let held: (any StreamSink) -> any StreamSink = { sink in

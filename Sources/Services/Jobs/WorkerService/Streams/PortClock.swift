@@ -1,9 +1,9 @@
 internal import Engine
 
-/// The combined watermark of the ports of a stage in a dataflow.
+/// A tracker for the combined watermark of a dataflow stage's input ports.
 ///
-/// Ports that depend on the same sources form a group. The result is the minimum over the active groups, or the
-/// maximum if all are idle, and it never decreases.
+/// Ports that depend on the same sources form a group. The result is the minimum over the active groups, or the maximum
+/// if all are idle, and it never decreases.
 ///
 /// The subtasks of upstream stages all follow the same sources, but at different speeds. A group of such channels is
 /// therefore idle only if all of them are. Otherwise the first to resume would make the results of the others late.
@@ -16,7 +16,7 @@ struct PortClock {
         /// The sources whose records can reach the port.
         let origins: Set<Int>
 
-        /// Whether the producer is a source, whose subtasks become idle independently.
+        /// Whether the port's producer is a source, whose subtasks become idle independently of each other.
         let isOfSource: Bool
 
         /// The watermark in the restored checkpoint.
@@ -27,7 +27,7 @@ struct PortClock {
         let origins: Set<Int>
         var channels: [Int] = []
 
-        /// The clock of the group's only port, if its producer is a source.
+        /// The watermark tracker for the group's only port, if that port is fed by a source.
         var source: ChannelClock?
         var watermark = WatermarkTracker.none
         var isIdle = false
@@ -67,7 +67,7 @@ struct PortClock {
 
     func port(of channel: Int) -> Int { channel / self.parallelism }
 
-    /// Whether no port holds event time back.
+    /// Whether all ports are idle, so that none holds back the watermark.
     var isFullyIdle: Bool { self.groups.allSatisfy { $0.isIdle || $0.watermark == WatermarkTracker.end } }
 
     /// Updates a channel's watermark, marks the channel as active, and returns the combined watermark.

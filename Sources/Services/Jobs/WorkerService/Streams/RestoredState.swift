@@ -21,7 +21,7 @@ package struct RestoredState: Sendable {
         self.isContinued = isContinued
     }
 
-    /// Whether the stream had processed all of its input, and an operator has therefore discarded its state.
+    /// Returns whether an operator has discarded its state because the stream had processed all of its input.
     package func hasDiscarded(_ operatorID: String) -> Bool {
         self.manifest.stageWatermarks[CompiledStream.discardedID] != nil && !self.lost.contains(operatorID)
             && self.manifest.operators[operatorID] != nil
@@ -30,15 +30,15 @@ package struct RestoredState: Sendable {
     /// The directory of the checkpoint store.
     var directory: String { self.store.directory }
 
-    /// Whether later checkpoints may refer to this checkpoint's pieces.
+    /// Whether later checkpoints may reuse this checkpoint's state pieces.
     ///
-    /// The blobs of a savepoint are never shared.
+    /// A savepoint's blobs are never shared.
     var keepsPieces: Bool { self.isContinued && !self.manifest.isSavepoint }
 
-    /// The manifest, if later checkpoints may refer to its pieces.
+    /// The manifest, if later checkpoints may reuse its state pieces.
     package var base: CheckpointManifest? { self.keepsPieces ? self.manifest : nil }
 
-    /// Estimates a subtask's key count for each piece name, and returns the estimates sorted by name.
+    /// Estimates a subtask's key count for each named piece of state, and returns the estimates sorted by name.
     ///
     /// Pieces are incremental and often repeat the same keys, so the largest piece with each name gives the estimate.
     func expectedKeys(_ operatorID: String, subtask: Int, parallelism: Int) -> [(piece: String, keyCount: Int)] {
@@ -81,7 +81,7 @@ package struct RestoredState: Sendable {
 
     /// Reads a subtask's state and passes each chunk to `take`.
     ///
-    /// Returns the pieces that the subtask's later checkpoints may refer to.
+    /// Returns the state pieces that the subtask's later checkpoints may reuse.
     func read(
         _ operatorID: String,
         subtask: Int,
@@ -113,10 +113,11 @@ extension StatePiece {
 
 /// The chunks that a subtask must read from a checkpoint.
 struct RestoredChunks {
-    /// The pieces that the subtask's later checkpoints may refer to.
+    /// The state pieces that the subtask's later checkpoints may reuse.
     let pieces: [CheckpointManifest.Piece]
 
-    /// A reader of one subtask's state, with the name of the pieces to read, or nil to read all.
+    /// A reader for one subtask's state, paired with the name of the state pieces to read, or with nil to read all of
+    /// them.
     typealias Part = (reader: CheckpointReader, name: String?)
 
     /// The parts that have not been read, in reverse order.
@@ -149,7 +150,7 @@ struct RestoredChunks {
 struct RestoringKeys {
     private var chunks: RestoredChunks
 
-    /// Prepares the restore and reserves capacity for the expected keys.
+    /// Prepares to restore the state, and reserves capacity for the expected number of keys.
     init(_ operatorID: String, subtask: Int, parallelism: Int, from state: RestoredState, into stage: inout KeyedStage)
     {
         let expected = state.expectedKeys(operatorID, subtask: subtask, parallelism: parallelism)

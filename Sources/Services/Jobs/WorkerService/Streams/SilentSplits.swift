@@ -2,13 +2,13 @@
 package struct SilentSplits: Hashable, Sendable {
     package private(set) var count: Int64 = 0
 
-    /// The shortest time that any of the counted splits has been without records.
+    /// The minimum time for which the counted splits have received no records.
     package private(set) var milliseconds: Int64 = 0
 
     /// The minimum time without records after which a split is considered silent.
     private static let leastMilliseconds: Int64 = 3_000
 
-    /// Adds a split if it has been silent for long enough.
+    /// Counts a split if it has received no records for long enough.
     mutating func add(silentFor milliseconds: Int64) {
         guard milliseconds >= Self.leastMilliseconds else { return }
         self = self + SilentSplits(count: 1, milliseconds: milliseconds)

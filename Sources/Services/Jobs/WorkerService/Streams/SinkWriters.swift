@@ -2,7 +2,7 @@ internal import ConnectorKit
 internal import Engine
 internal import Platform
 
-/// The writers of one subtask, and the blocks that they write.
+/// One subtask's sink writers, with the output blocks that they consume.
 struct SinkWriters {
     private struct Entry {
         let sink: WrittenOutput.Sink
@@ -12,7 +12,7 @@ struct SinkWriters {
         /// The number of this writer among the sink's writers.
         let number: Int
 
-        /// Whether the records count as the output of the stream.
+        /// Whether the records count as the stream's main output.
         let isOutput: Bool
         var takenCount = 0
     }
@@ -44,13 +44,13 @@ struct SinkWriters {
         self.entries.append(Entry(sink: name, writer: writer, block: block, number: number, isOutput: isOutput))
     }
 
-    /// Registers a block that is emptied whenever the other blocks are written.
+    /// Registers a block whose contents are discarded whenever the other blocks are written.
     mutating func discard(_ block: OutputBlock) { self.discarded.append(block) }
 
     /// Passes the contents of the blocks to their writers.
     ///
-    /// Returns whether everything was accepted, the number of accepted output records, and the size of the output
-    /// blocks whose writing started.
+    /// Returns whether everything was accepted, the number of accepted output records, and the total size of the output
+    /// blocks that this call started to write.
     mutating func write() throws(EngineError) -> (isDone: Bool, outputCount: Int, outputBytes: Int) {
         var isDone = true
         var outputCount = 0

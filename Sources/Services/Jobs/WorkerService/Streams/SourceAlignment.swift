@@ -34,7 +34,7 @@ final class SourceAlignment: Sendable {
         }
     }
 
-    /// Records the times of all subtasks except the local ones.
+    /// Records the event times of all remote subtasks.
     func note(_ minimumTimes: [Int64], besides own: Range<Int>) {
         self.minimumTimes.withLock { known in
             for subtask in known.indices where !own.contains(subtask) && minimumTimes.indices.contains(subtask) {

@@ -14,7 +14,7 @@ final class SourceFeed {
     /// Whether no more splits will be added.
     var isComplete = false
 
-    /// Whether the clock has ticked since the watermark was last examined.
+    /// Whether a processing-time tick has arrived since the watermark was last checked.
     private(set) var isForced = false
 
     private let parts: Range<Int>
@@ -52,7 +52,7 @@ final class SourceFeed {
     /// Adds the splits that belong to this source.
     func add(_ splits: [AssignedSplit]) throws(EngineError) {
         try self.input.add(splits.filter { self.parts.contains($0.part) }, to: self.stage)
-        // The windows of a bounded source must close even if another source never ends.
+        // A bounded source's windows must close even if another source never ends.
         if self.isBounded { self.isComplete = true }
     }
 
@@ -65,12 +65,12 @@ final class SourceFeed {
 
     /// Throws if a record has arrived out of order.
     ///
-    /// This prevents sending pending results that the record invalidates.
+    /// This prevents pending results that the record invalidates from being sent.
     func checkOrder() throws(EngineError) {
         if let late = self.stage.clock.firstLate { throw .disordered(late) }
     }
 
-    /// Sends the watermark downstream if the next stage needs it or the clock has ticked.
+    /// Sends the watermark downstream if the next stage needs it or a processing-time tick has arrived.
     func advance() throws(EngineError) {
         try self.stage.advance(isComplete: self.isComplete, isForced: self.isForced)
         self.isForced = false

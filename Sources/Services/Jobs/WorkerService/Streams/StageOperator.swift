@@ -11,20 +11,20 @@ protocol StageOperator: ~Copyable {
     /// The output to the next stage or to the stream's sink, or nil if the stage writes its results itself.
     var next: (any KeyedOutput)? { get }
 
-    /// Restores part of the state that must be present before any input is processed.
+    /// Restores the next part of the state that must be loaded before any input is processed.
     ///
-    /// Returns false when that state is complete.
+    /// Returns false once that state is fully restored.
     mutating func restoreSome() throws(EngineError) -> Bool
 
-    /// Accepts an input.
+    /// Accepts an input element.
     ///
-    /// `isIdle` means that no channel holds event time back.
+    /// `isIdle` means that no channel is holding back the watermark.
     mutating func take(_ arrival: AlignedInput.Arrival, isIdle: Bool) throws(EngineError)
 
     /// Performs some work, and returns false if none is left.
     mutating func step() throws(EngineError) -> Bool
 
-    /// Starts to send the output that the stage has held back, before a barrier or the end of the output.
+    /// Starts flushing the stage's buffered output, before a barrier or the end of the output.
     ///
     /// Returns false if there is none. Otherwise `step` must be called until it returns false.
     mutating func startFlush() throws(EngineError) -> Bool
@@ -32,7 +32,7 @@ protocol StageOperator: ~Copyable {
     /// Performs some low-priority work, and returns false if there is none.
     mutating func tidy() throws(EngineError) -> Bool
 
-    /// Advances towards a point at which an unaligned checkpoint can be taken.
+    /// Makes progress towards a safe point at which an unaligned checkpoint can be taken.
     ///
     /// Returns true once that point has been reached.
     mutating func stepToBoundary() throws(EngineError) -> Bool

@@ -1,6 +1,6 @@
 internal import Engine
 
-/// The metrics of a stateful stage: its work since its subtask started, and the size of its state.
+/// The metrics of a stateful stage, which cover the work done since its subtask started and the size of its state.
 struct StageMetrics {
     var firings = 0
     var late = 0
@@ -14,7 +14,7 @@ struct StageMetrics {
     /// The end time of the earliest open window.
     var nextOpenEnd: Int64?
 
-    /// The stage's diagnostic findings, or nil for a window that writes its own results.
+    /// The stage's diagnostic findings, or nil for a window stage that writes its own results.
     var findings: OperatorFindings?
 }
 

@@ -98,7 +98,7 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
             try self.stage.take(arrival, isIdle: self.input.isIdle)
             return self.progressed()
         }
-        // The stage may have produced output in the step in which it ran out of work.
+        // The stage may have produced output in its last step before running out of work.
         _ = try self.write()
         if self.unpublishedSteps > 0 { self.publish() }
         return hasTidied ? .progressed : .waiting
@@ -134,8 +134,8 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
         guard try self.write(), try self.outlets.flush() else { return .waiting }
         self.next?.barrier(checkpoint)
         let outputs = try self.outlets.endEpoch(checkpoint)
-        // Settle directly before freezing: the outcome of the previous checkpoint may have arrived while writers waited
-        // for a disk or another process.
+        // Release the previous snapshot immediately before taking the next, because the previous checkpoint's outcome
+        // may have arrived while the writers were waiting for I/O.
         self.settle()
         let state = try self.stage.freeze(checkpoint)
         self.lastNumber = checkpoint

@@ -22,7 +22,7 @@ package final class StreamCounters: Sendable {
     let blocked = Mutex<Set<StreamSubtaskID>>([])
     let states: Mutex<[State]>
 
-    /// One meter for each subtask: first those of the source, then those of each downstream stage.
+    /// The meters of all subtasks, with the source's first, followed by those of each downstream stage.
     let meters: [SubtaskMeter]
 
     /// The diagnostic observations of each subtask, in the same order as ``meters``.
@@ -34,7 +34,7 @@ package final class StreamCounters: Sendable {
         var diskBytes: Int64 = 0
         var keyCount = 0
 
-        /// The end of the first open window.
+        /// The end time of the earliest open window.
         ///
         /// It is not known for subtasks in other processes.
         var nextOpenEnd: Int64?
@@ -48,8 +48,7 @@ package final class StreamCounters: Sendable {
         var reached = WatermarkTracker.none
         var findings = TimeFindings()
 
-        /// The metrics of the data that the subtask has buffered but not sent, and of its splits that have no new
-        /// records.
+        /// The metrics for the subtask's buffered, unsent data and for its splits without new records.
         ///
         /// Neither is available for subtasks in other processes.
         var gathered = GatheredMetrics()
@@ -137,7 +136,7 @@ package final class StreamCounters: Sendable {
     /// A human-readable description of a problem that currently blocks a source subtask, or nil if there is none.
     package var warning: String? { self.perSubtask.withLock { $0.lazy.compactMap(\.warning).first } }
 
-    /// The total state size of all stages: bytes in memory, bytes on disk and number of keys.
+    /// The total state size across all stages, as bytes in memory, bytes on disk and number of keys.
     ///
     /// It includes the data that source subtasks have buffered but not yet sent.
     package var state: (bytes: Int, diskBytes: Int64, keyCount: Int) {
@@ -188,7 +187,7 @@ package final class StreamCounters: Sendable {
         return counts
     }
 
-    /// The split counts: total, idle, and paused for watermark alignment.
+    /// The total number of splits, the number that are idle, and the number that are paused for watermark alignment.
     package var splits: (count: Int, idle: Int, held: Int) {
         self.perSubtask.withLock { subtasks in
             subtasks.reduce((0, 0, 0)) { sum, subtask in
@@ -291,7 +290,7 @@ package final class StreamCounters: Sendable {
         ]
     }
 
-    /// Adds the counts of another process to ``sums``.
+    /// Adds another process's counter values to ``sums``.
     func add(_ sums: [Int64]) {
         self.records.wrappingAdd(sums[0], ordering: .relaxed)
         self.bytes.wrappingAdd(sums[1], ordering: .relaxed)

@@ -17,7 +17,7 @@ package protocol StreamExecution: Sendable {
     /// is complete.
     func settle(_ checkpoint: Int64, isStored: Bool)
 
-    /// Lets a checkpoint in progress overtake the elements in flight between subtasks.
+    /// Switches a checkpoint in progress to unaligned mode, in which its barriers overtake in-flight elements.
     func unalign(_ checkpoint: Int64)
 
     /// Makes every subtask abort at its next step.

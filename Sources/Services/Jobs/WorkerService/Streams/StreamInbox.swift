@@ -2,11 +2,11 @@ internal import Engine
 internal import Platform
 internal import Synchronization
 
-/// The bounded input queues of one subtask, one for each subtask that sends to it.
+/// The bounded input queues of one subtask, one for each upstream subtask.
 ///
 /// A full queue rejects an element. Its producer keeps the element, does other work, and is woken when there is space
-/// again. Elements from other processes are never rejected, because they are sent within a window that is replenished
-/// as elements are consumed.
+/// again. Elements from other processes are never rejected, because they are limited by a flow-control window that is
+/// replenished as elements are consumed.
 ///
 /// Isolation: one producer per channel, one consumer.
 final class StreamInbox: Sendable {
@@ -79,7 +79,7 @@ final class StreamInbox: Sendable {
 
     /// Adds elements even if the channel is full.
     ///
-    /// This is used for a barrier and the elements that would delay it.
+    /// This is used for a barrier and the elements queued ahead of it.
     func push(_ elements: [StreamElement], channel: Int) {
         self.channels.withLock { channels in
             for element in elements {
@@ -185,14 +185,14 @@ struct ChannelElements {
         case .watermark(let time):
             guard self.watermark != WatermarkTracker.none else { return }
             element = .watermark(min(time, self.watermark))
-        // The channel's next sender reports idleness again.
+        // After a restore, the channel's sender reports idleness again.
         case .idle: return
         case .slice, .tables, .timed, .external, .tick, .barrier, .end: break
         }
         self.chunks += ChannelSnapshot.chunks(of: element, channel: channel)
     }
 
-    /// Prepends the records that a subtask has accepted but not processed.
+    /// Prepends the records that a subtask has accepted but not yet processed.
     mutating func addFirst(_ chunk: [UInt8]?) {
         if let chunk { self.chunks.insert(chunk, at: 0) }
     }

@@ -2,7 +2,7 @@ internal import ConnectorKit
 internal import CoreTypes
 internal import Engine
 
-/// The input of a source subtask: blocks of files or messages of a stream.
+/// The input of a source subtask, which supplies either file blocks or stream messages.
 ///
 /// Isolation: one worker thread.
 protocol StreamInput: AnyObject {
@@ -96,7 +96,7 @@ final class FileStreamInput: StreamInput {
 
     private let source: any Source
     private let framing: Framing
-    /// Whether files are read in the order in which they were added, whatever their event times are.
+    /// Whether files are read in the order in which they were added, regardless of their event times.
     private let isOrdered: Bool
     private let block: SourceBlock
 
@@ -117,7 +117,7 @@ final class FileStreamInput: StreamInput {
     private var timeLimit = WatermarkTracker.end
     private(set) var heldCount = 0
 
-    /// The open file limit, at which the file that is furthest ahead in event time is temporarily closed.
+    /// The maximum number of open files, at which the file that is furthest ahead in event time is temporarily closed.
     private static let openLimit = 128
 
     init(source: any Source, framing: Framing, block: SourceBlock, isOrdered: Bool = false) {
@@ -145,10 +145,11 @@ final class FileStreamInput: StreamInput {
         }
     }
 
-    /// Clamps an event time so that an unfinished split is never treated as absent from the tree.
+    /// Clamps an event time so that the tournament tree never mistakes an unfinished split for an empty slot.
     private func turn(at time: Int64) -> Int64 { self.isOrdered ? 0 : min(time, TournamentTree.absent - 1) }
 
-    /// Returns whether reading can start in the middle of the split, which is true for uncompressed files of lines.
+    /// Returns whether reading can start in the middle of the split, which is true for uncompressed, line-oriented
+    /// files.
     private func isCut(_ split: Split) -> Bool {
         guard case .lines = self.framing else { return false }
         return split.end != nil
@@ -179,7 +180,7 @@ final class FileStreamInput: StreamInput {
         guard let place = self.times.indexOfSmallest else { return .finished }
         let next = self.splits[place]
         self.last = next
-        // All other splits are even further ahead.
+        // All other splits are even further ahead in event time.
         guard self.isOrdered || stage.clock.latest(of: next.number) <= self.timeLimit else {
             self.heldCount = self.splits.count { !$0.isFinished }
             return .nothing
@@ -314,13 +315,13 @@ final class FileStreamInput: StreamInput {
 /// The input of a subtask that reads the splits of a message stream.
 final class MessageStreamInput: StreamInput {
     private struct MessageSplit {
-        /// The split's name in checkpoints, followed by its name within its source.
+        /// The split's name in checkpoints; `localName` is its name within its source.
         let name: String
         let localName: String
         /// The position of the next record to read, and the timestamp of the record before it.
         var position: Int64
         var recordTime: Int64?
-        /// The last time that the split delivered records or had unread records.
+        /// The last time at which the split delivered records or had unread records.
         var activeAt: Int64?
     }
 
@@ -337,8 +338,8 @@ final class MessageStreamInput: StreamInput {
 
     /// The time of the last scan for idle splits.
     ///
-    /// Scans are limited to an average of `splitsPerMillisecond`, which keeps the cost low if there are many inactive
-    /// splits.
+    /// Scanning is rate-limited to an average of `splitsPerMillisecond` splits per millisecond, which keeps the cost
+    /// low if there are many inactive splits.
     private var lastScanAt: Int64?
     private static let splitsPerMillisecond = 100
 

@@ -6,9 +6,9 @@ package import Engine
 package struct StreamSubtaskID: Hashable, Sendable {
     package enum Stage: Hashable, Sendable {
         case source
-        /// Any stage but ``window``, numbered from 0.
+        /// Any stage other than the final ``window`` stage, numbered from 0.
         case keyed(Int)
-        /// The last stage, if it is a window.
+        /// The last stage, if it is a window stage.
         case window
     }
 
@@ -52,7 +52,7 @@ extension CompiledStream {
     var batchBytesLimit: Int { 2 * max(CompiledJob.batchBytes, self.recordBytesLimit) }
 }
 
-/// A subtask's part of a checkpoint.
+/// A subtask's snapshot for a checkpoint.
 package struct SubtaskSnapshot: Sendable {
     package enum Content: Sendable {
         case source([SplitProgress])
@@ -77,7 +77,7 @@ package struct SubtaskSnapshot: Sendable {
     }
 }
 
-/// The elements that were in flight to a subtask when an unaligned checkpoint overtook them.
+/// The in-flight elements that an unaligned checkpoint barrier overtook on their way to a subtask.
 package struct InFlightElements: Sendable {
     package let content: EncodedState
 
@@ -164,7 +164,7 @@ package struct WrittenOutput: Hashable, Sendable {
 ///
 /// The methods are called from any worker thread and return immediately.
 package protocol StreamReport: AnyObject, Sendable {
-    /// Reports a subtask's part of a checkpoint.
+    /// Reports a subtask's snapshot for a checkpoint.
     ///
     /// Everything that the subtask wrote earlier has been delivered.
     func snapshot(_ snapshot: SubtaskSnapshot, of subtask: StreamSubtaskID, checkpoint: Int64)
@@ -204,7 +204,7 @@ package struct AssignedSplit: Hashable, Sendable {
     /// The index of the source that the split belongs to.
     package let part: Int
 
-    /// The name that the program gives to the split's source, or an empty string if the source is unnamed.
+    /// The program's name for the split's source, or an empty string if the source is unnamed.
     package let sourceName: String
 
     /// The name of the split in checkpoints.

@@ -44,13 +44,14 @@ final class StreamSourceSubtask: StreamSubtask {
     let id: StreamSubtaskID
     private let feeds: [SourceFeed]
 
-    /// The feed whose block is being processed, if any.
+    /// The source feed whose block is being processed, if any.
     private var open: SourceFeed?
 
     /// The number of polls so far.
     private var pollCount = 0
 
-    /// The number of polls after which the next feed in turn is polled first, however far ahead it is.
+    /// The number of polls after which the next source in round-robin order is polled first, however far ahead it is in
+    /// event time.
     private static let turnLimit = 16
     private let mailbox: StreamMailbox
     private let wakeup: Wakeup
@@ -71,7 +72,8 @@ final class StreamSourceSubtask: StreamSubtask {
     /// Whether the next stage is applying backpressure.
     private var isBlocked = false
 
-    /// The number of clock ticks since the current block was started or, if more recent, since a watermark was sent.
+    /// The number of clock ticks since the current block was started or a watermark was last sent, whichever is more
+    /// recent.
     private var openTicks = 0
     private static let openTicksLimit = 5
     private var isComplete = false
@@ -130,7 +132,7 @@ final class StreamSourceSubtask: StreamSubtask {
             let isSent = self.sendOutbox()
             guard isSent || (self.isUnaligned && !self.checkpoints.isEmpty) else { return .waiting }
             if self.hasEnded { return try self.end() }
-            // Checkpoints are taken between any two records of a block, so that a slow function does not delay them.
+            // A checkpoint can be taken between any two records of a block, so that a slow function does not delay it.
             if let step = try self.takeCheckpoint() { return step }
             if self.stop.isAsked { return try self.finish() }
             guard !self.isPaused else { return .waiting }
@@ -186,9 +188,10 @@ final class StreamSourceSubtask: StreamSubtask {
         self.earlyAt = now + span
     }
 
-    /// Sends the watermark of a feed, after any tick that is due.
+    /// Sends a source's watermark, preceded by any processing-time tick that is due.
     ///
-    /// All feeds send a tick at once, because a stage that aligns ticks blocks each channel until the others have one.
+    /// All sources send their tick together, because a stage that aligns ticks blocks each channel until the others
+    /// have received one.
     private func advance(_ feed: SourceFeed) throws(EngineError) {
         if let now = self.clockTime.take() {
             for feed in self.feeds {
@@ -225,7 +228,8 @@ final class StreamSourceSubtask: StreamSubtask {
         return hasTicked || self.feeds.contains { !$0.channels.isEmpty } ? .progressed : .waiting
     }
 
-    /// Returns the feeds with the one that is furthest behind in event time first, so that little data waits for it.
+    /// Returns the source feeds in polling order, starting with the one that is furthest behind in event time, which
+    /// minimises buffering downstream.
     private func pollOrder() -> [SourceFeed] {
         guard self.feeds.count > 1 else { return self.feeds }
         // A feed without an active split comes first, because it must report that it is idle or has ended.
@@ -247,7 +251,7 @@ final class StreamSourceSubtask: StreamSubtask {
             try self.align()
             self.publish()
         } else if self.openTicks > Self.openTicksLimit {
-            // Advance within the block, so that slow functions do not delay windows until its end.
+            // Advance the watermark within the block, so that slow functions do not delay windows until the block ends.
             self.openTicks = 0
             try self.advance(feed)
         } else if feed.stage.isFull {
@@ -258,7 +262,8 @@ final class StreamSourceSubtask: StreamSubtask {
 
     private var progress: [SplitProgress] { self.feeds.flatMap { $0.input.progress($0.stage) } }
 
-    /// Whether the next checkpoint is unaligned: it does not wait for the next stage to accept earlier elements.
+    /// Whether the next checkpoint is unaligned, so that it does not wait for the next stage to accept earlier
+    /// elements.
     private var isUnaligned: Bool { self.unaligned.checkpoint > self.lastNumber }
 
     private func takeCheckpoint() throws(EngineError) -> SubtaskStep? {
@@ -284,7 +289,7 @@ final class StreamSourceSubtask: StreamSubtask {
 
     /// Stops reading.
     ///
-    /// Windows fire if the input has ended or the stop request asked for it.
+    /// Windows fire if the input has ended or the stop request specified it.
     private func finish() throws(EngineError) -> SubtaskStep {
         for feed in self.feeds {
             if self.stop.isAsked, self.stop.fires { try feed.stage.endTime() }
@@ -387,7 +392,7 @@ struct StreamWiring {
 
     /// The gate that holds back output until all input has been read, or nil if output is not delayed.
     let hold: OutputHold?
-    /// Whether stages align ticks as they align barriers.
+    /// Whether stages align processing-time ticks across channels, in the same way as barriers.
     var alignsTicks = false
 }
 

@@ -1,6 +1,6 @@
 package import ConnectorKit
 
-/// The sources of a stream: a single source, or the sources of a union.
+/// The sources of a stream, which are either a single source or the members of a union.
 package struct StreamSources: Sendable {
     package struct Part: Sendable {
         /// The name of the source in the program, or an empty string if it has none.
@@ -18,7 +18,7 @@ package struct StreamSources: Sendable {
 
     /// The sources.
     ///
-    /// There is at least one.
+    /// The array is never empty.
     package let parts: [Part]
 
     package init(_ parts: [Part]) {
@@ -32,7 +32,7 @@ package struct StreamSources: Sendable {
     /// Whether every source is bounded, that is, whether all input is finite.
     package var areBounded: Bool { self.parts.allSatisfy(\.isBounded) }
 
-    /// Whether all input exists when the stream starts and can be read again.
+    /// Whether all input exists when the stream starts and can be replayed.
     package var areComplete: Bool { self.parts.allSatisfy { !($0.source is any StreamSource) } }
 
     /// Returns the display name of a split, given its name in checkpoints.
@@ -56,7 +56,7 @@ package struct FoundSplit: Sendable {
     /// The index of the source that the split belongs to.
     package let part: Int
 
-    /// The name that the program gives to the split's source, or an empty string if the source is unnamed.
+    /// The program's name for the split's source, or an empty string if the source is unnamed.
     package let sourceName: String
 
     /// The name of the split in checkpoints.
@@ -92,8 +92,8 @@ extension StreamSources {
     /// `known` holds the split positions from the checkpoint. A source that has no splits in the checkpoint was added
     /// later, so it starts as it would in a new job, regardless of the other sources.
     ///
-    /// `framing` returns the framing of the source at a position. `notify` receives a description of anything that a
-    /// source is waiting for.
+    /// `framing` returns the record framing of the source with a given index. `notify` receives a description of
+    /// anything that a source is waiting for.
     ///
     /// Throws if a source is unavailable or two splits have the same name.
     package func findSplits(

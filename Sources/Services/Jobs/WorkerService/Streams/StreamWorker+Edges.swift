@@ -14,7 +14,7 @@ extension StreamWorker {
         return self.begin.stageWatermarks[self.stream.portID(of: edge)] ?? WatermarkTracker.none
     }
 
-    /// Returns the clock of a stage in a dataflow, or nil in a chain.
+    /// Returns the per-port watermark tracker for a dataflow stage, or nil if the stream is a simple chain.
     func makePorts(of stage: Int) -> PortClock? {
         guard self.stream.isDataflow else { return nil }
         let graph = self.stream.graph
@@ -33,13 +33,13 @@ extension StreamWorker {
         return PortClock(ports, parallelism: self.stream.parallelism, isJoin: isJoin)
     }
 
-    /// Prepares the map stage of an edge into a stage.
+    /// Prepares the map stage on one of a stage's incoming edges.
     private func prepare(_ map: inout StreamMapStage, on edge: Int) {
         map.restore(sentWatermark: self.sentWatermark(on: edge))
         if self.channels.areAllHere { map.handOverTables() }
     }
 
-    /// Returns the channels of an edge into a stage.
+    /// Returns the channels from a subtask along one of a stage's incoming edges.
     func outgoingChannels(of edge: Int, from subtask: Int) -> OutgoingChannels {
         guard case .stage(let stage) = self.stream.graph.edges[edge].consumer else {
             preconditionFailure("the edge must lead to a stage")
@@ -51,7 +51,7 @@ extension StreamWorker {
         )
     }
 
-    /// Creates the stage of a source that is not external, and the writers of its side outputs.
+    /// Creates the map stage for a built-in (non-external) source, and the writers for its side outputs.
     func makeMapSource(
         _ number: Int,
         _ index: Int,
@@ -59,7 +59,7 @@ extension StreamWorker {
         _ deadLetters: OutputBlock?,
         _ outlets: inout SinkWriters
     ) throws(ConnectorError) -> any SourceStage {
-        // The side outputs of a dataflow are its sinks, which stages write.
+        // In a dataflow, the side outputs are the sinks, and downstream stages write to them.
         let sides = self.stream.isDataflow ? [] : self.endpoints.sides
         let forms = sides.map(\.sink.recordForm)
         var stage = self.stream.makeMapStage(source: number, tables: tables, sideForms: forms, deadLetters: deadLetters)
@@ -109,13 +109,14 @@ extension StreamWorker {
         return (.side(self.endpoints.sides[side].name), self.endpoints.sides[side].sink)
     }
 
-    /// Returns the form of messages if any sink of a stage expects it, because the stage must then keep its keys.
+    /// Returns the message output format if any of a stage's sinks expects it, because the stage must then preserve its
+    /// keys.
     func form(after stage: Int) -> OutputForm {
         let forms = self.stream.graph.outputs(of: .stage(stage)).map { self.sink(of: $0)?.sink.recordForm }
         return forms.contains(.messages) ? .messages : .lines
     }
 
-    /// Adds the writer of an edge to a sink.
+    /// Adds the writer for an edge that leads to a sink.
     ///
     /// Several edges can lead to one sink, and each has its own writer numbers.
     func addWriter(
@@ -130,7 +131,7 @@ extension StreamWorker {
         try outlets.add(name, to: sink, block, content, number: port * self.stream.parallelism + index, isOutput: true)
     }
 
-    /// Creates the consumer of a stage's records, which applies all edges from the stage that are not external.
+    /// Creates the consumer for a stage's records, which feeds all of the stage's non-external outgoing edges.
     func makeOutput(
         of stage: Int,
         _ index: Int,

@@ -78,18 +78,17 @@ package struct StreamStart: Sendable {
 
     /// The highest checkpoint number used so far.
     ///
-    /// New epochs are given higher numbers.
+    /// New epochs use higher numbers.
     package var lastNumber: Int64 = 0
 
     package init() {}
 }
 
-/// Runs the subtasks of one stream that are assigned to this process.
+/// A worker that runs this process's share of a stream's subtasks.
 ///
 /// Each thread runs one subtask of every stage in turn.
 ///
-/// ## Order of calls
-/// Call `start` once, then `join` once. In between, any thread may call `post` and `cancelAll`.
+/// ## Order of calls Call `start` once, then `join` once. In between, any thread may call `post` and `cancelAll`.
 package final class StreamWorker: StreamExecution {
     let stream: CompiledStream
     let endpoints: StreamEndpoints
@@ -394,7 +393,7 @@ package final class StreamWorker: StreamExecution {
         }
     }
 
-    /// Restores the elements that were in flight to a subtask when the checkpoint overtook them.
+    /// Restores a subtask's in-flight elements from an unaligned checkpoint.
     private func restoreChannels(_ stage: Int, _ index: Int) throws(EngineError) {
         guard let state = self.begin.state else { return }
         let parallelism = self.stream.parallelism

@@ -3,7 +3,7 @@ internal import Synchronization
 
 /// The work that a subtask has done since it started, or the total for all subtasks of an operator.
 package struct OperatorWork: Hashable, Sendable {
-    /// The number of inputs: records, or per-key aggregates that were computed before sending.
+    /// The number of input items, which are either records or per-key aggregates that were precomputed upstream.
     package var records: Int64 = 0
     package var bytes: Int64 = 0
 

@@ -3,11 +3,12 @@ internal import Engine
 
 /// An input that combines several sources.
 ///
-/// It reads the source that is furthest behind in event time first, so that little data waits for the watermark.
+/// It reads the source that is furthest behind in event time first, which minimises the data buffered while waiting for
+/// the watermark.
 final class UnionStreamInput: StreamInput {
     private let inputs: [any StreamInput]
 
-    /// The position of the first input among the sources of the stream.
+    /// The index of the first input among the stream's sources.
     private let firstPart: Int
 
     /// The index of the input that supplied the stage's current block.
@@ -21,7 +22,7 @@ final class UnionStreamInput: StreamInput {
     /// An input whose event time is held back by an inactive split must not starve the other inputs.
     private static let turnLimit = 16
 
-    /// Creates a union of `inputs`, which has one input for each source from `firstPart` on, in the same order.
+    /// Creates a union of `inputs`, which correspond in order to the sources starting at index `firstPart`.
     init(_ inputs: [any StreamInput], firstPart: Int = 0) {
         self.firstPart = firstPart
         self.inputs = inputs

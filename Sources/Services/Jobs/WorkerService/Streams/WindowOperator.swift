@@ -2,14 +2,14 @@ internal import Engine
 
 /// A window stage whose results go to other stages, to several sinks, or through further steps.
 ///
-/// Each result has the event time of its window's last millisecond. A watermark is forwarded after all results that it
+/// Each result's event time is the last millisecond of its window. A watermark is forwarded after all results that it
 /// has triggered, so that they are never late downstream.
 struct WindowOperator: StageOperator, ~Copyable {
     private var stage: WindowStage
     private let emitted: EmittedRecords
     private let output: any KeyedOutput
 
-    /// Whether only the final watermark is forwarded, because the results of a global window can have any time.
+    /// Whether only the final watermark is forwarded, because the results of a global window can have any event time.
     private let holdsTime: Bool
 
     /// Whether ``output`` is processing the records in ``emitted``.
@@ -49,7 +49,7 @@ struct WindowOperator: StageOperator, ~Copyable {
             if !self.hasOpenRecords { self.emitted.removeAll() }
             return true
         }
-        // The step that finds no further window can still have emitted results.
+        // A step that finds no further window may still have emitted results.
         if try self.stage.step() || self.emitted.count > 0 { return true }
         guard self.isTimePending else { return false }
         self.isTimePending = false

@@ -7,9 +7,9 @@ internal import NIOHTTP1
 
 /// One HTTP/1.1 connection of a service.
 ///
-/// It reads requests within the limits and responds to them one at a time.
+/// It enforces the request limits and responds to requests one at a time.
 ///
-/// SAFETY: Only the connection's event loop uses it; other threads pass it back to that loop.
+/// SAFETY: Only the connection's event loop uses it; other threads hand their work to that loop.
 final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
     typealias InboundIn = HTTPServerRequestPart
     typealias OutboundIn = NIOCore.ByteBuffer
@@ -136,14 +136,14 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
         }
     }
 
-    /// Queues a complete request that is within the limits.
+    /// Queues a complete request that has passed the limit checks.
     ///
-    /// The request starts when the current read is complete.
+    /// The request starts when the current socket read is complete.
     func receive(_ head: HTTPRequestHead, body: [UInt8]) {
         (self.isInRead, self.hasSeenPart) = (true, true)
         guard !self.ignoresInput else { return }
         self.queue.append(.request(head, body: body))
-        // The next request gets a timeout of its own.
+        // Start a fresh timeout for the next request.
         self.phase = .handler
     }
 
@@ -161,7 +161,7 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     func channelReadComplete(context: ChannelHandlerContext) {
-        // The decoder reports nothing until a head is complete.
+        // The decoder reports nothing until a request head is complete.
         if !exchange(&self.hasSeenPart, with: false) { self.hasPartialHead = true }
         self.isInRead = false
         self.advance()
@@ -270,7 +270,7 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
     /// Any unwritten bytes are passed to the channel, which also reports write errors.
     private func sendOutput() {
         guard var output = self.output.take() else { return }
-        // An active channel has not closed its descriptor.
+        // The descriptor is still open as long as the channel is active.
         if let descriptor = self.descriptor, self.unsentBytes == 0, self.context?.channel.isActive == true {
             unsafe output.readWithUnsafeReadableBytes { bytes in
                 max(0, unsafe send(descriptor, bytes.baseAddress, bytes.count, Int32(MSG_DONTWAIT | MSG_NOSIGNAL)))

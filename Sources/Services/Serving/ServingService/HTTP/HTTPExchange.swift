@@ -11,7 +11,7 @@ internal import ServingCore
 ///
 /// SAFETY: Its variables are used only on the connection's event loop, to which all other threads hand their work.
 final class HTTPExchange: TaskOrigin, @unchecked Sendable {
-    /// A built-in response that the server generates if the middleware passes the request on.
+    /// A built-in response that the server generates if no middleware handles the request.
     private enum Automatic {
         case response(OutgoingResponse)
         case file(root: String, path: [UInt8])
@@ -34,7 +34,7 @@ final class HTTPExchange: TaskOrigin, @unchecked Sendable {
 
     init(_ head: HTTPRequestHead, on connection: HTTPConnection, hasMoreInput: Bool) {
         (self.head, self.connection) = (head, connection)
-        // The decoder stops parsing after a request for another protocol.
+        // The decoder stops parsing after a protocol upgrade request.
         let keepsAlive =
             hasMoreInput && head.isKeepAlive && head.method != .CONNECT && !head.headers.contains(name: "upgrade")
         self.framing = .init(

@@ -23,7 +23,7 @@ final class HTTPListener: Sendable {
         var sockets: [any Channel] = []
         var connections: [ObjectIdentifier: any Channel] = [:]
 
-        /// The task batch of each event loop.
+        /// The batch of pending tasks for each event loop.
         var batches: [ObjectIdentifier: TaskBatch] = [:]
 
         /// The callbacks that retry waiting requests.
@@ -148,7 +148,7 @@ final class HTTPListener: Sendable {
         }
         for socket in sockets { try? socket.close().wait() }
         self.retryParked()
-        // The event loops first write the responses that they have been handed.
+        // The event loops write any responses already handed to them before the connections close.
         for connection in connections { connection.close(promise: nil) }
     }
 }

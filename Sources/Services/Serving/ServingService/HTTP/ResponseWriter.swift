@@ -14,7 +14,8 @@ enum ResponseWriter {
         var keepsAlive: Bool
         let isHead: Bool
 
-        /// Whether the response announces keep-alive, which an HTTP/1.0 client needs to keep the connection open.
+        /// Whether the response includes a keep-alive header, which an HTTP/1.0 client needs to keep the connection
+        /// open.
         var announcesKeepAlive = false
 
         /// The length of a body that is written separately.
@@ -68,7 +69,7 @@ enum ResponseWriter {
             buffer.writeString("\(name): \(value)\r\n")
         }
         if let type, !hasType, mayHaveBody { buffer.writeStaticString(type) }
-        // An event stream ends with its connection.
+        // The end of an event stream is signalled by closing the connection.
         if case .events = response.body {
         } else if mayHaveBody {
             buffer.writeStaticString("Content-Length: ")

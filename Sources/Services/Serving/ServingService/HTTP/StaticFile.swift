@@ -5,7 +5,7 @@ internal import NIOHTTP1
 internal import NIOPosix
 internal import PathCalls
 
-/// An open file below the directory of a `static` route.
+/// An open file within the directory that a `static` route serves.
 final class StaticFile: Sendable {
     private enum Lookup {
         case file(StaticFile)
@@ -57,7 +57,7 @@ final class StaticFile: Sendable {
             var response = OutgoingResponse.error(404, "not found")
             switch (try? result.get()) ?? .missing {
             case .file(let file): return file.send(to: exchange, headers: headers)
-            // A relative location cannot name another host.
+            // Use a relative location, which cannot redirect to another host.
             case .directory:
                 let location =
                     "./\(target.split(separator: "/").last ?? "")/\(exchange.head.uri.dropFirst(target.count))"
@@ -116,7 +116,8 @@ final class StaticFile: Sendable {
             }
             return buffer
         }.whenComplete { result in
-            // If the file has shrunk, only a closed connection tells the client that the body is incomplete.
+            // If the file has shrunk, closing the connection is the only way to tell the client that the body is
+            // incomplete.
             guard let buffer = try? result.get(), buffer.readableBytes > 0 else { return exchange.connection.close() }
             exchange.connection.write(buffer) { isSent in
                 if isSent { self.sendChunk(at: offset + buffer.readableBytes, to: exchange) }

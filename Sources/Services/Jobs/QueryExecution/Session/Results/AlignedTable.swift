@@ -3,19 +3,21 @@ internal import CoreTypes
 
 /// An encoder that formats a result as a table with aligned columns, followed by its row count.
 ///
-/// An abbreviated table keeps only the rows that it shows. A complete one takes its widths from the first rows and
-/// streams the rest, widening a column if a later value needs it.
+/// An abbreviated table buffers only the rows that it shows. A full table computes its column widths from the first
+/// rows and streams the rest, widening a column if a later value needs it.
 final class AlignedTable: TableEncoder {
-    /// The number of rows that determine the initial widths of a complete table.
+    /// The number of rows that are sampled to determine the initial column widths of a full table.
     private static let sampleRowLimit = 10_000
 
-    /// The size at which the sample ends early.
+    /// The maximum size in bytes of the rows sampled for column widths.
     private static let sampleBytesLimit = 16 << 20
 
-    /// The width beyond which one long value does not widen its column for all other rows.
+    /// The maximum padded width of a column.
+    ///
+    /// A longer value does not widen the column for the other rows.
     private static let paddingLimit = 500
 
-    /// The width below which text is not truncated to make space for more columns.
+    /// The minimum width to which text is truncated to make space for more columns.
     private static let textWidthMinimum = 16
 
     private let fields: [Field]
@@ -69,7 +71,7 @@ final class AlignedTable: TableEncoder {
         try Buffer(copying: lines + "(\(footer))\n".utf8).pass(to: output)
     }
 
-    /// Returns the header and the rows of a table that has only this batch.
+    /// Formats a single batch as a complete table, and returns the header and row lines.
     func lines(of batch: ColumnBatch) -> [String] {
         self.rows = self.cells(of: batch, rows: 0..<batch.count)
         return self.takeLines().split(separator: UInt8(ascii: "\n")).map { String(decoding: $0, as: UTF8.self) }
@@ -81,7 +83,7 @@ final class AlignedTable: TableEncoder {
         return (0..<rows.count).map { row in texts.map { $0.isNull(row) ? .null : TableCell($0.texts.bytes(at: row)) } }
     }
 
-    /// Formats the waiting rows, preceded by the header if it has not been written.
+    /// Formats the buffered rows, preceded by the header if it has not been written.
     private func takeLines() -> [UInt8] {
         var text: [UInt8] = []
         let names = self.fields.map { TableCell($0.name) }
@@ -141,6 +143,6 @@ final class AlignedTable: TableEncoder {
 }
 
 extension Buffer {
-    /// Passes the contents to a function, and keeps them alive until it returns.
+    /// Passes the array's bytes to a function, keeping them alive until it returns.
     func pass(to output: (Bytes) throws(QueryError) -> Void) throws(QueryError) { try output(self.bytes) }
 }

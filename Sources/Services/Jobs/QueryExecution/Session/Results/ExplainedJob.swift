@@ -1,7 +1,7 @@
 internal import QueryPlan
 package import WireFormat
 
-/// The plan of one job of a SQL file or of a batch dataflow, as `weir explain` shows it.
+/// The plan of one SQL or batch dataflow job, as displayed by `weir explain`.
 package struct ExplainedJob: Sendable {
     package let name: String
     let graph: QueryGraph
@@ -9,7 +9,7 @@ package struct ExplainedJob: Sendable {
 
     package var text: String { "job \(self.name)\n" + self.graph.text() }
 
-    /// The job with its stages, which are numbered from 1.
+    /// The job and its stages as JSON, with stages numbered from 1.
     package var json: JSONValue {
         let stages = self.graph.stages.enumerated().map { index, stage -> JSONValue in
             let operators = zip(stage.labels, stage.estimates).map { label, rows -> JSONValue in

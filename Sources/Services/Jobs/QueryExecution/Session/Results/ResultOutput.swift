@@ -2,7 +2,7 @@ internal import Columns
 internal import Synchronization
 internal import TableFormats
 
-/// The form in which the rows of a query are printed.
+/// The format in which query results are printed.
 package enum ResultFormat: String, CaseIterable, Sendable {
     case table
     /// CSV with a header.
@@ -11,7 +11,7 @@ package enum ResultFormat: String, CaseIterable, Sendable {
     case json
 }
 
-/// The destination and the format of the results of queries.
+/// The destination and format of query results.
 package struct ResultOutput: Sendable {
     let format: ResultFormat
 
@@ -21,7 +21,7 @@ package struct ResultOutput: Sendable {
     /// The maximum length of a table's lines in terminal columns, or nil to show all columns in full.
     package var widthLimit: Int?
 
-    /// The terminal on which the result of a stream is redrawn, or nil to print its changes.
+    /// The terminal on which a streaming result is redrawn in place, or nil to print the changes instead.
     package var screen: (any ResultScreen)?
 
     private let send: @Sendable ([UInt8]) -> Bool
@@ -39,12 +39,16 @@ package struct ResultOutput: Sendable {
     }
 }
 
-/// A printer of one result, which writes nothing until it has rows or is finished.
+/// A printer for one query result.
+///
+/// It writes nothing until it receives rows or is finished.
 final class ResultPrinter: Sendable {
     private let encoder: Mutex<any TableEncoder>
     private let output: ResultOutput
 
-    /// Creates a printer, which writes each batch immediately and in full if `isLive` is set.
+    /// Creates a printer.
+    ///
+    /// If `isLive` is set, each batch is written immediately and without truncation.
     init(_ fields: [Field], to output: ResultOutput, formats: FormatCatalog, isLive: Bool = false) throws(QueryError) {
         self.output = output
         self.encoder = Mutex(try Self.makeEncoder(fields, output, formats, isLive: isLive))

@@ -58,7 +58,8 @@ struct TableCell {
         }
     }
 
-    /// Returns whether a terminal would interpret the scalar, or change the direction of the text after it.
+    /// Returns whether a Unicode scalar must be escaped, because it is a terminal control character or changes the text
+    /// direction.
     private static func needsEscape(_ scalar: Unicode.Scalar) -> Bool {
         scalar.isControl || (0x2028...0x202E).contains(scalar.value) || (0x2066...0x2069).contains(scalar.value)
     }

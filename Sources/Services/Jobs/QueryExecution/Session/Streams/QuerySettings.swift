@@ -5,16 +5,16 @@ internal import SQLBinder
 internal import StreamFormats
 internal import TableFormats
 
-/// The choice between running a query as a batch job and as a stream.
+/// The execution mode, which selects whether a query runs as a batch job or as a stream.
 package enum QueryMode: String, CaseIterable, Sendable {
-    /// A query is a stream if one of its sources is unbounded.
+    /// A query runs as a stream if any of its sources is unbounded.
     case auto
     case batch
-    /// Files are read as streams too.
+    /// Every query runs as a stream, even if it reads files.
     case stream
 }
 
-/// The values that `SET` changes for the later statements of a session.
+/// The session settings that `SET` changes for subsequent statements.
 struct QuerySettings: Hashable, Sendable {
     var mode = QueryMode.auto
     /// The time in milliseconds after which unbounded state expires, or nil if it never does.

@@ -47,7 +47,7 @@ extension StatementRun {
             let help = "write the other results to tables with INSERT"
             throw QueryError("unsupported", "a stream can print the result of only one query", help: help)
         }
-        // The output of a worker of a cluster goes to the log of its node.
+        // A cluster worker's standard output goes to its node's log.
         if self.options.isClusterWorker, let index = shown.first {
             draft.members[index].target = WriteTarget(reference: TableReference(connector: "stdout"), table: nil)
         }
@@ -143,7 +143,7 @@ extension StatementRun {
         )
     }
 
-    /// Returns the distribution of a stream over worker processes, or nil if it runs in this process.
+    /// Returns the settings for distributing a stream over worker processes, or nil if it runs in this process.
     private func distribution(
         _ planned: any PlannedStream,
         _ draft: JobDraft,
@@ -184,7 +184,7 @@ extension QueryText {
         return Diagnostic(.warning, warning.code, warning.message, help: warning.help, at: place)
     }
 
-    /// Returns the failure for the message of a stream, which its operators may already have rendered.
+    /// Converts a stream's error message, which its operators may already have rendered, to a query failure.
     fileprivate func failure(ofStream message: String) -> QueryFailure? {
         guard message.hasPrefix(self.source.name + ":") else { return nil }
         return QueryFailure(text: message, diagnostic: nil, isRefusal: false)

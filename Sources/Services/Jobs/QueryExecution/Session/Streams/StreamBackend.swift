@@ -4,7 +4,7 @@ package import Engine
 package import WireFormat
 package import WorkerService
 
-/// The planner and the operators of streaming queries, which a higher layer provides.
+/// The planner and operators for streaming queries, which a higher layer provides.
 package protocol StreamBackend: Sendable {
     func plan(_ draft: StreamDraft) throws(QueryError) -> any PlannedStream
 }
@@ -12,20 +12,21 @@ package protocol StreamBackend: Sendable {
 /// A streaming query that is ready to be compiled.
 package protocol PlannedStream {
     var explained: ExplainedStream { get }
-    /// Whether rows of the result that is passed to the session may be retracted.
+    /// Whether the result that is returned to the session may contain retractions.
     var updatesResult: Bool { get }
 
     /// Loads the tables that the stream is joined with, and creates the stream for one process.
     func compile(_ resources: StreamResources) throws(QueryError) -> CompiledStream
     /// Returns a function that opens the sources and sinks for one run of the stream.
     ///
-    /// `result` receives the rows of a query without a target. `overwrites` replaces existing files.
+    /// `result` receives the rows of a query that has no write target. If `overwrites` is true, existing files are
+    /// replaced.
     func endpoints(result: StreamResult?, overwrites: Bool) -> @Sendable () throws(ConnectorError) -> StreamEndpoints
     /// Opens the sources for a worker process.
     func sources() throws(ConnectorError) -> StreamSources
 }
 
-/// The plan of a streaming query, as `weir check` and `weir explain` show it.
+/// The plan of a streaming query, as displayed by `weir check` and `weir explain`.
 package struct ExplainedStream: Sendable {
     /// A source or a stage, with the names of its inputs.
     package struct Operator: Sendable {
@@ -45,7 +46,7 @@ package struct ExplainedStream: Sendable {
     private let operators: [Operator]
     /// The warnings about state that can grow without bound.
     let warnings: [QueryError]
-    /// The description of each state in checkpoints, by the name of its stage.
+    /// The layout of each stage's checkpointed state, by stage name.
     package let shapes: [String: String]
 
     package init(name: String, plan: String, operators: [Operator], warnings: [QueryError], shapes: [String: String]) {
@@ -58,7 +59,9 @@ package struct ExplainedStream: Sendable {
 
     package var text: String { "stream \(self.name)\n" + self.plan }
 
-    /// A string that differs between any two plans that cannot exchange rows or state.
+    /// A compatibility signature.
+    ///
+    /// Two plans that cannot exchange rows or state always have different signatures.
     var identity: String {
         let shapes = self.shapes.sorted { $0.key < $1.key }.map { "\($0.key) \($0.value)" }
         return ([self.plan] + shapes + self.operators.map { "\($0.name) \($0.inputs)" }).joined(separator: "\n")

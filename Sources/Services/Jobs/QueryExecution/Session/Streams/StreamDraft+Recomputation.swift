@@ -5,9 +5,10 @@ internal import JobsCore
 package import QueryPlan
 
 extension StreamDraft {
-    /// Runs queries as one batch job that breaks ties as a stream does, and passes each batch to `receive`.
+    /// Runs the queries as one batch job, with the same tie-breaking rules as a stream, and passes each batch to
+    /// `receive`.
     ///
-    /// `receive` is called on any thread, with the index of the query and a batch that it must not keep.
+    /// `receive` is called on any thread with the query's index and a batch, which it must not retain.
     package func recompute(
         _ plans: [LogicalPlan],
         options: QueryOptions,

@@ -12,20 +12,22 @@ internal import JobsCore
 internal import Platform
 internal import Storage
 
-/// The bound statements of a streaming job, which the manager and its workers derive in the same way.
+/// The bound statements of a streaming job.
+///
+/// The manager and its workers each derive an identical copy.
 package struct StreamDraft {
-    /// The query of one destination.
+    /// A query together with the destination of its rows.
     package struct Output {
         /// A name that is unique in the job, and that identifies the destination in checkpoints.
         package let name: String
         package let plan: LogicalPlan
         package let fields: [Field]
-        /// The destination of the rows, or nil if they are passed to the session.
+        /// The destination of the rows, or nil if they are returned to the session.
         package let reference: TableReference?
         package let primaryKey: [Int]
     }
 
-    /// The name of the job, which is that of its file.
+    /// The job name, which is derived from the name of the SQL file.
     package let name: String
     package let outputs: [Output]
     package let identifiers: PlanIdentifiers
@@ -33,12 +35,12 @@ package struct StreamDraft {
     package let connectors: any ConnectorResolver
     /// The time in milliseconds after which unbounded state expires, if it is set.
     package let stateTimeToLive: Int64?
-    /// The text of the statements without its secrets.
+    /// The SQL text with its secrets masked.
     package let source: SourceFile
     /// A function that renders an error with its position, and without secrets.
     package let render: @Sendable (QueryError) -> String
 
-    /// The maximum length of the name of a destination, which is part of file names.
+    /// The maximum length of a destination name, which is limited because it is used in file names.
     private static let nameLimit = 80
 
     init(_ draft: JobDraft, text: QueryText, formats: StreamFormats, connectors: any ConnectorResolver) {
@@ -69,7 +71,7 @@ package struct StreamDraft {
         String(name.prefix(self.nameLimit).map { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-") ? $0 : "_" })
     }
 
-    /// Runs a batch query in this process, and returns its rows unless they need more than `limitBytes`.
+    /// Runs a batch query in this process and returns its rows, unless they exceed `limitBytes`.
     package func rows(
         of plan: LogicalPlan,
         _ resources: StreamResources,
@@ -123,13 +125,14 @@ extension StreamResources {
 
 /// The resources of a stream, which are the same in all of its processes.
 package struct StreamResources: Sendable {
-    /// The number of subtasks of each stage over all processes.
+    /// The total number of subtasks per stage, across all processes.
     package var parallelism: Int
-    /// The number of subtasks of each stage in one process.
+    /// The number of subtasks per stage in one process.
     package var threadCount: Int
-    /// The memory limit over all processes.
+    /// The total memory limit across all processes.
     package var memoryBytes: Int64
-    /// The memory that each state may use before it spills, or nil for its share of the limit.
+    /// The memory that each operator state may use before it spills, or nil to derive this from the stream's memory
+    /// limit.
     package var tableBytes: Int64?
     package var spillDirectory: String
     package var hasCheckpoints: Bool

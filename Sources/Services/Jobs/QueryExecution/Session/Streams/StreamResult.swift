@@ -8,12 +8,14 @@ internal import TableFormats
 
 /// A printer that shows the result of a streaming query continuously while the query runs.
 ///
-/// Rows that are only appended are printed as they arrive. A result that updates is redrawn on a screen, or else
-/// printed as changes with a first column `op`.
+/// An append-only result is printed row by row. An updating result is either redrawn in place on a terminal or printed
+/// as a changelog whose first column is `op`.
 ///
 /// Isolation: any thread.
 package final class StreamResult: Sendable {
-    /// The maximum number of distinct rows of a result that is redrawn, all of which are kept in memory.
+    /// The maximum number of distinct rows in a result that is redrawn in place.
+    ///
+    /// All of these rows are kept in memory.
     private static let shownRowLimit = 200_000
 
     private let fields: [Field]
@@ -26,7 +28,7 @@ package final class StreamResult: Sendable {
     private let state = Mutex(State())
 
     private struct State {
-        /// The number of copies of each row.
+        /// The multiplicity of each row.
         var counts: [ResultRow: Int64] = [:]
         /// The most recently rendered lines, or nil if the rows have changed since.
         var drawing: (size: ResultScreen.Size, lines: [String])?
@@ -114,7 +116,7 @@ package final class StreamResult: Sendable {
     private func lines(_ size: ResultScreen.Size) -> [String] {
         self.state.withLock { state in
             if let drawing = state.drawing, drawing.size == size { return drawing.lines }
-            // The header has two lines, and the footer one.
+            // The header takes two lines and the footer takes one.
             let limit = min(max(size.lineCount - 3, 1), ColumnBatch.rowLimit)
             var first: [ResultRow] = []
             for (row, count) in state.counts where count > 0 {

@@ -4,7 +4,7 @@ internal import QueryPlan
 internal import SQLBinder
 internal import Synchronization
 
-/// The rows of an in-memory table, which grow by insertion.
+/// The append-only row storage of an in-memory table.
 final class StoredTable {
     let definition: TableDefinition
     private var batches: [ColumnBatch] = []
@@ -12,7 +12,7 @@ final class StoredTable {
     private var tail: BatchBuilder
     private var keys: Set<[Scalar]> = []
 
-    /// The estimated size of one entry of the primary key's index.
+    /// The estimated size of one entry in the primary key index.
     private static let keyBytes = 128
 
     init(_ definition: TableDefinition) {
@@ -22,7 +22,7 @@ final class StoredTable {
 
     var byteCount: Int { self.sealedBytes + self.tail.byteCount + self.keys.count * Self.keyBytes }
 
-    /// The current rows, which later insertions do not change.
+    /// A snapshot of the current rows, which is unaffected by later inserts.
     var snapshot: TableSnapshot {
         TableSnapshot(self.definition, self.batches + (self.tail.count > 0 ? [self.tail.batch] : []))
     }
@@ -94,9 +94,9 @@ extension TableDefinition {
     }
 }
 
-/// The rows of a ``StoredTable`` at one moment.
+/// A point-in-time snapshot of a ``StoredTable``.
 ///
-/// Their statistics are computed on first use, so that a series of insertions takes linear time.
+/// Statistics are computed lazily, so that a series of inserts takes linear time.
 final class TableSnapshot: Table {
     let summary: String
     let fields: [Field]

@@ -1,6 +1,8 @@
-/// A tokeniser for SQL that accepts any bytes, for searches in text that may not parse.
+/// An error-tolerant SQL tokeniser, used to search text that may not parse.
 struct LenientScanner {
-    /// A token, whose range excludes any quotes and the dollar sign of a parameter.
+    /// A token.
+    ///
+    /// Its range excludes any quotes and a parameter's dollar sign.
     struct Token {
         enum Kind { case word, string, parameter, open, close, separator, assignment, other }
 
@@ -52,7 +54,7 @@ struct LenientScanner {
                 continue
             }
             self.offset += quote.count
-            // A doubled quote is part of the text.
+            // A doubled quote is an escaped quote.
             guard quote.count == 1, self.bytes[self.offset...].first == quote[0] else {
                 return Token(kind: kind, range: start..<end)
             }

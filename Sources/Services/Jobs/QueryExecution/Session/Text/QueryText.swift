@@ -2,7 +2,7 @@ internal import Columns
 package import FluentSyntax
 internal import SQLSyntax
 
-/// SQL text, which renders its errors without revealing secrets.
+/// SQL source text that can render errors without revealing the secrets it contains.
 package struct QueryText: Sendable {
     let source: SourceFile
     private let parameters: [String: String]
@@ -17,7 +17,7 @@ package struct QueryText: Sendable {
         SourceFile(name: self.source.name, bytes: SQLSecrets(in: self.source.bytes).masked)
     }
 
-    /// The sorted names of the parameters that the text reads as `$name`.
+    /// The sorted names of the parameters that the text references as `$name`.
     package var parameterNames: [String] { Set(self.parameterUses.map(\.name)).sorted() }
 
     private var parameterUses: [(name: String, range: Range<Int>)] {
@@ -58,7 +58,7 @@ package struct QueryText: Sendable {
         "\(self.source.name.split(separator: "/").last ?? ""):\(self.source.location(of: offset).line)"
     }
 
-    /// Renders an error, which is placed at `offset` unless it has a range.
+    /// Renders an error, attributing it to `offset` if it has no source range.
     func failure(_ error: QueryError, at offset: Int, isRefusal: Bool = false) -> QueryFailure {
         let range = error.range ?? offset..<offset
         let secrets =
@@ -81,7 +81,7 @@ package struct QueryFailure: Error, Sendable {
     /// The message with its position, source line and advice.
     package let text: String
 
-    /// The same error as data, or nil if a worker process has rendered it.
+    /// The error in structured form, or nil if a worker process has already rendered it.
     package let diagnostic: Diagnostic?
 
     /// Whether the statement itself is invalid, rather than failing because of its data or its environment.

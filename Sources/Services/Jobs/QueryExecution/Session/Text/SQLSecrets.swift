@@ -1,6 +1,7 @@
 internal import FluentSyntax
 
-/// The secrets in SQL text: the values of options such as `password`, and the credentials in URLs.
+/// The locations of secrets in SQL text, which are the values of options such as `password`, and the credentials in
+/// URLs.
 ///
 /// The search is lexical, so it also works on text that does not parse.
 package struct SQLSecrets {
@@ -38,7 +39,7 @@ package struct SQLSecrets {
 
     package var isEmpty: Bool { self.ranges.isEmpty }
 
-    /// The text with each byte of a secret replaced, so that all offsets stay valid.
+    /// The text with every secret masked byte for byte, so that all offsets stay valid.
     var masked: [UInt8] {
         var bytes = self.bytes
         for range in self.ranges {

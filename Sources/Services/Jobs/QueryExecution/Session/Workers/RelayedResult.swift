@@ -1,9 +1,10 @@
 internal import Columns
 internal import ConnectorKit
 
-/// A sink through which worker processes pass the rows of a result to a function in the job's manager.
+/// A sink through which worker processes relay result rows to a callback in the job manager.
 ///
-/// The sink has no ticket, so the manager collects the bytes and writes them to it when the job commits.
+/// Workers cannot write to the sink directly because it has no ticket, so the manager collects the bytes and writes
+/// them when the job commits.
 struct RelayedResult: Sink {
     let storages: [Storage]
     let receive: @Sendable (ColumnBatch) throws(QueryError) -> Void
@@ -20,7 +21,7 @@ struct RelayedResult: Sink {
         Decoder(self, partition: partition, attempt: attempt)
     }
 
-    /// An encoder that writes each batch after its length.
+    /// An encoder that writes length-prefixed batches.
     private final class Encoder: TableEncoder {
         func encode(_ batch: ColumnBatch, to output: (Bytes) throws(QueryError) -> Void) throws(QueryError) {
             let encoded = BatchCodec.encode(batch)

@@ -9,13 +9,13 @@ internal import Storage
 internal import TableFormats
 internal import WireFormat
 
-/// The content of `JobDescription.plan` for a SQL job: all inputs to planning except the SQL text.
+/// The content of `JobDescription.plan` for a SQL job, which holds all planner inputs except the SQL text.
 struct WorkerPlan {
     /// A statement of the job, with the catalog that it was bound against.
     struct Member {
         let offset: Int
 
-        /// The tables.
+        /// The tables in the catalog.
         ///
         /// An in-memory table includes its rows only if the statement reads it.
         let tables: [Catalog.Entry]
@@ -24,9 +24,9 @@ struct WorkerPlan {
         let functions: [FunctionDefinition]
     }
 
-    /// The statement that defines a view, or a table whose declaration is needed in full.
+    /// The statement that defines a view, or that declares a table whose full declaration is needed.
     struct View {
-        /// The text of the statement if it was part of an earlier input, or nil if it is in the job's text.
+        /// The statement's text if it was submitted earlier in the session, or nil if it is part of the job's own text.
         let text: [UInt8]?
         let offset: Int
     }
@@ -41,9 +41,9 @@ struct WorkerPlan {
 
     let nowMicroseconds: Int64
 
-    /// The statements.
+    /// The job's statements.
     ///
-    /// There is at least one.
+    /// The array is never empty.
     let members: [Member]
     let descriptions: [TableReference: [UInt8]]
 
@@ -125,7 +125,8 @@ struct WorkerPlan {
                 writer.write(withExtendedLifetime(buffer) { buffer.bytes.array })
             }
         }
-        // Earlier versions cannot bind a declaration, and run only jobs that need no more than its fields and options.
+        // Earlier versions cannot bind a table declaration, so they can run only jobs that need just the table's fields
+        // and options.
         let statements = member.views.filter { name, _ in
             guard !isStream, case .table(let definition, _) = member.catalog[name] else { return true }
             return definition.external?.needsDeclaration == true || definition.hasComputedColumns

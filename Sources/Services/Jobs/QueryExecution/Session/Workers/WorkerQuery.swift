@@ -14,7 +14,8 @@ internal import TableFormats
 internal import WireFormat
 package import WorkerService
 
-/// The worker-side counterpart of a SQL job, which plans the job again and checks that it gets the manager's plan.
+/// The worker-side counterpart of a SQL job, which replans the job and checks that the result matches the manager's
+/// plan.
 package enum WorkerQuery {
     private static let advice = "use the same version of Weir on all nodes"
 
@@ -176,7 +177,8 @@ package enum WorkerQuery {
         return .table(definition, contents: nil)
     }
 
-    /// Links the sinks to those of the manager, and returns the indexes of the ones that only the manager can write.
+    /// Connects the worker's sinks to the manager's, and returns the indexes of the sinks that only the manager can
+    /// write to.
     static func joinSinks(of planned: inout PlannedQuery, tickets: [Int: String]) throws(QueryError) -> Set<Int> {
         var relayed: Set<Int> = []
         for (index, destination) in planned.destinations.enumerated() {
@@ -194,7 +196,7 @@ package enum WorkerQuery {
     }
 }
 
-/// A resolver for statements that read no table.
+/// A table resolver for statements that do not read any table.
 private struct UndescribedTables: TableResolver {
     static let error = QueryError("different-plan", "the job's manager did not send a description of this table")
 

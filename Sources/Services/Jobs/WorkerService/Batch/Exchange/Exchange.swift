@@ -129,7 +129,7 @@ final class Exchange: ExchangeEnd {
         )
     }
 
-    /// Fails the local subtasks if a worker that should send them records has not connected.
+    /// Fails the local subtasks if any expected sender has not connected.
     func expectAll() {
         let missing = self.joined.withLock { joined in self.plan.remoteProducers.filter { !joined.contains($0) } }
         guard let place = missing.first else { return }

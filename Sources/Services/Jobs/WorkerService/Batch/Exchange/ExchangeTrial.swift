@@ -30,7 +30,7 @@ package struct ExchangeTrial {
     /// The approximate size of each batch.
     private static let batchBytes = 64 << 10
 
-    /// The window size of a job with sufficient memory.
+    /// The flow-control window size that a job uses if it has sufficient memory.
     private static let windowBytes = 64 * Self.batchBytes
 
     /// The payload size of each record.
@@ -38,7 +38,7 @@ package struct ExchangeTrial {
 
     private let transport: Transport
 
-    /// Creates one end that uses a node's TLS configuration, or plain text if `security` is nil.
+    /// Creates one end of the benchmark, which uses a node's TLS configuration, or plain text if `security` is nil.
     package init(_ security: NodeTLS?) {
         self.transport = Transport(security)
     }

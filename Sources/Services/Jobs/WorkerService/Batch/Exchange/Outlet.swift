@@ -10,7 +10,7 @@ internal import WireFormat
 /// The data in flight is limited to the window that the receiver has granted. A batch that is larger than the window is
 /// sent alone.
 ///
-/// Isolation: any number of producers. The exchange's thread acts for the receiver.
+/// Isolation: any number of producers. The exchange's thread applies the receiver's flow-control messages.
 final class Outlet: BatchTarget, ExchangeRoute {
     private struct State {
         var flow = WindowedChannel()
@@ -31,7 +31,7 @@ final class Outlet: BatchTarget, ExchangeRoute {
         let rows = SentRows(batch: batch)
         return self.state.withLock { state in
             guard let sender = state.flow.sender(for: rows.batch.count, producer: producer) else { return false }
-            // Send under the lock, so that the end of the channel follows all of its batches.
+            // Send under the lock, so that the end-of-channel marker follows all batches.
             sender.send(rows, on: self.channel)
             return true
         }

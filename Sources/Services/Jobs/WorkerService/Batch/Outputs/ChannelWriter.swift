@@ -2,7 +2,7 @@ internal import Engine
 package import JobsCore
 package import WireFormat
 
-/// The destination of the rows that a ``StageTask`` emits for the consumers of its stage, if edges are stored.
+/// A writer for the rows that a ``StageTask`` emits to downstream stages, used if intermediate data is stored in files.
 ///
 /// Isolation: the task's thread.
 package final class ChannelWriter {
@@ -50,7 +50,7 @@ package final class ChannelWriter {
     /// Whether rows have been appended since the last output was finished.
     var hasRows: Bool { self.writer != nil }
 
-    /// Finishes the current output, which `describe` labels.
+    /// Finishes the current output, and labels it with the result of `describe`.
     func finish(_ describe: (ShuffleOutput.ID) -> StoredOutput) throws(JobFailure) -> StoredOutput {
         do throws(SpillError) {
             let writer = try self.openWriter()

@@ -16,9 +16,9 @@ final class OutputServer: Subtask {
         let channel: Int
         let target: any BatchTarget
 
-        /// The index of the next output.
+        /// The index of the next output to send.
         ///
-        /// `blocks` holds the remaining blocks of the previous one.
+        /// `blocks` holds the unsent blocks of the current output.
         var next = 0
         var blocks: ArraySlice<ShuffleFile.Block> = []
 
@@ -42,7 +42,7 @@ final class OutputServer: Subtask {
     /// The number of batches to send before yielding to the thread's other subtasks.
     private static let batchesPerStep = 16
 
-    /// The limits on the number and size of rejected batches held here.
+    /// The limits on the number and total size of rejected batches that the server buffers.
     ///
     /// A single batch may exceed the size limit.
     private static let refusedLimit = 8
@@ -56,7 +56,7 @@ final class OutputServer: Subtask {
     ///   - targets: The destinations, by the index of the receiving subtask.
     ///   - turn: The channel to serve first. Servers that start at different channels fill different inboxes.
     ///   - wiring: The connections to the worker.
-    ///   - channels: Returns the channels of the file that a subtask receives from the output at an index.
+    ///   - channels: Returns the channels that a given subtask receives from the output at a given index.
     init(
         _ outputs: [ShuffleOutput.ID],
         of store: OutputStore,

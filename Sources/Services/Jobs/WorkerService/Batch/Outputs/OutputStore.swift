@@ -19,7 +19,7 @@ package final class OutputStore: Sendable {
     private let key: String
     private let entropy: any Entropy
 
-    /// The timeout for waiting for space on a full disk.
+    /// The maximum time to wait for space on a full disk.
     ///
     /// Other nodes continue in the meantime, and space may be freed.
     private let spaceMilliseconds: Int64
@@ -35,9 +35,7 @@ package final class OutputStore: Sendable {
     /// The number of bytes that a writer buffers before it writes them in channel order.
     private static let bufferBytes = 4 << 20
 
-    /// The number of bytes that are written uncompressed.
-    ///
-    /// Everything after that is compressed.
+    /// The number of bytes that are written uncompressed before compression is turned on.
     ///
     /// The first gigabyte is sent while it is still in the page cache. Beyond that, the disk is slower than
     /// compression.

@@ -2,7 +2,7 @@ package import JobsCore
 internal import CoreTypes
 internal import WireFormat
 
-/// An output that a subtask has stored, with the metrics of the work that produced it.
+/// A stored shuffle output, with the metrics of the work that produced it.
 package struct StoredOutput: Hashable, Sendable {
     package let output: ShuffleOutput
     package let metrics: WorkMetrics

@@ -55,7 +55,7 @@ package final class ProgramListener: Sendable {
             MessageAssembler.Receiver(
                 open: { connection.link = $0 },
                 take: { try self.take(ProgramEvent($0), from: connection) },
-                // The worker's node reports its exit.
+                // No action is needed, because the worker's node reports the worker's exit.
                 close: { _ in connection.link = nil }
             )
         )

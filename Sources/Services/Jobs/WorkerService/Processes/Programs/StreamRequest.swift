@@ -1,12 +1,11 @@
 internal import WireFormat
 
-/// A request for a program's worker to run a stream.
-///
-/// The program's top level, which runs on the manager, submitted the stream.
+/// A request for a program's worker to run a stream that the program's top-level code, running on the manager, has
+/// submitted.
 package struct StreamRequest: Hashable, Sendable {
     /// The number that identifies the submission.
     ///
-    /// The same request is sent again when it is cancelled.
+    /// A cancellation is sent as another request with the same number.
     package let number: UInt64
     package let name: String
 

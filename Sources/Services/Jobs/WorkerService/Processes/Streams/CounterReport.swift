@@ -2,7 +2,7 @@ internal import Engine
 internal import Synchronization
 internal import WireFormat
 
-/// A report of the metrics of one process's subtasks, which the stream's manager merges into its counters.
+/// A metrics report from one process's subtasks, which the stream's manager merges into its counters.
 package struct CounterReport: Hashable, Sendable {
     /// The totals, in the order of ``StreamCounters/sums``.
     var sums: [Int64]
@@ -17,12 +17,12 @@ package struct CounterReport: Hashable, Sendable {
     var meters: [Int: OperatorWork]
     var blocked: Set<StreamSubtaskID>
 
-    /// The lowest event time of each source subtask, or empty if source alignment is not used.
+    /// The lowest event time of each source subtask, or an empty dictionary if watermark alignment is disabled.
     var leastTimes: [Int: Int64]
 
     /// The diagnostic findings, by the index of the subtask's meter.
     ///
-    /// They are the last part of the message, and earlier versions do not send them.
+    /// They are encoded at the end of the message, and earlier versions do not send them.
     var findings: [Int: OperatorFindings] = [:]
 
     static let sumCount = 10
@@ -51,9 +51,9 @@ extension StreamCounters {
         )
     }
 
-    /// Merges the report of another process.
+    /// Merges another process's report.
     ///
-    /// `known` is its previous report.
+    /// `known` is the previous report from that process.
     package func merge(_ report: CounterReport, after known: CounterReport?) {
         self.add(report.sums.indices.map { report.sums[$0] - (known?.sums[$0] ?? 0) })
         self.perSubtask.withLock { all in
@@ -103,7 +103,7 @@ extension CounterReport {
             writer.write(UInt32(findings.key))
             findings.value.write(to: &writer)
         }
-        // Only streams that no earlier version can run have these counters.
+        // These counters occur only in streams that earlier versions cannot run anyway.
         guard self.findings.values.contains(where: \.hasStateCounts) else { return }
         for (_, findings) in self.findings.sorted(by: { $0.key < $1.key }) {
             writer.write(findings.unknownRetractionCount)

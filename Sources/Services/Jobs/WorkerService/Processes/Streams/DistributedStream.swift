@@ -10,9 +10,9 @@ internal import Synchronization
 
 /// The execution of a stream whose subtasks are distributed over this process and others.
 ///
-/// It forwards commands from the stream's thread to the subtasks. This process holds the state and the sinks, and the
-/// others send it their state and output. The loss of one process ends all of them, and the caller restarts the stream
-/// from its latest checkpoint.
+/// It forwards commands from the stream's thread to the subtasks. This process owns the checkpoint store and the sinks,
+/// and the others send it their state and output. If one process is lost, all of them stop, and the caller restarts the
+/// stream from its latest checkpoint.
 package final class DistributedStream: StreamExecution {
     /// The settings for distributing a stream over processes.
     package struct Settings: Sendable {
@@ -111,7 +111,7 @@ package final class DistributedStream: StreamExecution {
     private static let connectionLimit = Duration.seconds(60)
     private static let pollMilliseconds: Int64 = 1_000
 
-    /// The time to wait for the exit status of a process whose connection was lost.
+    /// How long to wait for a process's exit status after its connection is lost.
     private static let lossMilliseconds: Int64 = 300
 
     /// Creates the execution.
@@ -423,8 +423,8 @@ package final class DistributedStream: StreamExecution {
             return (isNeeded, lost, queues.values.map(\.queue))
         }
         if isNeeded { self.events.lose(message) }
-        // Wake the waiters only now: they abort, and their errors would be mistaken for the reason why the stream
-        // ended.
+        // Wake the waiting threads last, because they abort and their errors would be mistaken for the cause of the
+        // stream's failure.
         self.state.withLock { state in
             if state.problem == nil { state.problem = message }
         }

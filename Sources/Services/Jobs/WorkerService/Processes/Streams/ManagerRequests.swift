@@ -3,7 +3,7 @@ internal import Environment
 internal import Platform
 internal import Synchronization
 
-/// The pending requests of a worker to the manager of its stream.
+/// A worker's pending requests to its stream's manager.
 ///
 /// Each request blocks a thread until the reply arrives.
 ///

@@ -51,7 +51,8 @@ final class MemberServer: Sendable {
         self.thread.close()
     }
 
-    /// The resources that the worker uses in this process: its writers and the file that it is reading.
+    /// The resources that this process holds on behalf of the worker, namely its sink writers and the file that it is
+    /// reading.
     private struct Resources {
         let endpoints: StreamEndpoints
         let directory: String?
@@ -123,7 +124,7 @@ final class MemberServer: Sendable {
 
         /// Calls `body` with an open file.
         ///
-        /// Only the last file stays open, because files are read one at a time from start to end.
+        /// Only the most recently used file stays open, because files are read one at a time from start to end.
         private mutating func withFile<Result>(
             _ path: String,
             _ body: (any DiskFile) throws(EnvironmentError) -> Result
@@ -174,9 +175,9 @@ extension StreamEndpoints {
         }
     }
 
-    /// All sinks with the names that checkpoints use for them.
+    /// All sinks, with their names in checkpoints.
     ///
-    /// Side outputs are in the order of their definition.
+    /// Side outputs are listed in definition order.
     package var sinks: [(name: WrittenOutput.Sink, sink: any StreamSink)] {
         let names: [WrittenOutput.Sink] =
             [.output, .alerts, .late, .deadLetters] + self.sides.map { .side($0.name) }

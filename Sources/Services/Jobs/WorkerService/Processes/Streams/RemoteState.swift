@@ -56,7 +56,8 @@ final class ChunkQueue: Sendable {
             state.partial = []
             return true
         }
-        // Return credit for an incomplete chunk immediately, because otherwise its first parts could block the rest.
+        // Return credit for an incomplete chunk immediately, because otherwise its first parts could fill the window
+        // and block the rest.
         if isWaiting { self.wakeup.signal() } else { self.giveBack(part.count) }
     }
 

@@ -3,9 +3,9 @@ internal import Environment
 internal import Platform
 internal import Synchronization
 
-/// A sender that holds the subtasks' state snapshots for a checkpoint.
+/// A sender that retains the subtasks' state snapshots for a checkpoint and transmits them on request.
 ///
-/// On a dedicated thread, it sends a snapshot when the stream's manager requests it.
+/// It sends each snapshot to the stream's manager on a dedicated thread.
 ///
 /// Isolation: any thread. Call `close` last.
 final class StateSender: Sendable {
@@ -27,7 +27,7 @@ final class StateSender: Sendable {
     private let state = Mutex(State())
     private let thread: WorkThread
 
-    /// A signal that the window may have space, or that the pending state is no longer needed.
+    /// A signal that the flow-control window may have space, or that the pending state is no longer needed.
     private let wakeup = Wakeup()
 
     /// The number of bytes that may be in flight to the manager.

@@ -36,10 +36,9 @@ package struct PreparedStream: Sendable {
 
 /// A worker that runs some of a stream's subtasks.
 ///
-/// The stream's manager runs in another process and holds the state and the sinks.
+/// The stream's manager runs in another process and owns the checkpoint store and the sinks.
 ///
-/// ## Order of calls
-/// Commands arrive on the transport's thread. Call ``finish()`` last, from another thread.
+/// ## Order of calls Commands arrive on the transport's thread. Call ``finish()`` last, from another thread.
 final class StreamMember: Sendable {
     private struct State {
         var worker: StreamWorker?
@@ -143,7 +142,7 @@ final class StreamMember: Sendable {
         self.send(.opened)
     }
 
-    /// Returns the sources of the subtasks, and proxies that send all of their output to the manager.
+    /// Returns the subtasks' sources, together with proxy sinks that send all output to the manager.
     private func endpoints(_ sinks: [StreamOpening.Sink]) throws -> StreamEndpoints {
         func find(_ sink: WrittenOutput.Sink) -> (any StreamSink)? {
             sinks.first { $0.sink == sink }.map { RelayedStreamSink($0, self.relay) }
@@ -171,7 +170,7 @@ final class StreamMember: Sendable {
         do {
             try worker?.start(self.prepared.tables)
         } catch {
-            // Report the failure here, because no thread exists that could do so.
+            // Report the failure here, because no subtask thread exists to report it.
             let failure = JobFailure(.permanent, message: "a worker cannot start: \(error)")
             for subtask in self.prepared.stream.subtasks(subtasks) { self.send(.failed(subtask, failure)) }
         }

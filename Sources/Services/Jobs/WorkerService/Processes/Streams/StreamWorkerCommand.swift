@@ -12,7 +12,7 @@ package enum StreamWorkerCommand: Hashable, Sendable {
     case post(StreamMessageToSource, to: Int)
     case settle(Int64, isStored: Bool)
     case unalign(Int64)
-    /// The lowest event time of every reading subtask.
+    /// The lowest event time of each source subtask, for watermark alignment.
     case alignSources([Int64])
     /// Send a piece of a subtask's state snapshot.
     case encode(StateRequest)
@@ -151,7 +151,7 @@ package struct SentRecords: Hashable, Sendable {
 }
 
 extension RestoredState {
-    /// The information that another process needs to read this state.
+    /// The information that another process needs to read this restored state.
     var sent: StreamOpening.State {
         StreamOpening.State(
             manifest: Array(self.manifest.text.utf8),

@@ -10,7 +10,7 @@ internal import Synchronization
 /// The data in flight is limited to the window that the receiver has granted. A larger element is sent alone, and
 /// elements that a checkpoint overtakes bypass the window.
 ///
-/// Isolation: one producer. The exchange's thread acts for the receiver.
+/// Isolation: one producer. The exchange's thread applies the receiver's flow-control messages.
 final class ElementOutlet: ElementTarget, ExchangeRoute {
     private struct State {
         var flow = WindowedChannel()
@@ -85,6 +85,6 @@ final class ElementOutlet: ElementTarget, ExchangeRoute {
 extension StreamElement {
     /// The number of bytes that the element occupies in the flow-control window.
     ///
-    /// Elements without rows are charged for their header.
+    /// An element without rows counts only its header size.
     var exchangedByteCount: Int { ExchangeFrame.byteCount + self.byteCount }
 }

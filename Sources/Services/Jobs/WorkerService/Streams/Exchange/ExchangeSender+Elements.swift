@@ -4,7 +4,8 @@ internal import WireFormat
 extension ExchangeSender {
     /// Sends an element of a stream and takes ownership of it.
     ///
-    /// The rows of an external edge must already be encoded, because their size has been charged to the window.
+    /// The rows of an external edge must already be encoded, because their size has been counted against the
+    /// flow-control window.
     func send(_ element: StreamElement, on channel: Int) {
         var frame = self.frame(element.frameKind, channel: channel, payloadBytes: element.byteCount)
         var rows: SentRows?

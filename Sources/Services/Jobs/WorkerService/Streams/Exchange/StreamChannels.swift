@@ -14,7 +14,7 @@ protocol ElementTarget: Sendable {
 
     /// Adds elements even if the channel is full.
     ///
-    /// This is used for a barrier and the elements that would delay it.
+    /// This is used for a barrier and the elements queued ahead of it.
     func push(_ elements: [StreamElement])
 }
 
@@ -95,7 +95,7 @@ struct StreamChannels: Sendable {
         self.inboxes[stage][subtask - self.share.subtasks.lowerBound]
     }
 
-    /// Returns the routes from a local subtask to the subtasks at the end of an edge.
+    /// Returns the routes from a local subtask to the downstream subtasks of an edge.
     func targets(_ edge: Int, from producer: Int) -> [any ElementTarget] {
         guard let (stage, port) = self.ports[edge] else { preconditionFailure("the edge must lead to a stage") }
         return (0..<self.share.parallelism).map { consumer in
@@ -104,7 +104,7 @@ struct StreamChannels: Sendable {
         }
     }
 
-    /// Returns the inbox and its channel number for each channel from the subtasks of another process.
+    /// Returns the destination inbox and its channel number for each channel that comes from the given process.
     func inputs(from place: Int) -> [Int: (inbox: StreamInbox, number: Int)] {
         var inputs: [Int: (inbox: StreamInbox, number: Int)] = [:]
         for (edge, (stage, port)) in self.ports {

@@ -2,7 +2,7 @@ internal import JobsCore
 internal import CoreTypes
 internal import Synchronization
 
-/// One process's end of the connections between the processes of a stream, with one connection per pair and direction.
+/// One process's endpoint for a stream's inter-process connections, with one connection per pair and direction.
 ///
 /// Isolation: any thread. Connections report on their own threads.
 final class StreamExchange: ExchangeEnd {
