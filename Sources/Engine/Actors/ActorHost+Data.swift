@@ -69,7 +69,7 @@ extension ActorHost {
 
     /// Returns the distributed collection to which a handle refers, or nil if the value is not such a handle.
     ///
-    /// The program's references are numbered first, then those created while handling this message.
+    /// Handle numbers cover the program's own references first, followed by those created while handling this message.
     func dataReference(_ value: Value) -> DataReference? {
         guard value.dataForm != nil else { return nil }
         let known = self.actors.program.references
@@ -130,7 +130,7 @@ extension ActorHost {
 }
 
 extension Value {
-    /// The value converted to an option constant, or the nil constant if its type is not valid for an option.
+    /// This value as an option constant, or the nil constant if options do not accept its type.
     fileprivate var word: Constant {
         switch self.tag {
         case .boolean: .boolean(self.isTruthy)

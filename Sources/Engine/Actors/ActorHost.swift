@@ -9,7 +9,7 @@ struct ActorHost: ~Copyable, MachineHost {
 
     /// The actor's state at the start of the call.
     ///
-    /// It does not change during the call.
+    /// The value does not change during the call.
     private var state = Value.nil
     private var moment = ActorMoment(millisecondsSince1970: 0, seed: 0)
 
@@ -28,7 +28,7 @@ struct ActorHost: ~Copyable, MachineHost {
 
     /// A function that returns the state of an actor.
     ///
-    /// It is set only for invariants.
+    /// This is set only while an invariant is evaluated.
     var stateOf: ((ActorAddress) throws(EvaluationError) -> [UInt8]?)?
 
     /// The nodes on which actors can be spawned, or nil in a standalone process.
@@ -54,7 +54,7 @@ struct ActorHost: ~Copyable, MachineHost {
         self.namedData = []
     }
 
-    /// Returns and clears the effects of the call.
+    /// Returns the side effects that the call has collected, and clears them.
     mutating func takeStep(isTaken: Bool) -> ActorStep {
         var step = ActorStep()
         swap(&step, &self.step)
@@ -235,7 +235,7 @@ struct ActorHost: ~Copyable, MachineHost {
         _ builtin: Builtin,
         at range: SourceRange
     ) throws(EvaluationError) {
-        // Setting a timer takes two operations of a transaction, and each has the actor's key.
+        // Setting a timer takes two transaction operations, each of which includes the actor's key.
         let keyBytes = self.itself.key?.count ?? 0
         try self.count(keyBytes + change.name.count, builtin, at: range)
         if case .set(let name, let content, _) = change {

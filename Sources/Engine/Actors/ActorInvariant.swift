@@ -10,7 +10,7 @@ package struct ActorInvariant: Sendable {
 extension Machine where Host: ~Copyable {
     /// Returns the invariant that a `define-invariant` form passed to the host.
     ///
-    /// As with ``actorDefinition(held:name:at:)``, call this only when the first actor is needed. It throws if the
+    /// As with ``actorDefinition(held:name:at:)``, call this only when the first actor is needed. Throws if the
     /// condition uses a global whose value cannot be serialised.
     package func invariant(
         held number: Int,
@@ -26,12 +26,12 @@ extension ActorMachine {
     ///
     /// - Parameters:
     ///   - invariant: The index in ``CompiledActors/invariants``.
-    ///   - program: The program name of the actors.
+    ///   - program: The name of the program to which the actors belong.
     ///   - moment: The time and random seed for the call.
     ///   - source: The source from which distributed maps are read.
     ///   - state: A function that returns the encoded state of an actor, or nil if the actor does not exist.
     /// - Returns: Whether the condition holds.
-    /// - Throws: The error with which the condition fails.
+    /// - Throws: Any error that the condition raises.
     package mutating func holds(
         _ invariant: Int,
         of program: String,

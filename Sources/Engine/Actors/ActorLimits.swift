@@ -14,7 +14,8 @@ package enum ActorLimits {
     /// The same limit applies separately to their timers.
     package static let transientBytes = 1 << 30
 
-    /// The maximum memory in bytes for keeping large states of a program's transient actors decoded on one node.
+    /// The maximum memory, in bytes, that one node uses to cache a program's large transient actor states in decoded
+    /// form.
     static let liveStateBytes = 256 << 20
 
     /// The maximum total size in bytes of the queued outgoing and incoming messages of transient actors on one node.

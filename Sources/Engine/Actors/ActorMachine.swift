@@ -32,7 +32,7 @@ package struct ActorMachine: ~Copyable {
     ///   - itself: The address of the actor.
     ///   - moment: The time and random seed for the call.
     /// - Returns: The state in the ``ValueCodec`` encoding.
-    /// - Throws: The error with which `:state` fails, or an error if its value cannot be stored.
+    /// - Throws: Any error that `:state` raises, or an error if its value cannot be stored.
     package mutating func initialState(
         of type: Int,
         for itself: ActorAddress,
@@ -47,7 +47,8 @@ package struct ActorMachine: ~Copyable {
 
     /// Describes the structure of an actor type's initial state, such as `map of count, items`.
     ///
-    /// The result is empty if the initial state implies nothing about later states or depends on a key.
+    /// The result is empty if the initial state depends on the actor's key or reveals nothing about the structure of
+    /// later states.
     package mutating func shape(of type: Int) -> String {
         let placeholder = ActorAddress(program: "", type: self.actors.types[type].name)
         guard
@@ -85,7 +86,7 @@ package struct ActorMachine: ~Copyable {
         return try new.encodedForActors(by: .distributedActor, "the state", at: self.range(of: function))
     }
 
-    /// Runs an actor on one message.
+    /// Makes an actor process one message.
     ///
     /// - Parameters:
     ///   - type: The index in ``CompiledActors/types``.
@@ -94,7 +95,7 @@ package struct ActorMachine: ~Copyable {
     ///   - message: The ``ActorMessage/content``.
     ///   - moment: The time and random seed for the step.
     /// - Returns: The effects of the step, which the caller must still apply.
-    /// - Throws: The error with which the matching clause fails. All effects of the step must then be discarded.
+    /// - Throws: Any error that the matching clause raises. All effects of the step must then be discarded.
     package mutating func step(
         _ type: Int,
         _ itself: ActorAddress,
@@ -110,7 +111,8 @@ package struct ActorMachine: ~Copyable {
         return self.machine.host.takeStep(isTaken: taken.isTruthy)
     }
 
-    /// Runs an actor on one message with access to the transactional store, and adds its reads and writes to `work`.
+    /// Makes an actor process one message with access to the transactional store, and records its reads and writes in
+    /// `work`.
     package mutating func step(
         _ type: Int,
         _ itself: ActorAddress,

@@ -1,6 +1,6 @@
 /// Messages that the runtime generates.
 extension ActorMessage {
-    /// Returns the message that the watchers of an actor receive: `(down ACTOR REASON)`.
+    /// Returns the termination notice `(down ACTOR REASON)` that is sent to the watchers of an actor.
     package static func down(_ actor: ActorAddress, reason: String) -> [UInt8] {
         var arena = Self.makeArena()
         let notice = actor.value(in: &arena).flatMap { actor in
@@ -33,9 +33,9 @@ extension ActorMessage {
         self.content = content
     }
 
-    /// Returns an arena large enough to decode a message and build its notice.
+    /// Returns an arena large enough to decode a message and build a failure notice for it.
     ///
-    /// The limit allows for repetition, such as the copy of a request in its reply address.
+    /// The limit allows for duplicated data, such as the copy of a request in its reply address.
     private static func makeArena() -> Arena { Arena(limitBytes: 64 * ActorLimits.valueBytes, firstBytes: 4_096) }
 
     private static func encoding(of value: Value?) -> [UInt8] {

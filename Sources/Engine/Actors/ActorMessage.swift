@@ -92,7 +92,7 @@ package struct ActorMessage: Hashable, Sendable {
         throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
     }
 
-    // MARK: Contents, which are nil if the arena is full
+    // MARK: Message contents (nil if the arena is full)
 
     @inline(__always)
     static func content(_ message: Value, forActor target: ActorReference.Fields, in arena: inout Arena) -> Value? {

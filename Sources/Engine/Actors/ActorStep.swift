@@ -46,7 +46,7 @@ package struct ActorStep: Hashable, Sendable {
         }
     }
 
-    /// A request to publish a read-only copy of a state on other nodes.
+    /// A request to publish a read-only copy of an actor's state to other nodes.
     package struct Copy: Hashable, Sendable {
         /// The numbers, addresses or labels of the nodes.
         package let nodes: [String]

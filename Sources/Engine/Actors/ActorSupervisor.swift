@@ -79,7 +79,7 @@ extension ActorMachine {
     ///   - moment: The time and random seed for the call.
     ///   - work: The transaction to which the function's store operations are added.
     /// - Returns: The verdict and the function's other effects, which the caller must still apply.
-    /// - Throws: The error with which the function fails, or an error if it does not return a verdict.
+    /// - Throws: Any error that the function raises, or an error if it does not return a verdict.
     package mutating func judge(
         _ supervisor: Int,
         _ actor: ActorAddress,

@@ -47,11 +47,13 @@ package struct ActorDefinition: Sendable {
         /// Its options are captured in the closure.
         case tasks(Builtin, Closure)
 
-        /// The functions that messages may refer to, which are stored in `values`.
+        /// The functions that can be referenced in messages.
+        ///
+        /// They are stored in `values`.
         case functions
     }
 
-    /// The reserved name of the definition that holds the functions that messages may refer to.
+    /// The reserved name of the internal definition that lists the functions that can be referenced in messages.
     ///
     /// No program can define this name.
     private static let functionsName = "(functions)"

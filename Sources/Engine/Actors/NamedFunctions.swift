@@ -1,9 +1,9 @@
 package import FluentSyntax
 internal import JobPlan
 
-/// Collection of the functions that messages and states may refer to.
+/// Support for collecting the functions that messages and actor states can reference.
 ///
-/// These are all the functions that the program defines, including those that no clause calls.
+/// This covers every function that the program defines, even if no receive clause calls it.
 extension Machine where Host: ~Copyable {
     /// Returns the program's functions with the globals that they use.
     ///
@@ -61,7 +61,7 @@ extension Machine where Host: ~Copyable {
         guard value.isTransferable(within: &left, depth: 0),
             let constant = try? self.constant(value, at: SourceRange(start: 0, end: 0), depth: 0)
         else { return nil }
-        // Code is not charged against the limit, because every node has the source.
+        // Code does not count towards the size limit, because every node already has the source.
         if !value.isFunction || value.count > 0 { bytesLeft = left }
         return constant
     }

@@ -1,7 +1,8 @@
 /// A reply to an actor that may be waiting for it.
 ///
-/// It is a list of a reserved name, the request number and the message that the actor receives if it is not waiting.
-/// Because it is an ordinary value, it passes through durable mailboxes, timers and other nodes like any message.
+/// It is encoded as a list of three elements: a reserved name, the request number, and the ordinary message to deliver
+/// if the actor is not waiting. Because it is an ordinary value, it passes through durable mailboxes, timers and other
+/// nodes like any message.
 package struct NumberedReply: Hashable, Sendable {
     package let request: Int64
 
@@ -26,7 +27,7 @@ package struct NumberedReply: Hashable, Sendable {
 
     /// Returns the request number of a message whose sender may wait for the reply, or nil for other messages.
     package static func request(askedBy content: [UInt8]) -> Int64? {
-        // The number is the last entry of the last argument.
+        // The request number is the last map entry in the message's last argument.
         let name = Value(.string, lasting: "\u{7}\u{8}\0\0\0question\u{4}").text
         return content.withBytes { bytes in
             let start = bytes.count - name.count - 8

@@ -86,9 +86,10 @@ package final class CompiledJob: Sendable {
 
     /// Returns the kernel plan for the map, or nil if kernels could change the visible result.
     ///
-    /// A record that falls back to the machine may already have emitted pairs, which a policy that skips records would
-    /// have to retract. Such a record is also processed after the rest of its batch, and the pairs of a second `emit`
-    /// follow all pairs of the first. This reordering is visible if pairs are written without a shuffle.
+    /// A record that falls back to the register machine may already have emitted pairs, which would have to be
+    /// retracted if the error policy then skipped the record. Such a record is also processed after the rest of its
+    /// batch, and the pairs of a second `emit` follow all pairs of the first. This reordering is visible if pairs are
+    /// written without a shuffle.
     private static func kernelPlan(_ parts: GraphParts, policy: ErrorPolicy) -> KernelPlan? {
         guard let plan = KernelPlan(parts.map, decode: parts.decode) else { return nil }
         let isWritten = parts.exchange == nil
@@ -115,7 +116,7 @@ package final class CompiledJob: Sendable {
 
     /// Compiles a combiner.
     ///
-    /// Returns nil if partial states are shipped instead of values.
+    /// Returns nil if the shuffle transfers partial aggregates instead of values.
     private static func compile(
         _ combine: CombineFunction,
         with compiler: inout ProgramCompiler
@@ -214,7 +215,7 @@ package final class CompiledJob: Sendable {
 
     /// Creates the writer for skipped records.
     ///
-    /// If that fails, the output writer of `route` is discarded.
+    /// If creation fails, the output writer in `route` is discarded too.
     private func rejectedWriter(
         subtask: Int,
         attempt: Int,
@@ -231,7 +232,7 @@ package final class CompiledJob: Sendable {
 
     /// The size of a batch in bytes.
     ///
-    /// It is capped at the table limit, so that a single batch cannot overflow a small table.
+    /// It is capped at the hash table's memory limit, so that a single batch cannot overflow a small table.
     private var batchBytes: Int {
         Int(min(Int64(MapOutput.batchBytes), self.graph.memory.tableLimitBytes ?? .max))
     }
@@ -250,9 +251,9 @@ package final class CompiledJob: Sendable {
         return .aggregate(columns, tableBytes: Int(self.graph.memory.combineTableBytes), routing)
     }
 
-    /// The minimum memory budget for distinct values.
+    /// The minimum memory budget for tracking distinct values.
     ///
-    /// Spilling less than this to a file is not worthwhile.
+    /// Spilling a smaller amount to disk is not worthwhile.
     private static let distinctBytesMinimum = 4 << 20
 
     private func groupCombiner() -> GroupCombiner? {
@@ -347,16 +348,16 @@ private struct GraphParts {
         self.isSorted = output.isSorted
     }
 
-    /// Whether only the fields that the map uses are decoded.
+    /// Whether projection pushdown applies, so that only the fields used by the map function are decoded.
     ///
-    /// This requires each field's default for a missing value to be a simple value.
+    /// This requires every field's default value to be a simple value.
     var projects: Bool {
         guard let fields = self.map.fields else { return false }
         var arena = Arena(limitBytes: 16 << 20)
         return fields.allSatisfy { $0.absentValue.simpleValue(in: &arena) != nil }
     }
 
-    /// The columns that the shuffle aggregates, or nil if it ships values.
+    /// The columns that the shuffle aggregates, or nil if it transfers unaggregated values.
     var aggregateColumns: [IntegerColumn]? {
         guard case .partialStates(let calls) = self.exchange?.payload else { return nil }
         let isPlain = calls.allSatisfy { $0.input == nil && $0.kind != .countDistinct }
@@ -365,7 +366,7 @@ private struct GraphParts {
 }
 
 extension Closure {
-    /// A copy of the closure that returns nil.
+    /// A copy of the closure, rewritten to discard its result and return nil.
     ///
     /// A job uses only the pairs that its function emits, so a loop in the function need not build a result list.
     var discardingResult: Closure {
@@ -386,9 +387,8 @@ extension Closure {
 }
 
 extension AggregateReduce {
-    /// The reduce function's only aggregate, if the function just emits that aggregate under its key.
-    ///
-    /// Otherwise nil.
+    /// The reduce function's single aggregate, or nil unless the function does nothing but emit that aggregate under
+    /// the input key.
     fileprivate var passedThrough: AggregateCall? {
         let parameters = self.closure.lambda.parameters
         guard self.aggregates.count == 1,

@@ -6,7 +6,7 @@ package enum DataLimits {
     /// The maximum size of an encoded key.
     package static let keyBytes = 4 << 10
 
-    /// The maximum number of entries that one transaction, or one message to an actor, may read.
+    /// The maximum number of entries that may be read in one transaction, or while an actor handles one message.
     ///
     /// The same limit applies separately to writes.
     package static let entries = 1_000

@@ -6,7 +6,7 @@ package enum DataPlace: Hashable, Sendable {
     case entry(map: String, key: [UInt8])
     case queue(String)
 
-    /// The dead-letter queue for items that exceeded their delivery attempts.
+    /// The dead-letter queue for items that exceeded their maximum number of delivery attempts.
     case failures(queue: String)
     case lock(String)
 

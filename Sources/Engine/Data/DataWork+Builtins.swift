@@ -148,9 +148,9 @@ package struct LeasedItem {
     package let number: UInt64
     package let attempt: UInt16
 
-    /// The error for completing an item after its lease was lost.
+    /// The error raised when a consumer tries to complete an item whose lease it has lost.
     ///
-    /// It prevents the item from being processed twice.
+    /// This prevents the item from being processed twice.
     package static let lost = EvaluationError.Code.host(
         message: "done!: the lease on this item expired and the item was given to another consumer; use a longer lease"
     )

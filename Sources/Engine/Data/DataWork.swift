@@ -8,14 +8,15 @@ internal import FluentSyntax
 /// Call ``begin()``, then ``perform(_:_:on:at:in:)`` for each operation of a function, then ``keep()`` or ``undo()``.
 /// These calls nest. ``undo()`` discards the writes of a failed function but keeps its reads.
 package struct DataWork: Sendable {
-    /// A read that must still be valid at commit.
+    /// A read that is validated again at commit time.
     package enum Read: Hashable, Sendable {
         /// The version of a row, or 0 if the row did not exist.
         case row(DataPlace, version: UInt64)
 
-        /// A queue read.
+        /// A read of the next item in a queue.
         ///
-        /// `number` is the sequence number of the first item that followed `after`, or 0 if there was none.
+        /// `number` is the sequence number of the first item with a number greater than `after`, or 0 if there was
+        /// none.
         case item(DataPlace, after: UInt64, number: UInt64)
     }
 
@@ -92,7 +93,7 @@ package struct DataWork: Sendable {
     /// Whether the running function has started a nested transaction.
     var isInNestedTransaction: Bool { self.earlier.count > 1 }
 
-    /// Whether the transaction has enough capacity left to include another function.
+    /// Whether the transaction is far enough below its size limits to include another function call.
     package var hasCapacity: Bool {
         self.reads.count < DataLimits.entries && self.changes.count < DataLimits.entries
             && self.changes.byteCount < DataLimits.writtenBytes

@@ -11,7 +11,7 @@ package struct EventualCalls: ~Copyable {
     /// The actor's own reads see these writes.
     var deferred: [EventualWrite]?
 
-    /// Whether a call that would block or write must throw `cancelled`, because the clause may be run again.
+    /// Whether a call that would block or write must throw `cancelled`, because the receive clause may be restarted.
     var isTentative = false
 
     private var buffer = ByteBuffer(capacity: 32)
@@ -77,7 +77,7 @@ package struct EventualCalls: ~Copyable {
 
     /// Implements the fast path of `get`.
     ///
-    /// Returns nil if the caller must use the general path.
+    /// Returns nil if the caller must fall back to the general path.
     @inline(__always)
     mutating func plainValue(of key: Value, _ handle: EventualHandle, in arena: inout Arena) -> Value? {
         self.buffer.removeAll(capacityLimit: 2 * DataLimits.keyBytes)
@@ -179,7 +179,7 @@ package struct EventualCalls: ~Copyable {
             let bytes = try arguments[isMember ? 1 : 2].encoded(for: builtin, "the value", at: range)
             let span = arguments.count > 3 ? arguments[3].option("ttl") : nil
             let milliseconds = try span?.milliseconds(atLeast: 1, for: builtin, at: range)
-            // A member is also stored as the value only if its key encoding loses information, such as that it is a
+            // A set member is also stored as the entry's value only if its key encoding is lossy, as it is for a
             // keyword.
             change = .put(isMember && bytes == self.key ? [] : bytes, milliseconds: milliseconds)
         } catch {

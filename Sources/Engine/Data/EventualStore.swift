@@ -130,7 +130,7 @@ package protocol EventualStore: AnyObject, Sendable {
 
     func write(_ change: EventualChange, to key: [UInt8], in collection: Int) throws(EvaluationError.Code)
 
-    /// Increments a key without allocating, if the key was incremented recently and is still buffered.
+    /// Increments a key without allocating, provided that a recent increment of that key is still buffered.
     ///
     /// - Returns: False in all other cases, which require ``write(_:to:in:)``.
     func addIfBuffered(_ amount: Int64, to key: Bytes, in collection: Int) -> Bool
@@ -138,7 +138,7 @@ package protocol EventualStore: AnyObject, Sendable {
     /// Throws if the given write would be rejected because the node is out of memory or disk space.
     func checkWritable(_ change: EventualChange) throws(EvaluationError.Code)
 
-    /// Applies writes that have already been checked, in order and without blocking.
+    /// Applies previously validated writes, in order and without blocking.
     func apply(_ writes: [EventualWrite])
 
     /// Returns the entries whose encoded keys start with `prefix`, in no particular order.

@@ -4,7 +4,7 @@ package import FluentSyntax
 extension Value {
     /// Encodes the value.
     ///
-    /// `noun` describes it in errors, for example `a message`.
+    /// `noun` describes the value in error messages, for example `a message`.
     ///
     /// Throws if the value contains something that cannot be stored, or is too large.
     package func encoded(
@@ -24,7 +24,7 @@ extension Value {
 
     /// Encodes an actor message or state.
     ///
-    /// Because it never leaves its program, it may contain named functions.
+    /// The value may contain named functions, because it is only decoded by the same program.
     ///
     /// Throws if the value contains something that cannot be stored, or is too large.
     func encodedForActors(by builtin: Builtin, _ noun: String, at range: SourceRange) throws(EvaluationError) -> [UInt8]

@@ -23,8 +23,8 @@ final class DeadLetterWriter {
         self.source = source
     }
 
-    /// Writes a line with the fields `job`, `key`, `values` (their number, if known), `error` and `at` (the position in
-    /// the program).
+    /// Writes a line with the fields `job`, `key`, `values` (the number of values, if known), `error` and `at` (the
+    /// position in the program).
     func write(key: Value, valueCount: Int64?, _ error: EvaluationError) throws(EngineError) {
         var line = ByteBuffer()
         line.append("{\"job\":")
@@ -72,7 +72,7 @@ final class DeadLetterWriter {
         }
     }
 
-    /// Aborts the part and removes everything written to it.
+    /// Aborts the output part and deletes everything written to it.
     func discard() { self.writer?.discard() }
 }
 

@@ -1,7 +1,7 @@
 internal import ConnectorKit
 internal import JobPlan
 
-/// The fields derived from a split's file path.
+/// The record fields that are derived from a split's file path.
 ///
 /// Each is added to every record that does not already have a field of that name.
 struct PlaceFields: ~Copyable {

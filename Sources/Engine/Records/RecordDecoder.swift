@@ -21,7 +21,7 @@ struct RecordDecoder: ~Copyable {
     /// The current record, valid until the next call of ``next(in:)``, or nil if ``hasFields`` is true.
     private(set) var record = Value.nil
 
-    /// Whether ``fields`` holds the fields that the map reads, in which case ``record`` is not built.
+    /// Whether only the fields that the map function reads were decoded, into ``fields``, leaving ``record`` unset.
     private(set) var hasFields = false
     let fieldCount: Int
     let fieldValues: UnsafeMutablePointer<Value>
@@ -48,7 +48,7 @@ struct RecordDecoder: ~Copyable {
 
     /// Whether a line may hold several JSON values.
     ///
-    /// This is unsafe if reading can resume mid-line.
+    /// This must not be enabled if reading could resume in the middle of a line.
     private let cutsValues: Bool
 
     /// The bytes of the record as they appear in the file, without the line terminator.
@@ -80,7 +80,7 @@ struct RecordDecoder: ~Copyable {
         self.fillAbsentValues()
     }
 
-    /// Computes each field's fallback value, from the split's path or else the program's default.
+    /// Computes each field's fallback value, taken from the split's file path or else the program's default.
     private mutating func fillAbsentValues() {
         self.absentMemory.reset()
         for (index, field) in self.projected.enumerated() {
@@ -91,7 +91,7 @@ struct RecordDecoder: ~Copyable {
 
     /// Creates the CSV reader.
     ///
-    /// A column that the split's path supplies may be missing from the file.
+    /// A column may be missing from the file if its value is derived from the file path.
     private mutating func makeReader() {
         guard case .csv(let dialect) = self.format else { return }
         let columns = self.isProjected ? self.projected.map { CSVColumn($0.name, isRequired: !$0.isOptional) } : nil
@@ -148,7 +148,7 @@ struct RecordDecoder: ~Copyable {
                 self.csvFailure = self.placeFields.failure
             }
             let bytes = unsafe Bytes(start: self.base, count: self.count)
-            // A split inside a file is preceded by the start of the file, from which the dialect is determined.
+            // A split that starts mid-file first receives the start of the file, for detecting the CSV dialect.
             let isHead = split.start > 0 && block.position == 0
             do throws(CSVError) {
                 try self.csv.begin(bytes, at: block.position, isHead: isHead)
@@ -444,7 +444,7 @@ struct RecordDecoder: ~Copyable {
         return line
     }
 
-    /// Advances to the next record if it is a plain JSON line with the same fields as the previous one.
+    /// Advances to the next record if it is a simple JSON line with the same fields as the previous one.
     ///
     /// Returns false for any other record and at the end of the block. The caller must then use ``next(in:)``.
     @inline(__always)

@@ -10,8 +10,8 @@ enum RecordPolicy: Hashable {
 extension RecordPolicy {
     /// Returns whether a record or key that fails with this error is skipped.
     ///
-    /// A fault in the program as a whole is never skipped, because it would reject every record and the job would
-    /// appear to succeed.
+    /// An error that is independent of the data is never skipped, because it would reject every record and the job
+    /// would appear to succeed.
     func passes(over error: EvaluationError) -> Bool { self != .fail && !error.code.isProgramFault }
 
     func passes(over error: EngineError) -> Bool {

@@ -1,5 +1,4 @@
-/// A sample of the skipped records that come first in file and offset order, regardless of which subtask encountered
-/// them.
+/// The first few skipped records, ordered by file and offset regardless of which subtask encountered them.
 ///
 /// Keys for which the reduce function failed come after all records, ordered by their text.
 package struct RejectedExamples: Sendable {
@@ -39,6 +38,6 @@ extension RecordPlace {
         self.init(resource: Self.groupPrefix + key, offset: 0)
     }
 
-    /// Whether this identifies the values of a key rather than a record in a file.
+    /// Whether this location identifies a key's group of values rather than a record in a file.
     package var isGroup: Bool { self.resource.hasPrefix(Self.groupPrefix) }
 }

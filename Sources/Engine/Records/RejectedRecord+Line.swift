@@ -3,8 +3,8 @@ package import ConnectorKit
 extension RejectedRecord {
     /// Appends the line for a dead-letter sink.
     ///
-    /// It has the fields `file`, `offset` and `error`, and the record as text in `record`, or as an array of numbers in
-    /// `bytes` if it is not valid UTF-8.
+    /// The line has the fields `file`, `offset`, `error` and `record` (the record's text). If the record is not valid
+    /// UTF-8, a `bytes` field holds it as an array of numbers instead.
     func append(to buffer: inout ByteBuffer) {
         buffer.append("{\"file\":")
         buffer.append(json: self.place.resource)

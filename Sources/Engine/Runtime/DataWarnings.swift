@@ -12,7 +12,7 @@ package final class DataWarnings: Hashable, Sendable {
         var comparedFields: [String] = []
     }
 
-    /// A warning that can be triggered by many records, and is therefore deduplicated without taking the lock.
+    /// A kind of warning that many records can trigger, and that is therefore deduplicated without taking the lock.
     enum Frequent: UInt8 {
         case textExtreme = 1
         case formula = 2
@@ -21,7 +21,7 @@ package final class DataWarnings: Hashable, Sendable {
         case swallowedLines = 16
     }
 
-    /// The maximum number of distinct warning subjects.
+    /// The maximum number of distinct subjects for which warnings are reported.
     ///
     /// Warnings about further subjects are dropped.
     private static let subjectLimit = 32
@@ -75,7 +75,7 @@ package final class DataWarnings: Hashable, Sendable {
 
     /// Warns if the result of `min` or `max` is a string that looks like a number.
     ///
-    /// `input` is the source text of the argument of a stream's aggregate.
+    /// In a stream, `input` is the source code of the aggregate's argument.
     @inline(never)
     func checkExtreme(_ value: Value, isMaximum: Bool, input: String? = nil) {
         guard value.has(.string), self.reported.load(ordering: .relaxed) & Frequent.textExtreme.rawValue == 0 else {
@@ -96,7 +96,7 @@ package final class DataWarnings: Hashable, Sendable {
         }
     }
 
-    /// Returns true, so that a collector does not affect the equality of the settings that contain it.
+    /// Always returns true, so that the warning collector is ignored when settings are compared.
     package static func == (left: DataWarnings, right: DataWarnings) -> Bool { true }
 
     package func hash(into hasher: inout Hasher) {}
@@ -107,7 +107,7 @@ extension Bytes {
     ///
     /// Padded numbers sort correctly even as strings.
     fileprivate var looksNumeric: Bool {
-        // Dates and times are the usual arguments, and this excludes them quickly.
+        // Rule out dates and times quickly, since they are the most common arguments.
         if self.count > 4, self[4] == UInt8(ascii: "-") && self[3] &- UInt8(ascii: "0") < 10 { return false }
         guard let cell = CellClass(self), cell.isNumeric else { return false }
         return cell.loss != .prefix || self[0] == UInt8(ascii: "+")

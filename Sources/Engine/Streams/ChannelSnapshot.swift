@@ -1,6 +1,6 @@
 internal import WireFormat
 
-/// The checkpoint format for in-flight elements that a barrier overtook on their way to a subtask.
+/// The checkpoint format for in-flight elements that were overtaken by an unaligned checkpoint barrier.
 ///
 /// Each element is stored as one chunk, in channel order.
 ///
@@ -46,7 +46,7 @@ package enum ChannelSnapshot {
         case .watermark(let time): self.chunk(channel, Kind.watermark, time, nil)
         case .idle: self.chunk(channel, Kind.idle, 0, nil)
         case .tick(let now): self.chunk(channel, Kind.tick, now, nil)
-        // A stream with external edges takes only aligned checkpoints.
+        // A stream with external edges uses only aligned checkpoints.
         case .tables, .external, .barrier, .end: nil
         }
     }

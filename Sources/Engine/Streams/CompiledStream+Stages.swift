@@ -17,7 +17,7 @@ enum CompiledStage: Sendable {
     }
 }
 
-/// The function that is applied to the records on an edge from a stage.
+/// The compiled function that is applied to records as they leave a stage along an edge.
 struct CompiledEdge: Sendable {
     let map: FunctionIndex
     let probe: ProbeFunctions
@@ -113,7 +113,7 @@ extension CompiledStream {
     /// The number of stages after the sources.
     package var stageCount: Int { self.stages.count }
 
-    /// The windows of the last stage, or nil if it is not a window.
+    /// The window configuration of the last stage, or nil if that is not a window stage.
     package var windows: StreamWindows? { self.stages.last?.window?.windows }
 
     /// Whether any stage has keyed state or per-key windows.
@@ -137,7 +137,8 @@ extension CompiledStream {
     /// Returns the operator ID that identifies the given stage in checkpoints, or nil if the stage is stateless.
     package func operatorID(of stage: Int) -> String? { self.graph.stages[stage].operatorID }
 
-    /// Returns the side output that an edge leads to, or nil if it leads to the main output or to a stage.
+    /// Returns the index of the side output that an edge leads to, or nil if the edge leads to the main output or to
+    /// another stage.
     package func side(of edge: Int) -> Int? {
         guard case .sink(let side) = self.graph.edges[edge].consumer else { return nil }
         return side
@@ -148,7 +149,7 @@ extension CompiledStream {
         "\(Self.channelsPrefix)\(stage + 1)/\(self.operatorID(of: stage) ?? "records")"
     }
 
-    /// Returns the ID under which checkpoints store the watermark of an edge into a stage.
+    /// Returns the ID under which checkpoints store the watermark of a stage's input edge.
     package func portID(of edge: Int) -> String {
         let edge = self.graph.edges[edge]
         guard case .stage(let stage) = edge.consumer else { preconditionFailure("a sink has no watermark") }
@@ -156,7 +157,8 @@ extension CompiledStream {
         return "\(self.graph.stages[stage].name)<\(self.graph.name(of: edge.producer))"
     }
 
-    /// The key of the watermark that marks a checkpoint for which finished stages have discarded their state.
+    /// The ID of the special watermark entry that indicates that finished stages have discarded their state in a
+    /// checkpoint.
     package static let discardedID = "(finished)"
 
     /// The prefix of the IDs that ``channelsID(before:)`` returns.
@@ -217,9 +219,9 @@ extension CompiledStream {
         )
     }
 
-    /// Creates the map stage of an edge between two stages.
+    /// Creates the map stage for an edge between two stages.
     ///
-    /// It writes to the same dead-letter buffer as its producer.
+    /// It shares the dead-letter buffer of the upstream stage.
     package func makeMapStage(
         edge: Int,
         tables: [LookupTable] = [],
@@ -249,9 +251,9 @@ extension CompiledStream {
         return map
     }
 
-    /// Creates the stage of an edge to a sink.
+    /// Creates the sink stage for an edge that leads to a sink.
     ///
-    /// It writes to the same dead-letter buffer as its producer.
+    /// It shares the dead-letter buffer of the upstream stage.
     package func makeSinkStage(
         edge: Int,
         form: OutputForm,
@@ -283,7 +285,7 @@ extension CompiledStream {
 }
 
 extension StreamWindows {
-    /// The configuration for records that are sent to a keyed stage individually.
+    /// The window configuration that sends records to a keyed stage individually, without pre-aggregation.
     static let records = StreamWindows(recordsOf: .values)
 
     private init(recordsOf layout: WindowLayout) {

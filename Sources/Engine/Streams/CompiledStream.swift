@@ -13,12 +13,12 @@ package final class CompiledStream: Sendable {
     package let parallelism: Int
     let program: CompiledProgram
     package let graph: StreamGraph
-    /// The implementation of the external parts of ``graph``, or nil if it has none.
+    /// The extension that implements the external sources, stages and edges in ``graph``, or nil if there are none.
     package let external: (any StreamExtension)?
 
-    /// The compiled parts of ``graph``, in its order.
+    /// The compiled sources, stages and edges, in the same order as in ``graph``.
     ///
-    /// An edge is nil if its producer applies it.
+    /// An edge's entry is nil if the upstream operator applies the edge's function itself.
     private let sources: [CompiledSource]
     let stages: [CompiledStage]
     let edges: [CompiledEdge?]
@@ -26,7 +26,7 @@ package final class CompiledStream: Sendable {
     private let memoryBytes: Int64
     private let tableBytes: Int64?
 
-    /// The ordering of event times that is assumed for the whole input, or else that of the first source.
+    /// The event-time ordering that is assumed for all input or, if none is set, the ordering of the first source.
     package let order: TimeOrder
     package let routing: Routing
 
@@ -39,9 +39,9 @@ package final class CompiledStream: Sendable {
     ///
     /// `parallelism` must be in 1…``keyGroupCount``. `memoryBytes` is the combined memory budget for all tables.
     /// `outOfOrdernessBound` is the source's default bound in milliseconds; `order` and the bound in the stream's
-    /// definition take precedence over it, and `sourceOrders`, with one for each source of the graph, over all.
-    /// `tableBytes`, if set, is the size at which a subtask's windows or keyed
-    /// state spill to disk. If `kernelsEnabled` is false, the virtual machine runs every function.
+    /// definition override it. `sourceOrders`, which has one entry per source, overrides all of these. `tableBytes`, if
+    /// set, is the size at which a subtask's windows or keyed state spill to disk. If `kernelsEnabled` is false, the
+    /// virtual machine runs every function.
     ///
     /// - Throws: An error if a function cannot be compiled.
     package init(
@@ -153,7 +153,9 @@ package final class CompiledStream: Sendable {
     /// The default size limit of each lookup table, which is a quarter of the memory budget.
     package var tableBytesLimit: Int64 { self.memoryBytes / 4 }
 
-    /// Returns the kind of content that is passed to a side output, or to the main output for nil.
+    /// Returns the kind of content that the given side output receives.
+    ///
+    /// Pass nil for the main output.
     package func content(ofSide side: Int?) -> SinkContent {
         side.flatMap { self.external?.content(ofSide: $0) } ?? PairFormatter(format: self.sink(side).format).content
     }
@@ -164,13 +166,17 @@ package final class CompiledStream: Sendable {
         return (definition.settings.sides[side].format, definition.messageOptions(of: definition.settings.sides[side]))
     }
 
-    /// Whether the stream is a `define-dataflow`, whose checkpoints are aligned and have a watermark for each port.
+    /// Whether the stream is a `define-dataflow`, whose checkpoints are aligned and store a watermark for each input
+    /// port.
     package var isDataflow: Bool { self.plan.definition.dataflow != nil }
 
-    /// The maximum event-time drift of a split ahead of the slowest split, in milliseconds, or nil for no limit.
+    /// The maximum distance in event time, in milliseconds, by which a split may run ahead of the slowest split, or nil
+    /// for no limit.
     package var driftLimit: Int64? { self.plan.definition.settings.driftLimit }
 
-    /// The shortest interval in milliseconds between early firings of a window or ticks of external stages, if any.
+    /// The shortest timer interval in the stream, in milliseconds, or nil if there is none.
+    ///
+    /// It covers early window firings and the clock ticks of external stages.
     package var earlyMilliseconds: Int64? {
         (self.graph.windows.map(\.trigger.earlyMilliseconds) + [self.external?.tickMilliseconds]).compactMap(\.self)
             .min()
@@ -202,7 +208,7 @@ package final class CompiledStream: Sendable {
         return nil
     }
 
-    /// The fraction of the memory budget, given as a divisor, that all subtasks share for their pre-aggregation tables.
+    /// The divisor that gives the share of the memory budget reserved for the pre-aggregation tables of all subtasks.
     private static let mapShare: Int64 = 8
 
     /// Creates the stage that reads a source.
@@ -233,7 +239,7 @@ package final class CompiledStream: Sendable {
     /// Returns the assumed ordering of the event times of a source.
     package func order(of source: Int) -> TimeOrder { self.sources[source].order }
 
-    /// Returns the largest out-of-orderness bound of the sources that a stage depends on.
+    /// Returns the largest out-of-orderness bound among the sources upstream of a stage.
     func disorder(before stage: Int) -> Int64 {
         let bounds = self.graph.origins(of: .stage(stage)).map { source -> Int64 in
             if case .bounded(let bound) = self.sources[source].order { bound } else { 0 }
@@ -401,7 +407,7 @@ extension StreamTimeCall {
 }
 
 extension Closure {
-    /// Whether the function only returns its first parameter.
+    /// Whether the function does nothing but return its first parameter.
     fileprivate var isFirstParameter: Bool {
         guard case .variable(let variable) = self.lambda.body.kind else { return false }
         return self.lambda.parameters.first == variable

@@ -2,7 +2,7 @@ package import ConnectorKit
 internal import FluentSyntax
 internal import JobPlan
 
-/// The end of an edge that leads to a sink.
+/// The final stage before a sink.
 ///
 /// It runs the last map function and formats the output for the sink.
 package struct SinkStage: ~Copyable {

@@ -13,7 +13,7 @@ package enum StreamElement: @unchecked Sendable {
 
     /// Individual records; see ``TimedRow``.
     case timed(RecordBatch)
-    /// The rows of an external edge, which only the stream's extension can read.
+    /// A batch of rows on an external edge, which is opaque to everything except the ``StreamExtension``.
     case external(any ExternalBatch)
 
     /// A watermark.
@@ -23,10 +23,12 @@ package enum StreamElement: @unchecked Sendable {
 
     /// An idleness marker.
     ///
-    /// The sender no longer holds back event time until it sends its next watermark.
+    /// The sender is excluded from the combined watermark until it sends its next watermark.
     case idle
 
-    /// The sender's wall-clock time in milliseconds, sent after all earlier data and only if a trigger depends on it.
+    /// A clock tick that carries the sender's wall-clock time in milliseconds.
+    ///
+    /// It is sent after all earlier data, and only if a trigger depends on wall-clock time.
     case tick(Int64)
 
     /// A checkpoint barrier.

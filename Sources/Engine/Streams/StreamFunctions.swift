@@ -17,7 +17,7 @@ package struct StreamWindows: Sendable {
     package let kind: Kind
     package let layout: WindowLayout
 
-    /// Whether the reduce function takes aggregates, which are then computed before data is sent downstream.
+    /// Whether the reduce function operates on aggregates, which are then pre-computed upstream.
     package let takesAggregates: Bool
     package let allowedLateness: Int64
     package let trigger: TriggerSpecification

@@ -7,7 +7,7 @@ public struct ConnectorDeclaration: Sendable {
     /// The name by which programs call the connector.
     public let name: String
 
-    /// The roles in which jobs may use the connector.
+    /// The roles, such as batch source or stream sink, in which jobs may use the connector.
     ///
     /// The same name may have different options in another role.
     public let roles: [ConnectorRole]
@@ -15,7 +15,7 @@ public struct ConnectorDeclaration: Sendable {
     public let arguments: ArgumentsDeclaration
     public let options: [OptionDeclaration]
 
-    /// The required settings, which may be given in the call or as defaults by the user who runs the program.
+    /// The required settings, each of which must be given either in the call or as a default when the program is run.
     public let needs: [SettingNeed]
 
     /// Whether the connector's records carry their own event times, so that a stream that reads them does not need
@@ -38,7 +38,7 @@ public struct ConnectorDeclaration: Sendable {
         self.givesTime = givesTime
     }
 
-    /// The declarations of `:format (csv …)`.
+    /// The declarations for the `:format (csv …)` option.
     public static let csv = [
         ConnectorDeclaration("csv", as: [.batchSource, .streamSource], options: OptionDeclaration.csvRead),
         ConnectorDeclaration("csv", as: [.batchSink], options: OptionDeclaration.csvWritten),
@@ -48,7 +48,7 @@ public struct ConnectorDeclaration: Sendable {
     /// The sorted names of the options that programs may use.
     public var optionNames: [String] { self.options.filter { !$0.rule.isRefusal }.map(\.name) }
 
-    /// Validates the parts of a call that are known so far, and returns at most one problem for each location.
+    /// Validates the statically known parts of a call, and returns at most one problem per argument or option.
     public func problems(with call: KnownSettings) -> [SettingProblem] {
         var problems = self.arguments.problems(with: call)
         for (name, value) in call.options.sorted(by: { $0.key < $1.key }) {
@@ -88,7 +88,8 @@ public struct ConnectorDeclaration: Sendable {
 
 /// The positional arguments of a source or sink, which are strings or lists of strings.
 public struct ArgumentsDeclaration: Sendable {
-    /// A validator that returns nil for a valid string, and otherwise a phrase with advice, such as `is empty; …`.
+    /// A validator that returns nil for a valid string, and otherwise an error phrase that includes a hint, such as `is
+    /// empty; …`.
     public typealias TextCheck = @Sendable (_ text: String, _ call: KnownSettings) -> String?
 
     /// A noun phrase that describes one argument in error messages, such as `a path`.
@@ -122,7 +123,7 @@ public struct ArgumentsDeclaration: Sendable {
     }
 
     private func refusal(of texts: [String]?, of argument: SettingValue, _ call: KnownSettings) -> String? {
-        // Unexpected arguments are reported by the check of the argument count.
+        // Unexpected arguments are reported by the argument count check.
         guard self.count.upperBound > 0 else { return nil }
         guard let texts else { return "needs \(self.noun), but \(argument.found) is not a string" }
         if texts.contains("") { return "needs \(self.noun), not an empty string" }
@@ -196,7 +197,7 @@ public struct SettingProblem: Hashable, Sendable {
     public let kind: Kind
     public let place: Place
 
-    /// The description of the problem, as a phrase whose subject is the connector or option, such as `needs a path`.
+    /// The part of the error message that follows the connector or option name, such as `needs a path`.
     public let predicate: String
 
     /// Advice on fixing the problem, or an empty string if none is needed.
@@ -215,7 +216,7 @@ public struct SettingProblem: Hashable, Sendable {
         return "\(name) \(self.predicate)"
     }
 
-    /// The problem and its advice, for use in an error about the call.
+    /// The problem description followed by its hint, for use in an error message about the call.
     var explanation: String {
         let subject = if case .optionValue(let option) = self.place { "option :\(option)" } else { "it" }
         return "\(subject) \(self.predicate)" + (self.help.isEmpty ? "" : "; \(self.help)")

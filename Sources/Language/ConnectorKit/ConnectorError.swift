@@ -3,12 +3,12 @@
 /// The engine acts only on ``domain`` and ``retry``. ``message`` is for users and states what was attempted, what
 /// happened, and what to do about it.
 public struct ConnectorError: Error, Sendable, CustomStringConvertible {
-    /// The party that can fix the failure.
+    /// The party that is responsible for fixing the failure.
     public enum Domain: String, Sendable {
-        /// The job's author must fix the failure, such as an invalid setting, a missing file or a record that cannot be
-        /// parsed.
+        /// A failure that the job's author must fix, such as an invalid setting, a missing file or a record that cannot
+        /// be parsed.
         case user
-        /// The operator of the external system must fix the failure, such as a full disk or an unavailable broker.
+        /// A failure that the operator of the external system must fix, such as a full disk or an unavailable broker.
         case external
         /// No action is needed, because the consumer of the output has closed it and wants no more data.
         case reader
@@ -16,7 +16,7 @@ public struct ConnectorError: Error, Sendable, CustomStringConvertible {
         case `internal`
     }
 
-    /// The action that the engine may take next.
+    /// The retry policy that the engine applies to the failure.
     public enum Retry: Hashable, Sendable {
         /// Fail the job, because the same call would fail again.
         case never

@@ -1,6 +1,7 @@
 public import CoreTypes
 
-/// A connector's entry in the catalogue, which declares its names and creates its sources and sinks.
+/// A factory that registers a connector in the catalogue, declaring its constructor names and creating its sources and
+/// sinks.
 public protocol ConnectorFactory: Sendable {
     /// The FluentAI constructors that the connector provides, such as `distributed-files`, with their parameters.
     var declarations: [ConnectorDeclaration] { get }
@@ -104,7 +105,7 @@ public indirect enum SettingValue: Hashable, Sendable {
     case other(String)
 }
 
-/// The interface through which lower layers look up the connector for a call in the catalogue.
+/// The interface through which lower layers look up a call's connector in the catalogue.
 public protocol ConnectorResolver: Sendable {
     func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> any Source
     func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> any Sink

@@ -1,6 +1,6 @@
-/// A source of files whose stored bytes can be read in any order, as binary formats require.
+/// A file source that supports random access to the raw bytes, as binary formats require.
 package protocol FileSource: Source {
-    /// Opens the resource of a split, without decompressing or decoding it.
+    /// Opens the file that a split belongs to, without decompressing or decoding it.
     func openFile(_ resource: String) throws(ConnectorError) -> any RandomAccessFile
 }
 
@@ -8,22 +8,26 @@ package protocol FileSource: Source {
 package protocol RandomAccessFile: Sendable {
     var byteCount: Int64 { get }
 
-    /// Fills the buffer, and throws if the file is too short or has changed since it was opened.
+    /// Fills the buffer with the bytes at the given offset.
+    ///
+    /// Throws if the file is too short or has changed since it was opened.
     func read(at offset: Int64, into buffer: UnsafeMutableRawBufferPointer) throws(ConnectorError)
 }
 
-/// A source that may refer to a pipe, which can be copied so that it can be read several times.
+/// A source that can spool a pipe's contents, so that they can be read more than once.
 package protocol SpoolingSource: Source {
-    /// Reads the pipe to its end and returns a ``FileSource`` of the copy, or returns this source if it is no pipe.
+    /// Reads the pipe to its end and returns a ``FileSource`` for the spooled copy.
+    ///
+    /// Returns this source unchanged if it is not a pipe.
     func spooled() throws(ConnectorError) -> any Source
 }
 
-/// A sink for a path, whose files can be named after their format.
+/// A sink that writes files under a path, and can give them a format-specific extension.
 package protocol FileSink: Sink {
-    /// A sink that writes exactly one part as a file at this sink's path.
+    /// A variant of this sink that writes exactly one output part, as a single file at the sink's path.
     var singleFile: any Sink { get }
 
-    /// Returns a sink for the same directory whose parts have an extension, such as `.parquet`.
+    /// Returns a sink for the same directory that adds the given extension, such as `.parquet`, to its part files.
     func namingParts(suffix: String) -> any Sink
 
     /// Returns a sink like ``namingParts(suffix:)`` whose writers take ``FolderFrame``s, and divide each part among
@@ -74,10 +78,12 @@ package protocol PartEncoding: Sendable {
 
 /// A source that decodes a binary format itself, and delivers each record as a JSON object on its own line.
 package protocol DecodingSource: Source {
-    /// Returns a source that decodes only the given fields, and fails if no file has one of the required ones.
+    /// Returns a source that decodes only the given fields.
+    ///
+    /// The returned source fails if a required field is missing from every file.
     func reading(_ fields: [String], required: [String]) -> any Source
 
-    /// Returns the record at a position of this source's blocks, and the number of its row, starting at 1.
+    /// Returns the record at the given position in this source's decoded output, together with its 1-based row number.
     func record(at position: Int64, in resource: String) throws(ConnectorError) -> (row: Int64, text: [UInt8])?
 
     /// The same records as the input of a stream, which stores its positions in checkpoints.

@@ -7,7 +7,7 @@ extension OptionDeclaration {
 
     /// Returns the options for reading records: `:format` and the options of `'csv`.
     ///
-    /// `ofMessages` means that each record arrives individually, so there are no leading lines to skip.
+    /// Set `ofMessages` if each record arrives as a separate message, in which case there are no leading lines to skip.
     public static func readFormat(_ names: [String] = Self.formats, ofMessages: Bool = false) -> [OptionDeclaration] {
         let csv = names.contains("csv") ? Self.csvRead.filter { !ofMessages || $0.name != "skip" } : []
         return [OptionDeclaration("format", .format(names))] + csv

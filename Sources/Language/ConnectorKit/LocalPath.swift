@@ -1,4 +1,4 @@
-/// Resolves and validates the paths that appear in programs and on command lines.
+/// Functions that resolve and validate the paths that appear in programs and on command lines.
 ///
 /// | path                          | meaning                                                         |
 /// | ----------------------------- | --------------------------------------------------------------- |
@@ -28,7 +28,7 @@ public enum LocalPath {
         if text.hasPrefix("~") {
             let user = text.dropFirst().prefix { $0 != "/" }
             guard user.isEmpty else {
-                // Without a slash this is an ordinary file name, such as that of a backup.
+                // Without a slash, this is an ordinary file name, such as the name of a backup file.
                 guard text.contains("/") else { return nil }
                 return "cannot resolve '\(text)': use the full path of \(user)'s home directory, or './\(text)' for a "
                     + "directory with that literal name"

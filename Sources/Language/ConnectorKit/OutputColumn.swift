@@ -1,4 +1,4 @@
-/// An entry of the option `:columns`, which gives the names and types of a typed output.
+/// An entry in the `:columns` option, which declares the column names and types of a typed output format.
 package struct OutputColumn: Sendable {
     package enum Kind: Sendable {
         case string, integer, float, boolean, bytes, date, time
@@ -16,7 +16,7 @@ package struct OutputColumn: Sendable {
 
     package static let example = "[[:day 'date] [:total \"decimal(18,2)\"]]"
 
-    /// The rule of the option.
+    /// The validation rule for the `:columns` option.
     package static let rule = SettingRule.map(example: Self.example) { _, value in
         do throws(Problem) { _ = try Self.list(value) } catch { return error.text }
         return nil
@@ -27,7 +27,7 @@ package struct OutputColumn: Sendable {
         "time": .time, "json": .nested,
     ]
 
-    /// Reads the value of the option, which is a list of pairs.
+    /// Parses the value of the `:columns` option, which is a list of pairs.
     package static func list(_ value: SettingValue) throws(Problem) -> [OutputColumn] {
         guard case .list(let entries) = value, !entries.isEmpty else { throw Problem(text: "it has no columns") }
         var columns: [OutputColumn] = []

@@ -5,8 +5,8 @@ package protocol PipeSource: Source {
     /// A variant of this source that accepts pipes, for a job that runs entirely in this process.
     var readingPipes: any Source { get }
 
-    /// A stream source that delivers records as they arrive.
+    /// A stream source that delivers the pipe's records as they arrive.
     ///
-    /// It is nil unless this source accepts pipes and refers to exactly one pipe.
+    /// This is nil unless this source accepts pipes and refers to exactly one pipe.
     var pipeStream: (any StreamSource)? { get }
 }

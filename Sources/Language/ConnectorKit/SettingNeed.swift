@@ -1,4 +1,4 @@
-/// A required setting, which may be given in the call or as a default by the user who runs the program.
+/// A required setting, which must be given either in the connector call or as a default when the program is run.
 public struct SettingNeed: Sendable {
     /// The name of the option in the call, without the colon.
     public let option: String

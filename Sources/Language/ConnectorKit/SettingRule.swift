@@ -34,7 +34,7 @@ public indirect enum SettingRule: Sendable {
     /// passed to `check` as a whole.
     case map(example: String, check: EntryCheck)
     case either([SettingRule])
-    /// An option that this use of the connector does not allow.
+    /// An option that is not allowed when the connector is used in this way.
     ///
     /// The associated value gives the reason and a hint.
     case refused(String)
@@ -43,7 +43,7 @@ public indirect enum SettingRule: Sendable {
 
     private var isMap: Bool { if case .map = self { true } else { false } }
 
-    /// The check of a map with ordered entries, or nil for any other rule.
+    /// The validator for a map with ordered entries, or nil for any other rule.
     private var listCheck: EntryCheck? {
         if case .map(let example, let check) = self, example.hasPrefix("[") { check } else { nil }
     }

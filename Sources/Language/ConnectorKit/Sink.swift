@@ -17,7 +17,8 @@ public protocol Sink: Sendable {
     /// Checks that the destination is writable, and removes any output left by a killed run.
     func prepare() throws(ConnectorError)
 
-    /// A token that lets other processes write parts for this sink to commit, or nil if only this process can write.
+    /// A token with which other processes can write output parts that this sink will commit, or nil if only this
+    /// process can write.
     ///
     /// Calling ``prepare()`` does not change the token.
     var ticket: String? { get }
@@ -45,7 +46,7 @@ public protocol Sink: Sendable {
 }
 
 extension Sink {
-    /// Does nothing, because a sink that only appends cannot destroy input.
+    /// Does nothing by default, because a sink that only appends cannot destroy input.
     public func checkSpares(_ resources: [String]) throws(ConnectorError) {}
 
     public var ticket: String? { nil }
@@ -71,7 +72,7 @@ public enum SinkContent: String, Hashable, Sendable {
 public protocol SinkWriter: AnyObject {
     /// Writes whole records.
     ///
-    /// A writer may split its output between two calls, but never within one.
+    /// A writer may split its output at the boundary between two calls, but never within the data of one call.
     func write(_ bytes: UnsafeRawBufferPointer) throws(ConnectorError)
 
     /// Finishes the partition and returns the part to pass to `commit`.

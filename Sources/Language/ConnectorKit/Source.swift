@@ -40,12 +40,12 @@ public protocol Source: Sendable {
 }
 
 extension Source {
-    /// Returns nil, because no check is needed if every node sees the same input.
+    /// Returns nil by default, because no check is needed if every node sees the same input.
     public func missingInput() throws(ConnectorError) -> String? { nil }
 
     public func place(of split: Split) -> SplitPlace? { nil }
 
-    /// Returns no splits, because not every source can be read twice.
+    /// Returns no splits by default, because not every source can be read twice.
     public func sampleSplits() -> [Split] { [] }
 
     public func enumerateSplits(

@@ -58,7 +58,7 @@ public final class SourceBlock {
         unsafe self.base.deallocate()
     }
 
-    /// The maximum ratio of current to initial capacity that a block retains when it is reset.
+    /// The maximum capacity that a block retains when it is reset, as a multiple of its initial capacity.
     private static let keptGrowth = 16
 
     /// Empties the block and releases any extra memory that a large record required.

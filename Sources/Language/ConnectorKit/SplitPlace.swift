@@ -19,7 +19,7 @@ public struct SplitPlace: Hashable, Sendable {
     /// Their names are unique.
     public let fields: [Field]
 
-    /// The names of the fields that appear in the path without a value.
+    /// The names of the fields that appear in the file path but have no value there.
     package var emptyFields: [String] = []
 
     /// Whether the split can be read more than once, which is false for a pipe.

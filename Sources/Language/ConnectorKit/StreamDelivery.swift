@@ -7,17 +7,17 @@ public protocol ExactlyOnceSink: StreamSink {
     /// Whether the program requested exactly-once delivery, or nil if it leaves the choice to the engine.
     var wantsExactlyOnce: Bool? { get }
 
-    /// Creates the object that delivers checkpoint output under the given identity, without opening a connection.
+    /// Creates a delivery session for the given identity, without opening a connection.
     func makeDelivery(_ identity: DeliveryIdentity) throws(ConnectorError) -> any StreamDelivery
 }
 
-/// A sink that rejects some records, and therefore validates each record in advance.
+/// A sink that cannot accept every record, and therefore validates records before they are checkpointed.
 package protocol ValidatingSink: ExactlyOnceSink {
     /// Rejects invalid records before they enter a checkpoint, since that checkpoint could never be delivered.
     func validate(_ records: OutputBlock, from first: Int) throws(ConnectorError)
 }
 
-/// A delivery that writes a checkpoint's output in several transactions.
+/// A delivery session that writes a checkpoint's output in several transactions.
 package protocol PartialDelivery: StreamDelivery {
     /// The checkpoint whose output was only partially delivered when `open` was called, or nil if there is none.
     var partialCheckpoint: Int64? { get }
@@ -32,7 +32,8 @@ public struct DeliveryIdentity: Hashable, Sendable {
     /// Once a writer claims this ID, the external system rejects the writer that held it before.
     public let transactionalID: String
 
-    /// The group that stores the marker, which is the number of the last delivered checkpoint.
+    /// The group in the external system that stores the delivery marker, which is the number of the last delivered
+    /// checkpoint.
     public let markerGroup: String
 
     public init(transactionalID: String, markerGroup: String) {
@@ -50,7 +51,7 @@ public struct DeliveryIdentity: Hashable, Sendable {
 /// - Important: After an error, it is unknown whether the checkpoint was delivered. It is safe to deliver it again from
 ///   any process, because the marker prevents duplicates.
 public protocol StreamDelivery: AnyObject {
-    /// Fences the previous holder of this identity, aborting its unfinished delivery, and then reads the marker.
+    /// Fences off the previous holder of this identity, aborting its unfinished delivery, and then reads the marker.
     ///
     /// `deliver` calls this automatically if necessary.
     ///
@@ -92,9 +93,9 @@ public enum DeliveryOutcome: Hashable, Sendable {
     /// The checkpoint had already been delivered, according to the sink's marker.
     case wasDelivered
 
-    /// The engine has recorded a delivery, but the external system has no marker or an older one.
+    /// The engine has recorded a delivery, but the external system's delivery marker is missing or older.
     ///
-    /// Either the marker has expired or this is a different system.
+    /// Either the marker has expired or the sink now points to a different system.
     case markerMissing
 
     /// A later checkpoint was already delivered, which means that the job was restored from an older state.

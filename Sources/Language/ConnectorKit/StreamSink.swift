@@ -20,7 +20,7 @@ public protocol StreamSink: Sendable {
 
     /// Prepares the sink like ``prepareStream()`` for a job that resumes from a checkpoint, keeping its earlier output.
     ///
-    /// `tokens` identifies the output that the checkpoint includes, and is passed to ``commitEpoch(_:)`` next.
+    /// `tokens` identifies the output that the checkpoint includes, and is then passed to ``commitEpoch(_:)``.
     func resumeStream(keeping tokens: [String]) throws(ConnectorError)
 
     /// Returns the newest checkpoint whose output is visible, ignoring the output identified by `tokens`.
@@ -84,8 +84,8 @@ public protocol StreamWriter: AnyObject {
 
     /// Flushes all records that were accepted so far.
     ///
-    /// - Returns: Whether all of them have been delivered. If not, it is called again after the writer wakes the
-    ///   subtask.
+    /// - Returns: Whether all of them have been delivered. If not, this method is called again after the writer wakes
+    ///   the subtask.
     /// - Throws: The same errors as ``write(_:from:)``.
     func flush() throws(ConnectorError) -> Bool
 

@@ -28,7 +28,7 @@ public protocol StreamSource: Source {
     /// This is called before any splits are listed.
     func recall(_ splits: [StreamSplit])
 
-    /// Returns a copy of the source that reports what it is waiting for during split discovery.
+    /// Returns a copy of the source that reports status messages while split discovery is waiting.
     ///
     /// The copy may call `tell` from any thread, any number of times. Each message is a sentence without a full stop.
     func telling(_ tell: @escaping @Sendable (String) -> Void) -> any StreamSource
@@ -38,7 +38,8 @@ public protocol StreamSource: Source {
     /// The reader calls `wake`, from any thread and any number of times, when there may be new data to poll.
     func makeStreamReader(wake: @escaping @Sendable () -> Void) throws(ConnectorError) -> any StreamReader
 
-    /// Creates a checker that detects whether the records at a running job's read positions have been replaced.
+    /// Creates a checker that detects whether the records that a running job has already read have been replaced in the
+    /// source.
     ///
     /// The result is nil if positions always remain valid.
     func makeWitness() -> (any StreamWitness)?
@@ -129,7 +130,7 @@ public protocol StreamReader: AnyObject {
     /// Returns the position after the newest known record of a split, or nil if it is not known yet.
     ///
     /// For a split that has been read to its end, this is the position after the last polled message, or the start
-    /// position. That holds even if the system has internal entries after that message.
+    /// position. This is true even if the external system has internal entries after that message.
     func endPosition(of split: Int) -> Int64?
 
     /// Returns the reading progress of a split.
@@ -142,7 +143,7 @@ public protocol StreamReader: AnyObject {
 
     /// A description of a non-fatal problem that currently delays reading, such as an unreachable broker, or nil.
     ///
-    /// It is shown to users who ask why a job is slow.
+    /// It is shown in the diagnostics for a slow job.
     var warning: String? { get }
 
     /// Returns the value of the last header with the given name, or nil if the message has no such header.
@@ -190,7 +191,7 @@ public struct StreamMessage {
     /// Whether the value is in the engine's internal encoding instead of the stream's format.
     package var isEncodedValue = false
 
-    /// The exceeded length limit if the value was truncated, and 0 otherwise.
+    /// The length limit that the value exceeded if it was truncated, and 0 otherwise.
     package var exceededLimit: Int32 = 0
 
     public init(

@@ -6,7 +6,7 @@ package struct CallFailure: Error, Hashable, Sendable {
     package enum Kind: String, Sendable {
         case noSuchService = "no-such-service"
         case noSuchOperation = "no-such-operation"
-        /// No instance accepted the call, or the instance was lost.
+        /// No service instance accepted the call, or the instance that accepted it was lost.
         case unavailable
         case timeout
         /// The operation ran and raised an error.
@@ -17,7 +17,7 @@ package struct CallFailure: Error, Hashable, Sendable {
     package let kind: Kind
     package let message: String
 
-    /// The time remaining until an open circuit breaker allows a trial call.
+    /// The time in milliseconds until an open circuit breaker allows a trial call.
     package let retryAfterMilliseconds: Int64?
 
     package init(_ kind: Kind, _ message: String, retryAfterMilliseconds: Int64? = nil) {

@@ -12,7 +12,7 @@ package enum DataForm: String, CaseIterable, Sendable {
     /// The default call timeout, which is also the default lease duration of a lock.
     package static let timeoutMilliseconds: Int64 = 30_000
 
-    /// The default maximum number of deliveries of a queue item.
+    /// The default maximum number of delivery attempts for a queue item.
     package static let attempts: Int64 = 5
 
     /// The maximum `:replication`, which is the maximum number of nodes in a cluster.
@@ -55,7 +55,7 @@ package enum DataForm: String, CaseIterable, Sendable {
 
     // MARK: Values
 
-    /// Returns the problem with a name, or nil if it is valid.
+    /// Validates the name of a data structure, and returns the error or nil if the name is valid.
     package func problem(withName name: Constant) -> Problem? {
         guard let text = name.optionText else {
             return self.refusing("\(self.rawValue) needs a name, found \(name.foundText)")
@@ -66,7 +66,7 @@ package enum DataForm: String, CaseIterable, Sendable {
         return nil
     }
 
-    /// Returns the problem with an option's value, or nil if it is valid.
+    /// Validates an option's value, and returns the error or nil if the value is valid.
     package func problem(withOption name: String, _ value: Constant) -> Problem? {
         switch name {
         case "consistency":

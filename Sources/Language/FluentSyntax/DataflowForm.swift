@@ -1,7 +1,7 @@
 /// The structure of a `define-dataflow`: its sources, flows and sinks.
 ///
-/// Every value that the form contains is an option of the ``JobForm``. The options of a source, a sink or a step form a
-/// ``Part``, and have the same names within that part as in a `define-stream-processor`.
+/// Every value in the form is stored as an option of the ``JobForm``. The options of each source, sink or step are
+/// grouped into a ``Part``, within which they have the same names as in a `define-stream-processor`.
 package struct DataflowForm: Sendable {
     /// A group of options that belong to one clause.
     package struct Part: Sendable {
@@ -10,23 +10,25 @@ package struct DataflowForm: Sendable {
         /// The source range of the clause.
         package let range: SourceRange
 
-        /// Returns the name under which the job stores an option of this part.
+        /// Returns the prefixed name under which the job stores one of this part's options.
         package func option(_ name: String) -> String { "\(self.number)/\(name)" }
 
-        /// Returns the name of a job's option within this part, or nil if the option belongs elsewhere.
+        /// Returns a job option's name without this part's prefix, or nil if the option does not belong to this part.
         package func localName(of option: String) -> String? {
             let prefix = self.option("")
             return option.hasPrefix(prefix) ? String(option.dropFirst(prefix.count)) : nil
         }
     }
 
-    /// A source with its own name, or a sink with the name of the flow that it writes.
+    /// A source or sink clause.
+    ///
+    /// Its name is the source's own name or, for a sink, the name of the flow that it writes.
     package struct Endpoint: Sendable {
         package let name: String
         package let part: Part
     }
 
-    /// The shape of a key, which is one field or function, or a vector of them.
+    /// The structure of a key, which is a single field or function, or a vector of them.
     package struct Key: Equatable, Sendable {
         package let count: Int
         package let isList: Bool
@@ -46,14 +48,16 @@ package struct DataflowForm: Sendable {
         case name(String)
         case union([String])
         case join(JoinKind, left: String, right: String, key: Key, Part)
-        /// A query, with the names of the earlier flows that end in `columns` and that it may read.
+        /// A SQL query, together with the earlier flows that it may read as tables (those that end in `columns`).
         case sql(tables: [String], Part)
     }
 
     package enum Step: Sendable {
-        /// Consecutive clauses of a processor, up to and including a window.
+        /// A sequence of stream processor clauses, of which only the last may be a window.
         case records(ProcessorForm, Part)
-        /// A `group-by` without a window. The form has only keys and aggregates.
+        /// A `group-by` without a window.
+        ///
+        /// The processor form contains only keys and aggregates.
         case group(ProcessorForm, Part)
         case sort(descending: [Bool], Part)
         case top(descending: [Bool], per: Key?, Part)
@@ -69,18 +73,18 @@ package struct DataflowForm: Sendable {
         package let range: SourceRange
     }
 
-    /// The maximum number of sources, flows and sinks together.
+    /// The maximum total number of sources, flows and sinks.
     package static let clauseLimit = 256
 
     package var sources: [Endpoint] = []
 
     /// The flows in program order.
     ///
-    /// Each reads only sources and earlier flows.
+    /// A flow can read only from sources and earlier flows.
     package var flows: [Flow] = []
     package var sinks: [Endpoint] = []
 
-    /// Whether the text shows that the dataflow is a stream: it needs event time, or has a source that does not end.
+    /// Whether the dataflow is statically known to be a stream, because it needs event time or has an unbounded source.
     package var isStream = false
 
     // MARK: Options
@@ -98,12 +102,12 @@ package struct DataflowForm: Sendable {
     package static func orderOption(_ index: Int) -> String { "input \(index)" }
     package static func typeOption(_ index: Int) -> String { "type \(index)" }
 
-    /// Returns the name of an option without the prefix of its part.
+    /// Returns an option's name without the prefix that identifies its ``Part``.
     package static func localName(of option: String) -> String {
         option.firstIndex(of: "/").map { String(option[option.index(after: $0)...]) } ?? option
     }
 
-    /// Returns whether a source never ends, given the name of its connector and whether it has `:follow true`.
+    /// Returns whether a source is unbounded, given its connector name and whether `:follow true` is set.
     package static func isEndless(_ connector: String, follows: Bool) -> Bool {
         follows || ConnectorName(rawValue: connector)?.isTopic == true
             || StoreConnector(rawValue: connector)?.isSource == true
@@ -111,6 +115,6 @@ package struct DataflowForm: Sendable {
 }
 
 extension JobForm {
-    /// Whether the form is known to define a stream.
+    /// Whether the form is statically known to define a stream.
     package var isStream: Bool { self.dataflow?.isStream ?? self.kind.isStream }
 }

@@ -38,7 +38,9 @@ package struct EvaluationError: Error, Hashable, Sendable {
         case call(CallFailure)
         /// A job could not read a distributed map, for a reason that is unrelated to the current record.
         case lookupFailed(message: String)
-        /// No node that has the data is reachable; the same call may succeed later.
+        /// No node that stores the data is reachable.
+        ///
+        /// The same call may succeed later.
         case unavailable(String)
     }
 
@@ -76,7 +78,7 @@ extension EvaluationError.Code {
         }
     }
 
-    /// A kebab-case name, which a `catch` clause sees as `:error`.
+    /// The error's kebab-case name, which a `catch` clause receives as `:error`.
     package var name: String {
         switch self {
         case .typeMismatch: "type-mismatch"
@@ -169,7 +171,7 @@ extension EvaluationError.Code {
     }
 }
 
-/// The names of types in messages.
+/// The type names that are used in error messages.
 package enum TypeName {
     package static let `nil` = "nil"
     package static let boolean = "a boolean"

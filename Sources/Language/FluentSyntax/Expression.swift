@@ -56,7 +56,7 @@ extension Expression {
     /// Whether the expression only defines a function, a constant, an actor, an invariant or a distributed data
     /// structure.
     ///
-    /// A run of such forms at the start of a program can be registered before any other form needs an actor.
+    /// A sequence of such forms at the start of a program can be registered before any other form needs an actor.
     package var onlyDefines: Bool {
         guard case .define(_, let value) = self.kind else { return false }
         return switch value.kind {

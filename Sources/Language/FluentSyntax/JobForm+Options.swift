@@ -36,7 +36,7 @@ extension JobForm.Kind {
     /// The name of the option that specifies the sink.
     package var sinkOption: String { self == .streamProcessor ? "sink" : "output" }
 
-    /// Returns advice for an unknown option that belongs to another form or should be written as a clause.
+    /// Returns a hint for an unknown option, if it belongs to another kind of form or should be written as a clause.
     func advice(onUnknown option: String) -> String? {
         switch (self, option) {
         case (_, "sorted"), (_, "overwrite"): "set it on the sink: (distributed-path \"…\" :\(option) true)"

@@ -2,7 +2,7 @@
 struct MeasuredAmount {
     /// The maximum number of decimal places.
     ///
-    /// More would be meaningless for bytes or milliseconds.
+    /// More digits would be meaningless for bytes or milliseconds.
     private static let fractionDigitLimit = 9
 
     private let whole: Int64

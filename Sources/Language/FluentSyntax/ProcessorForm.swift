@@ -1,6 +1,7 @@
 /// The structure of a `define-stream-processor`: its steps, keyed stages and aggregates.
 ///
-/// Its functions, fields and numbers are stored as options of the ``JobForm``, under names that a program cannot write.
+/// Its functions, fields and numbers are stored as options of the ``JobForm``, under internal names that cannot appear
+/// in a program.
 package struct ProcessorForm: Sendable {
     /// An operation that is applied to each record before grouping.
     package enum Step: String, CaseIterable, Sendable {
@@ -19,9 +20,9 @@ package struct ProcessorForm: Sendable {
         package let name: String
         package let function: AggregateName
 
-        /// Whether the aggregate takes a field or a function of the record.
+        /// Whether the aggregate has an input, which is a field or a function applied to each record.
         ///
-        /// Only `count` may omit it.
+        /// Only `count` may omit the input.
         package let hasInput: Bool
 
         /// The source range of the call.
@@ -102,7 +103,7 @@ package struct ProcessorForm: Sendable {
 
     /// Returns the internal option name that stores the table of an `enrich` step.
     ///
-    /// `asOption` and `missingOption` do the same for its `:as` and `:missing`.
+    /// `asOption` and `missingOption` return the names for the step's `:as` and `:missing` options.
     package static func tableOption(_ index: Int) -> String { "table \(index)" }
     package static func asOption(_ index: Int) -> String { "as \(index)" }
     package static func missingOption(_ index: Int) -> String { "missing \(index)" }

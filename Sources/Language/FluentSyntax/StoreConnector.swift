@@ -6,13 +6,15 @@ package enum StoreConnector: String, CaseIterable, Sendable {
 
     /// The call that represents an actor type used as a sink.
     ///
-    /// A program cannot write this name.
+    /// This internal name cannot appear in a program.
     case actorType = "(actor type)"
 
     package var isSink: Bool { self != .changes }
     package var isSource: Bool { self == .queue || self == .changes }
 
-    /// The valid range of `:retain`, which limits the change history that the store retains for one reader, in bytes.
+    /// The valid range of `:retain` in bytes.
+    ///
+    /// This option limits how much change history the store keeps for one reader.
     package static let retainedBytes: ClosedRange<Int64> = (1 << 20)...(1 << 30)
     package static let retainedBytesDefault: Int64 = 256 << 20
 

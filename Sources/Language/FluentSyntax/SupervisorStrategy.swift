@@ -1,11 +1,11 @@
 /// The policy that determines which siblings of a failed actor are also restarted with their initial state.
 package enum SupervisorStrategy: String, CaseIterable, Sendable {
-    /// No sibling restarts.
+    /// No siblings are restarted.
     case oneForOne = "one-for-one"
 
-    /// All children of the supervisor restart.
+    /// All children of the supervisor are restarted.
     case oneForAll = "one-for-all"
 
-    /// The siblings listed after the failed actor in `:children` restart.
+    /// The siblings that follow the failed actor in `:children` are restarted.
     case restForOne = "rest-for-one"
 }

@@ -1,6 +1,8 @@
 /// Checks for patterns that are syntactically valid but would misinterpret a time.
 extension TimePattern {
-    /// A part of a date and time, from the largest to the smallest.
+    /// A component of a date and time.
+    ///
+    /// The cases are ordered from largest to smallest.
     package enum Component: Int, CaseIterable, Sendable {
         case year, month, day, hour, minute, second, fraction
 

@@ -7,7 +7,7 @@ package enum TimeSpan {
 
     package static let advice = "write milliseconds, or a number and a unit, as in \(Self.examples)"
 
-    /// An example of each unit.
+    /// An example duration for each unit, for use in error messages.
     package static let examples = "\"250 ms\", \"30 s\", \"5 min\", \"1.5 h\", \"1 d\" or \"1 w\""
 
     /// The units in which durations are displayed.

@@ -4,7 +4,7 @@ internal import FluentSyntax
 package enum TaskProgress {
     /// The task has ended.
     ///
-    /// The effects are nil if it has sent and logged nothing since it last waited.
+    /// The effects are nil if the task has not sent or logged anything since it was last suspended.
     case ended(ClauseEffects?, TaskResult)
     case waits(ClauseEffects?, for: ClauseWait, WaitingClause)
     /// The task needs another time slice on a shard's thread.
@@ -86,7 +86,7 @@ extension ActorShard {
 
     /// Runs the task for one time slice on the shard's interpreter.
     ///
-    /// If the task has swapped in its own interpreter, `parked` holds the shard's.
+    /// If the task's own interpreter has been swapped in, `parked` holds the shard's interpreter.
     private mutating func advance(_ first: Move?, in parked: WaitingClause?) -> TaskProgress {
         self.machine.workspace.setTimeSlice(steps: Self.sliceSteps)
         var (move, outcome) = (first, TaskResult.Outcome?.none)
@@ -183,7 +183,7 @@ extension ActorShard {
         task.stream = stream
         if let due { return (.callback(watch: due.watch, due.change), nil) }
         guard needsHeartbeat || !stream.watches.isEmpty else { return (nil, .streamEnded) }
-        // A comment keeps proxies from closing the connection, and reveals a client that has disappeared.
+        // An SSE comment line keeps proxies from closing the connection, and detects a client that has disconnected.
         let request = needsHeartbeat ? task.write(event: Array(":\n\n".utf8)) : stream.poll
         throw self.machine.host.suspension(for: .external(ExternalCall(request, deadline: .max)), at: range)
     }
@@ -199,8 +199,8 @@ extension TransientHost {
         if case .failed(let error) = outcome {
             self.caller.abandon(on: self.environment, because: error.code.message(evaluating: "the request"))
             (self.event, self.base.work) = (nil, nil)
-            // As in a failed clause, no message is sent, but the log lines are kept because they help to find the
-            // fault.
+            // As with a failed receive clause, outgoing messages are dropped. Log lines are kept, because they help
+            // with debugging.
             var step = ActorStep(isTaken: true)
             step.lines = effects?.step.lines ?? []
             effects = ClauseEffects(step: step, rows: [], replies: [])

@@ -2,8 +2,8 @@ internal import FluentSyntax
 
 /// The code of a program that runs as tasks: request handlers, operations, health checks and consumers.
 ///
-/// A task is a clause without an actor. It runs on a shard of the transient actors, may wait, and can be preempted
-/// (`docs/decisions/0096-handlers-run-as-tasks-on-the-actor-scheduler.md`).
+/// A task executes like a receive clause, but belongs to no actor. It runs on one of the transient actor shards, may
+/// wait, and can be preempted (`docs/decisions/0096-handlers-run-as-tasks-on-the-actor-scheduler.md`).
 package struct CompiledTasks: Sendable {
     /// The actor type name that tasks use to receive replies from actors.
     ///

@@ -18,7 +18,7 @@ package struct ExternalCall: Sendable {
         case entry(DataPlace, timeoutMilliseconds: Int64)
         /// A read of the map keys that start with the given encoded prefix, optionally with their values.
         case rows(DataReference, prefix: [UInt8], hasValues: Bool)
-        /// A wait for the next changes to the given strongly consistent maps.
+        /// A long poll for the next changes to the given strongly consistent maps.
         ///
         /// If no maps are given, it returns only the current version.
         ///
@@ -26,7 +26,9 @@ package struct ExternalCall: Sendable {
         case changes(maps: [String], after: UInt64, eventual: [EventualCursor])
         /// A write to a server-sent event stream, preceded by the response head if that has not been sent yet.
         case event(head: OutgoingResponse?, [UInt8])
-        /// A builtin that another component evaluates; `arguments` is an encoded list.
+        /// A call of a builtin that is implemented outside the register machine.
+        ///
+        /// `arguments` is an encoded list.
         case builtin(Builtin, arguments: [UInt8])
     }
 
@@ -36,7 +38,7 @@ package struct ExternalCall: Sendable {
     package let deadline: Int64
     package var trace: TraceContext?
 
-    /// The nesting depth of the remote calls that led to this call.
+    /// The number of nested remote calls that led to this call.
     package var depth = 0
 
     package var isOfTopLevel = false

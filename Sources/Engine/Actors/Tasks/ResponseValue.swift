@@ -2,8 +2,8 @@ internal import FluentSyntax
 
 /// The return value of a handler, interpreted as a response.
 ///
-/// An explicit response is a map with a symbol among its keys. JSON cannot produce a symbol, so data from a client is
-/// never mistaken for a response.
+/// An explicit response is a map in which at least one key is a symbol. JSON cannot produce a symbol, so data from a
+/// client is never mistaken for a response.
 struct ResponseValue {
     enum Kind: Int64 { case plain, automatic, events }
 

@@ -2,7 +2,7 @@ package import FluentSyntax
 
 /// An evaluator for service calls and circuit breaker operations.
 ///
-/// Each thread of control (the top level, a receive clause or a task) has its own.
+/// The top-level code, each receive clause and each task have their own instance.
 package struct ServiceCaller {
     package enum Step {
         case value(Value)

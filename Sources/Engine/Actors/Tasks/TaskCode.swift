@@ -45,7 +45,8 @@ struct TaskCode {
 
     /// Generates the handler for `POST /operations/NAME`.
     ///
-    /// The request body is the operation's only argument, or the argument list if the operation takes several.
+    /// The request body is passed as the single argument, or treated as the argument list if the operation takes
+    /// several arguments.
     func handler(calling operation: Constant) -> Expression {
         let request = Variable(id: -5, name: "request")
         let function = self.make(.constant(operation))
@@ -67,14 +68,16 @@ struct TaskCode {
         return self.lambda([Self.first, Self.second], body)
     }
 
-    /// Generates `(lambda (unused item) …)`, which discards the function's result so that it need not be encodable.
+    /// Generates `(lambda (unused item) …)`, which discards the function's result, so the result does not have to be
+    /// serialisable.
     func consumer(_ function: Constant) -> Lambda {
         let call = self.call(self.make(.constant(function)), self.read(Self.second))
         return self.lambda([Self.first, Self.second], self.make(.sequence([call, self.make(.constant(.nil))])))
     }
 
     private func select(_ index: Variable, among functions: [Expression]) -> Expression {
-        // Use a binary search, because a list of the functions would be rebuilt for every request.
+        // Dispatch by binary search on the index, because a list of the functions would have to be rebuilt for every
+        // request.
         func search(_ places: Range<Int>) -> Expression {
             guard places.count > 1 else { return places.first.map { functions[$0] } ?? self.make(.constant(.nil)) }
             let middle = places.lowerBound + places.count / 2

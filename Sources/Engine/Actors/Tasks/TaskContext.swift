@@ -39,8 +39,10 @@ struct TaskContext {
             return .changes(maps: maps, after: self.seen, eventual: self.watches.compactMap(\.cursor))
         }
 
-        /// Queues callbacks for the given changes to strongly consistent maps, which are complete up to `version`, and
-        /// for any new changes to eventually consistent maps.
+        /// Queues `watch-map` callbacks for new changes.
+        ///
+        /// `changes` holds all changes to strongly consistent maps up to `version`. New changes to eventually
+        /// consistent maps are queued too.
         mutating func schedule(_ changes: [CallOutcome.Change], through version: UInt64) throws(EvaluationError.Code) {
             self.seen = version
             for change in changes {
@@ -82,7 +84,8 @@ struct TaskContext {
         return .event(head: head, bytes)
     }
 
-    /// Formats a server-sent event (HTML Living Standard §9.2): each line of the data gets its own field.
+    /// Formats a server-sent event (HTML Living Standard §9.2): each line of the data is written as a separate `data`
+    /// field.
     static func event(_ data: [UInt8], called name: String?) -> [UInt8] {
         var bytes = name.map { Array("event: \($0)\n".utf8) } ?? []
         bytes += "data: ".utf8

@@ -69,7 +69,7 @@ package struct TaskResult: Sendable {
         case interrupted
         /// The program stopped before the task started.
         case notStarted
-        /// The event stream's function has finished, and the response head has already been sent.
+        /// The handler of an event stream has finished, and the response head has already been sent.
         case streamEnded
     }
 
@@ -90,7 +90,7 @@ package typealias HTTPHeader = (name: String, value: String)
 package struct IncomingRequest: Sendable {
     package enum Destination: Sendable {
         case handler(Int)
-        /// The server builds the response itself, unless the middleware responds first.
+        /// A response that the server generates without calling a handler, unless middleware responds first.
         ///
         /// `status` is the expected status code.
         case automatic(status: Int)
@@ -125,7 +125,7 @@ package struct OutgoingResponse: Sendable {
         case empty
         case text([UInt8])
         case json([UInt8])
-        /// The server builds the response (``IncomingRequest/Destination/automatic(status:)``).
+        /// A response that the server generates itself (``IncomingRequest/Destination/automatic(status:)``).
         case automatic
         case events
     }

@@ -13,29 +13,31 @@ struct ActorCells: ~Copyable {
         fileprivate var stateCapacity: UInt32 = 0
         fileprivate var stateCount: UInt32 = 0
 
-        /// The index of the live state, or -1 if the state is encoded.
+        /// The index of the actor's cached ``LiveState``, or -1 if the state is stored in encoded form.
         fileprivate var liveIndex: Int32 = -1
         fileprivate var type: UInt16 = 0
 
         /// Whether direct delivery is paused for the actor.
         ///
-        /// If so, its messages are returned to the shard's driver.
+        /// If so, its messages are handed to the runtime code that drives the shard.
         fileprivate(set) var isHeld = false
 
-        /// Whether the live state has been used since it was last considered for eviction.
+        /// Whether the cached decoded state has been used since the last eviction check.
         fileprivate var isRecent = false
 
         var isFree: Bool { unsafe self.storage == nil }
         var isLive: Bool { self.liveIndex >= 0 }
         var id: TransientID { TransientID(type: Int(self.type), key: self.key.array) }
 
-        /// The size of the state's encoding, even if the state is live.
+        /// The encoded size of the state in bytes, even if the state is currently cached in decoded form.
         var stateBytes: Int { Int(self.stateCount) }
 
         @inline(__always)
         fileprivate var key: Bytes { unsafe Bytes(start: self.storage.unsafelyUnwrapped, count: Int(self.keyCount)) }
 
-        /// The encoded state, which is valid only if the state is not live, and until it changes.
+        /// The encoded state.
+        ///
+        /// It is valid only if the state is not cached in decoded form, and only until the state changes.
         @inline(__always)
         var encoding: Bytes { self.key.slice(Int(self.keyCount), Int(self.keyCount) &+ self.stateBytes) }
     }
@@ -53,18 +55,18 @@ struct ActorCells: ~Copyable {
 
     private var liveStates: [LiveState] = []
 
-    /// The total capacity of the heaps of the live states.
+    /// The total heap capacity of all cached decoded states, in bytes.
     private(set) var liveBytes = 0
     var liveBytesLimit = 0
 
-    /// The number of states that have stayed encoded because of ``liveBytesLimit``.
+    /// The number of times that a state could not be cached in decoded form because of ``liveBytesLimit``.
     private var refusalCount = 0
 
     private static var overheadBytes: Int { 128 }
 
-    /// The number of refusals after which one live state is considered for eviction.
+    /// The number of rejected cache insertions between eviction attempts.
     ///
-    /// Evictions are rare so that they add little cost if the active states exceed the limit.
+    /// Evicting rarely keeps the overhead low if the working set exceeds the memory limit.
     private static var refusalsPerEviction: Int { 8 }
 
     init() { unsafe self.slots = Self.makeSlots(self.slotCount) }
@@ -129,7 +131,7 @@ struct ActorCells: ~Copyable {
         state.withBytes { self.setState($0, at: slot) }
     }
 
-    /// Gives a cell new storage, which contains the key but no state.
+    /// Allocates new storage for a cell and copies the key into it, leaving the state empty.
     private static func allocate(_ cell: inout Cell, key: Bytes, stateCapacity: Int) {
         let byteCount = (key.count + stateCapacity) | 7
         let storage = UnsafeMutablePointer<UInt8>.allocate(capacity: byteCount)
@@ -154,7 +156,7 @@ struct ActorCells: ~Copyable {
         unsafe self[slot].storage?.deallocate()
         var (hole, next) = (slot, self.slot(after: slot))
         let mask = self.slotCount - 1
-        // Shift back the cells that probing would no longer find after the hole.
+        // Backward-shift deletion: move up any later cells that the gap would hide from linear probing.
         while !self[next].isFree {
             if (next - self.firstSlot(self[next].hash)) & mask >= (next - hole) & mask {
                 self[hole] = self[next]
@@ -169,7 +171,7 @@ struct ActorCells: ~Copyable {
 
     // MARK: Encoded states
 
-    /// Returns the encoding of a state, whichever way the state is stored.
+    /// Returns an actor's state in encoded form, whether it is stored encoded or decoded.
     func state(at slot: Int) -> [UInt8] {
         guard self[slot].isLive else { return self[slot].encoding.array }
         return LiveState.encoding(of: self.liveStates[Int(self[slot].liveIndex)].value)
@@ -201,14 +203,14 @@ struct ActorCells: ~Copyable {
 
     // MARK: Live states
 
-    /// Returns the live state of an actor, which must have one, and protects it from the next eviction.
+    /// Returns an actor's cached decoded state, which must exist, and marks it as recently used.
     @inline(__always)
     mutating func useLiveState(at slot: Int) -> LiveState {
         self[slot].isRecent = true
         return self.liveStates[Int(self[slot].liveIndex)]
     }
 
-    /// Stores a new state that is in the heap of `live`.
+    /// Stores a new state that has been allocated in the heap of `live`.
     mutating func setState(_ entry: StateHeap.Entry, in live: LiveState, at slot: Int) {
         // The live state may have been evicted or replaced while the clause was suspended.
         guard self[slot].isLive, self.liveStates[Int(self[slot].liveIndex)] === live else {
@@ -220,11 +222,12 @@ struct ActorCells: ~Copyable {
         self.setStateBytes(entry.encodedBytes, at: slot)
     }
 
-    /// Replaces an encoded state with a live copy of its decoded `value`, which occupies `decodedBytes` of an arena.
+    /// Caches a state in decoded form, replacing its encoding with a copy of `value`.
     ///
-    /// The state stays encoded if the live states have reached their memory limit.
+    /// `decodedBytes` is the arena space that `value` occupies. The state stays encoded if the cache has reached its
+    /// memory limit.
     mutating func makeLive(_ value: Value, decodedBytes: Int, at slot: Int) {
-        // Headers at most double the size, and the remainder takes the changes until the heap is rebuilt.
+        // Headers at most double the size. The remaining capacity absorbs updates until the heap is rebuilt.
         let capacity = 3 * decodedBytes + 4 * LiveState.minimumBytes
         guard self.liveBytes + capacity <= self.liveBytesLimit else { return self.considerEviction() }
         var heap = StateHeap(capacity: capacity)
@@ -236,7 +239,7 @@ struct ActorCells: ~Copyable {
         Self.allocate(&self[slot], key: key, stateCapacity: 0)
     }
 
-    /// Advances the clock algorithm, which encodes the live states that are no longer used.
+    /// Advances the clock eviction algorithm, which converts unused decoded states back to encoded form.
     private mutating func considerEviction() {
         self.refusalCount += 1
         let (step, remainder) = self.refusalCount.quotientAndRemainder(dividingBy: Self.refusalsPerEviction)

@@ -28,7 +28,7 @@ extension ActorShard {
 
     /// Pauses or resumes direct delivery to the given actor.
     ///
-    /// While the actor is held, ``run()`` halts at each of its messages.
+    /// While delivery is paused, ``run()`` returns each of the actor's messages to the caller.
     package mutating func hold(_ actor: TransientID, _ isHeld: Bool) {
         if let slot = self.cells.slot(of: actor) { self.cells.hold(isHeld, at: slot) }
     }
@@ -38,7 +38,7 @@ extension ActorShard {
         for slot in 0..<self.cells.slotCount where !self.cells[slot].isFree { body(self.cells[slot].id) }
     }
 
-    /// Returns the number of messages for each actor, counting both the queue and `batches`.
+    /// Returns the number of pending messages for each actor, in both the queue and `batches`.
     package func messageCounts(with batches: [[UInt8]]) -> [TransientID: Int] {
         var counts: [TransientID: Int] = [:]
         self.forEachRow { counts[$0.name.id, default: 0] += 1 }

@@ -2,15 +2,16 @@ internal import FluentSyntax
 
 /// Operations that start, suspend and finish receive clauses.
 extension ActorShard {
-    /// The fixed overhead, in evaluation steps, that each message is charged against the round's budget in addition to
-    /// the steps of its clause.
+    /// The fixed cost of one message, in evaluation steps.
+    ///
+    /// It is charged to the scheduling round's budget in addition to the steps that the receive clause executes.
     static var messageSteps: Int { 32 }
 
     static var sparesLimit: Int { 64 }
 
     /// Delivers a message to an existing actor, even if direct delivery to it is paused.
     ///
-    /// Returns nil if the caller needs to take no further action.
+    /// Returns nil if no further action is needed.
     package mutating func give(_ content: [UInt8], to actor: TransientID, isTraced: Bool) -> ClauseOutcome? {
         guard let slot = self.cells.slot(of: actor) else { return nil }
         return actor.withName { name in
@@ -20,14 +21,15 @@ extension ActorShard {
 
     /// Resumes an actor's suspended clause.
     ///
-    /// Returns nil if the caller needs to take no further action.
+    /// Returns nil if no further action is needed.
     package mutating func resume(
         _ clause: WaitingClause,
         of actor: TransientID,
         with event: ClauseEvent
     ) -> ClauseOutcome? {
         guard let slot = self.cells.slot(of: actor) else { return nil }
-        // The clause resumes with the code that it started with, even if the program has added definitions since.
+        // A resumed clause keeps running its original compiled code, even if the program has added definitions in the
+        // meantime.
         let isCurrent = clause.machine.program === self.actors.program
         self.exchangeMachine(with: clause)
         self.machine.host.event = event
@@ -78,7 +80,9 @@ extension ActorShard {
         return try Self.decode(copy, in: &self.machine.workspace.arena)
     }
 
-    /// Returns a large state, which is made live if possible, and lends its heap to the clause.
+    /// Returns a large actor state.
+    ///
+    /// If possible, the state is cached in decoded form, and the running clause borrows its heap.
     @inline(never)
     private mutating func largeState(at slot: Int) throws(EvaluationError) -> Value {
         if !self.cells[slot].isLive {
@@ -147,9 +151,9 @@ extension ActorShard {
         self.failure(EvaluationError(.host(message: Self.fullReason), at: SourceRange(start: 0, end: 0)))
     }
 
-    /// Takes the heap back from the clause, and stores the new state if it is in that heap.
+    /// Reclaims the state heap that the clause borrowed, and stores the new state if it was allocated there.
     ///
-    /// Returns false if the state may not grow.
+    /// Returns false if the memory limit does not allow the state to grow.
     @inline(never)
     private mutating func endLiveState(at slot: Int) -> Bool {
         guard let live = self.machine.host.live.take(), let entry = self.machine.host.newLiveState.take() else {

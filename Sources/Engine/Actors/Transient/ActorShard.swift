@@ -4,22 +4,24 @@ internal import FluentSyntax
 /// A shard of a program's transient actors, with one queue for all their messages.
 ///
 /// This is the per-message hot path. The shard delivers ordinary messages to existing actors, stores their states, and
-/// routes the messages that they send. In every other case it halts and leaves the decision to its driver.
+/// routes the messages that they send. In every other case it halts and lets its driver (the calling runtime code)
+/// decide.
 package struct ActorShard: ~Copyable {
     /// The reason why ``run()`` returned.
     package enum Halt {
         /// The queue is empty.
         case empty
 
-        /// The round has used up its step budget, or the next message needs more time than a non-blocking round allows.
+        /// The round has used up its step budget, or the next message would take too long for a thread that must not
+        /// block.
         case busy
 
         /// The shard has dequeued a message that the driver must handle: a signal, or a message for an actor that is
         /// paused or does not exist.
         case message(TransientMessage)
 
-        /// A receive clause has an outcome that the driver must handle, because it did more than update its state and
-        /// send messages.
+        /// A receive clause did more than update its state and send messages, so the shard's driver must handle the
+        /// outcome.
         case clause(TransientMessage, ClauseOutcome)
     }
 
@@ -42,12 +44,12 @@ package struct ActorShard: ~Copyable {
     /// The `receive` function of each actor type.
     private(set) var receivers: [FunctionIndex]
 
-    /// Whether the placement involves other nodes.
+    /// Whether actors can be placed on other nodes.
     private var isInCluster = false
     var cells = ActorCells()
     var machine: Machine<TransientHost>
 
-    /// Spare machines, left over from clauses that were suspended.
+    /// Spare register machines, recycled from clauses that are no longer suspended.
     var spares: [WaitingClause] = []
 
     /// The queued messages, starting at `position`.
@@ -77,7 +79,7 @@ package struct ActorShard: ~Copyable {
     /// The number of evaluation steps in one scheduling round, chosen so that a round takes less than a millisecond.
     private static var roundSteps: Int { 1 << 16 }
 
-    /// The capacity that an emptied queue retains.
+    /// The buffer capacity in bytes that is retained after the queue drains.
     ///
     /// Any excess is freed.
     private static var keptBytes: Int { 1 << 20 }
@@ -127,7 +129,7 @@ package struct ActorShard: ~Copyable {
 
     package mutating func use(_ environment: (any ServiceEnvironment)?) { self.machine.host.environment = environment }
 
-    /// Swaps the shard's register machine with the one in `clause`, carrying over the state that belongs to the shard.
+    /// Swaps the shard's register machine with the one in `clause`, preserving the per-shard state.
     mutating func exchangeMachine(with clause: WaitingClause) {
         clause.machine.workspace.isCancelled = self.machine.workspace.isCancelled
         clause.machine.host.world = self.machine.host.world
@@ -170,7 +172,7 @@ package struct ActorShard: ~Copyable {
             }
             let outcome = self.call(slot, row.name, row.content, isTraced: false)
             if case .failed(let error, _)? = outcome, error.code == .cancelled, self.machine.host.world.isBrief {
-                // The clause has had no effect, so another thread can restart it.
+                // The clause has had no side effects, so it can be restarted on another thread.
                 self.messageCount -= 1
                 return .busy
             }
@@ -204,12 +206,12 @@ package struct ActorShard: ~Copyable {
         }
     }
 
-    /// Sends a message if its receiver is on another node, and returns whether it is.
+    /// Forwards a message if its receiver is on another node, and returns true in that case.
     @inline(never)
     private mutating func sendToOtherNode(_ row: MessageRow) -> Bool {
         let isSpawned =
             if case .anywhere = self.machine.host.messages.types[row.name.type].placement { true } else { false }
-        // A message for a node that is down stays on this node, which rejects it.
+        // If the destination node is down, the message stays on this node and is rejected here.
         guard let node = self.homes.node(of: row.name, isSpawned: isSpawned), node != self.homes.itself else {
             return false
         }

@@ -16,7 +16,7 @@ package indirect enum ClauseOutcome {
 
 /// The pending effects that a receive clause has produced since it started or last resumed.
 package struct ClauseEffects {
-    /// All effects other than those in `rows` and `replies`.
+    /// All side effects except the messages in `rows` and the client replies in `replies`.
     package let step: ActorStep
 
     /// The ordinary messages to transient actors, encoded as a batch.
@@ -42,7 +42,7 @@ package enum ClauseWait {
     case commit(DataWork)
     case external(ExternalCall)
 
-    /// A thread that is allowed to block, which a task needs but its current round does not provide.
+    /// A switch to a thread that may block, which the task needs because its current thread must not block.
     case thread
 }
 
@@ -72,12 +72,12 @@ package struct ClauseContext {
     /// The value that `(now)` returns.
     package var millisecondsSince1970: Int64 = 0
 
-    /// Whether so many messages are queued that only replies may be sent.
+    /// Whether the message queues are overloaded, in which case only replies may be sent.
     package var isOverloaded = false
 
     package var hasCapacityForTimers = true
 
-    /// Whether the round must be short, because its thread has other work to do.
+    /// Whether the scheduling round must be short and non-blocking, because its thread has other work to do.
     ///
     /// If so, a clause that is long-running or needs the transactional store is deferred to another thread.
     package var isBrief = false

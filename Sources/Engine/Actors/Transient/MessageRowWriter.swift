@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// An encoder that turns messages for the program's own transient actors into batch rows, without allocating.
+/// An allocation-free encoder that appends messages for this program's transient actors to a batch.
 ///
 /// It handles only the common cases. In all others it returns nil or false, and the caller falls back to
 /// ``ActorMessage``, which also reports errors.
@@ -73,7 +73,8 @@ package struct MessageRowWriter: ~Copyable {
         self.appendShort(content, to: type, key) || self.appendLong(content, to: type, key)
     }
 
-    /// Appends a message if ``ShortValueCodec`` handles it, and the key is its own canonical form.
+    /// Appends a message on the fast path, which requires that ``ShortValueCodec`` can encode it and that the key is
+    /// already canonical.
     @inline(__always)
     private mutating func appendShort(_ content: Value, to type: Int, _ key: Value?) -> Bool {
         self.rows.reserve(ShortValueCodec.reservedBytes)

@@ -1,7 +1,8 @@
 /// A fast implementation of the ``ValueCodec`` format for typical messages and states.
 ///
 /// It handles only values of limited size and depth that contain no function or long integer, and it reports no errors.
-/// If it declines a value, the caller must use ``ValueCodec``, which produces the same result or explains the failure.
+/// If it cannot handle a value, the caller must use ``ValueCodec``, which produces the same result or explains the
+/// failure.
 enum ShortValueCodec {
     private typealias Mark = ValueCodec.Mark
 
@@ -25,7 +26,7 @@ enum ShortValueCodec {
         return true
     }
 
-    /// Writes the encoding of a value before `limit`, and returns its end.
+    /// Writes a value's encoding without going past `limit`, and returns the end position.
     @inline(__always)
     static func write(
         _ value: Value,
@@ -97,7 +98,7 @@ enum ShortValueCodec {
 
     /// Decodes a value that occupies all of `bytes`, or returns nil.
     ///
-    /// Its text points into `bytes`, which may be malformed.
+    /// Decoded strings point into `bytes`. The input may be malformed.
     @inline(__always)
     static func decode(_ bytes: Bytes, in arena: inout Arena) -> Value? {
         guard bytes.count > 0, bytes.count <= Self.bytesLimit else { return nil }
@@ -117,7 +118,7 @@ enum ShortValueCodec {
 
     /// Reads the value at `start`, which must be before `limit`.
     ///
-    /// The returned end is nil if the value is declined.
+    /// The returned end position is nil if this codec cannot handle the value.
     @inline(__always)
     private static func readNested(
         at start: UnsafePointer<UInt8>,

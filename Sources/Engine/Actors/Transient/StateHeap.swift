@@ -1,13 +1,15 @@
-/// An append-only memory region that holds a large actor state as values, which clauses read in place.
+/// An append-only memory region that holds a large actor state in decoded form, so that receive clauses can read it in
+/// place.
 ///
-/// Values are immutable, so a new state shares its unchanged parts with the old one, and only the other parts are
+/// Values are immutable, so a new state shares its unchanged parts with the old one, and only the changed parts are
 /// copied into the heap. Nothing is overwritten, so the old state remains valid if the clause fails.
 ///
 /// The heap has no garbage collector. When it is full, the state is encoded, and the next message decodes it into a new
 /// heap.
 ///
-/// Collections are allocated upwards from the start, and text downwards from the end. A header before each collection
-/// records its encoded size and its height, so that limits can be checked without visiting shared parts.
+/// Collections are allocated upwards from the start, and strings downwards from the end. A header before each
+/// collection records its encoded size and its nesting depth, so that limits can be checked without visiting shared
+/// parts.
 @safe
 struct StateHeap: ~Copyable {
     /// A value in the heap.
@@ -17,7 +19,7 @@ struct StateHeap: ~Copyable {
         /// The size of the value's encoding.
         var encodedBytes: Int
 
-        /// The number of levels of collections in the value.
+        /// The nesting depth of collections in the value.
         fileprivate var height = 0
     }
 
@@ -26,17 +28,17 @@ struct StateHeap: ~Copyable {
     private var collectionsEnd = 0
     private var textStart: Int
 
-    /// The tag of a header.
+    /// The tag that identifies a collection header.
     ///
-    /// No value has this tag, which distinguishes a whole collection from a slice such as the result of `rest`.
+    /// No value uses this tag, so it distinguishes a whole collection from a slice such as the result of `rest`.
     private static var headerTag: UInt64 { 0xFD }
 
-    /// The size of the mark and the length that precede a nested text or collection in an encoding.
+    /// The size in bytes of the type tag and length prefix that precede a nested string or collection in the encoding.
     private static var prefixBytes: Int { 5 }
 
     init(capacity: Int) {
         (self.capacity, self.textStart) = (capacity, capacity)
-        // The padding keeps the end of a value from coinciding with the start of an arena.
+        // The padding ensures that a value's end address is never the start address of an arena.
         let memory = UnsafeMutableRawPointer.allocate(byteCount: capacity + 16, alignment: 16)
         unsafe self.start = memory.assumingMemoryBound(to: UInt8.self)
     }
@@ -48,7 +50,7 @@ struct StateHeap: ~Copyable {
     /// Returns nil if the heap is full, or if the state cannot be encoded within ``ActorLimits/valueBytes``.
     mutating func add(_ state: Value) -> Entry? {
         guard var entry = self.add(state, depth: 0) else { return nil }
-        // The outermost text has no length in an encoding.
+        // A top-level string is encoded without a length prefix.
         if !state.isScalar, !state.isCollection { entry.encodedBytes -= Self.prefixBytes - 1 }
         return entry.encodedBytes <= ActorLimits.valueBytes ? entry : nil
     }
@@ -60,7 +62,9 @@ struct StateHeap: ~Copyable {
         return value.isCollection ? self.add(collection: value, depth: depth) : self.add(function: value)
     }
 
-    /// Returns the position of a value's contents relative to the start, which is out of bounds for other memory.
+    /// Returns the offset of a value's contents from the start of the heap.
+    ///
+    /// The offset is out of bounds if the value is stored elsewhere.
     @inline(__always)
     private func offset(of value: Value) -> Int {
         Int(truncatingIfNeeded: value.bits) &- Int(bitPattern: unsafe self.start)
@@ -100,7 +104,9 @@ struct StateHeap: ~Copyable {
         return Entry(value: copy, encodedBytes: encodedBytes, height: height + 1)
     }
 
-    /// Adds a function as a reference by name, which is what decoding produces, and which outlives the program's code.
+    /// Stores a function as a reference by name.
+    ///
+    /// This matches the result of decoding, and stays valid after the compiled program is released.
     @inline(never)
     private mutating func add(function value: Value) -> Entry? {
         guard value.isFunction, let name = value.functionName,
@@ -120,7 +126,7 @@ struct StateHeap: ~Copyable {
     }
 }
 
-/// The state of an actor that is kept as values instead of an encoding.
+/// An actor state that is cached in decoded form (a "live" state).
 ///
 /// A running or suspended clause retains it, so the clause's values stay valid if the shard discards it.
 ///
@@ -129,12 +135,12 @@ final class LiveState {
     let owner: TransientID
     var heap: StateHeap
 
-    /// The state after the last successful clause.
+    /// The state that the last successful receive clause produced.
     var value: Value
 
-    /// The minimum encoded size of a live state.
+    /// The minimum encoded size, in bytes, for a state to be cached in decoded form.
     ///
-    /// Smaller states are decoded quickly, and need much less memory as encodings.
+    /// Smaller states are quick to decode, and take much less memory when encoded.
     static var minimumBytes: Int { 1 << 10 }
 
     init(_ value: Value, in heap: consuming StateHeap, of owner: TransientID) {
@@ -143,7 +149,7 @@ final class LiveState {
         self.value = value
     }
 
-    /// Returns the encoding of a value that a heap has accepted.
+    /// Encodes a value that has already been added to a ``StateHeap`` successfully.
     static func encoding(of value: Value) -> [UInt8] {
         var buffer = ByteBuffer(capacity: 4 * Self.minimumBytes)
         guard (try? ValueCodec.encodeNamingFunctions(value, into: &buffer)) != nil else {

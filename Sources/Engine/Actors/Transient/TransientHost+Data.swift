@@ -10,7 +10,7 @@ struct TransactionProgress {
 
     /// The start time of the first attempt.
     ///
-    /// `owner` identifies all later attempts.
+    /// `owner` identifies the transaction across retries.
     var startedAt: Int64 = 0
     var owner: UInt64 = 0
 
@@ -23,7 +23,7 @@ struct TransactionProgress {
 
 /// Store access from a transient actor.
 ///
-/// Each call or transaction commits separately, and the clause waits for the log.
+/// Each call or transaction commits separately, and the clause is suspended until the log has committed it.
 extension TransientHost {
     mutating func performOnData(
         _ builtin: Builtin,
@@ -86,7 +86,7 @@ extension TransientHost {
     }
 
     private mutating func beginWork(at range: SourceRange) throws(EvaluationError) {
-        // A read could block the current thread, which is not allowed in a brief round.
+        // A read could block, which is not allowed on the current thread.
         guard !self.world.isBrief else { throw EvaluationError(.cancelled, at: range) }
         self.useBase()
         self.base.work = self.source.map { DataWork(reading: $0) }
@@ -170,7 +170,7 @@ extension TransientHost {
     {
         guard let collection = self.base.dataReference(value)?.eventual else { return nil }
         let handle = try ActorHost.open(collection, in: self.source, at: range)
-        // Do not cache a handle that the clause created, because its number is reused in the next clause.
+        // Do not cache a handle created by this clause, because the next clause reuses its handle number.
         let count = self.base.actors.program.references.count
         guard value.bits < count else { return handle }
         if self.eventualHandles.isEmpty { self.eventualHandles = Array(repeating: nil, count: count) }

@@ -137,7 +137,7 @@ extension TransientHost {
 
     /// Implements `await`.
     ///
-    /// The first call suspends the clause, and the call is repeated when the awaited event arrives.
+    /// The first call suspends the clause. The call is executed again when the awaited event arrives.
     mutating func reply(
         to request: Value,
         at range: SourceRange,

@@ -1,7 +1,7 @@
 internal import CoreTypes
 internal import FluentSyntax
 
-/// The host that implements builtins for the register machine of a transient actor.
+/// The interpreter host that implements builtins for transient actors.
 ///
 /// It performs the most common operations, `become` and sends to other transient actors, without allocating. It
 /// delegates everything else to the host for durable actors.
@@ -10,7 +10,7 @@ struct TransientHost: ~Copyable, MachineHost {
     var world = ClauseContext()
     var source: (any DataSource)?
 
-    /// The shard's random generator and request counter, which are lent to the running clause.
+    /// The shard's random generator and request counter, which the running clause borrows.
     var random = SplitMix64(seed: 0)
     var lastRequestNumber: Int64 = 0
 
@@ -27,13 +27,15 @@ struct TransientHost: ~Copyable, MachineHost {
     /// Whether each message is wrapped in an envelope, which requires the slow path.
     private(set) var isTraced = false
 
-    /// The encoded new state, or an empty buffer if the state is unchanged or the new state is live.
+    /// The encoded new state.
+    ///
+    /// The buffer is empty if the state is unchanged or the new state is stored in decoded form.
     private(set) var newState = ByteBuffer()
 
-    /// The storage of the state, or nil if the state was decoded into the machine's arena.
+    /// The cached decoded state, or nil if the state was decoded into the machine's arena.
     var live: LiveState?
 
-    /// The new state, if it is in the heap of ``live``.
+    /// The new state, if it was allocated in the heap of ``live``.
     var newLiveState: StateHeap.Entry?
 
     /// The replies that the clause has sent to clients.
@@ -47,7 +49,7 @@ struct TransientHost: ~Copyable, MachineHost {
     private(set) var hasUsedBase = false
     private var stops = false
 
-    /// The receivers of the requests that the clause can still await, by request number.
+    /// The receiver of each outstanding request that the clause can await, keyed by request number.
     var requests: [Int64: TransientID?] = [:]
     var wait: ClauseWait?
     var event: ClauseEvent?
@@ -136,8 +138,8 @@ struct TransientHost: ~Copyable, MachineHost {
     }
 
     mutating func isSuspending(after code: EvaluationError.Code) -> Bool {
-        // In a brief round, a builtin that might block aborts before it has any effect. A clause is then restarted,
-        // whereas a task is resumed.
+        // On a thread that must not block, a builtin that might block aborts before causing any side effect. A receive
+        // clause is then restarted, whereas a task is resumed.
         if self.wait == nil, self.task != nil, self.world.isBrief, code == .cancelled { self.wait = .thread }
         return self.wait != nil
     }
@@ -230,7 +232,7 @@ struct TransientHost: ~Copyable, MachineHost {
         let itself = TransientID(type: self.type, key: self.key.array).address(of: self.program, self.base.actors.types)
         let seed = UInt128(self.random.next()) << 64 | UInt128(self.random.next())
         let moment = ActorMoment(millisecondsSince1970: self.world.millisecondsSince1970, seed: seed)
-        // Preserve the named collections, which the clause may have obtained before it waited.
+        // Keep the distributed collection references, which the clause may have obtained before it was suspended.
         let namedData = self.base.namedData
         self.base.begin(itself, state: self.state, at: moment, mayAct: true)
         self.base.namedData = namedData
@@ -250,7 +252,8 @@ struct TransientHost: ~Copyable, MachineHost {
 
     @inline(never)
     private mutating func becomeLive(_ state: Value) -> Bool {
-        // The lower threshold keeps a state near the minimum size from changing its form with every message.
+        // The lower threshold adds hysteresis, so that a state near the minimum size does not switch representation on
+        // every message.
         guard let entry = self.live?.heap.add(state), entry.encodedBytes >= LiveState.minimumBytes / 2 else {
             return false
         }

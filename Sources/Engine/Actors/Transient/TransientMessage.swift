@@ -50,7 +50,7 @@ package struct TransientID: Hashable, Sendable {
     package func shard(of count: Int) -> Int { self.withName { $0.shard(of: count) } }
 }
 
-/// A ``TransientID`` that borrows its key.
+/// A non-owning form of ``TransientID``, whose key is borrowed.
 ///
 /// It is used to look up the receiver of each message.
 struct ActorName {
@@ -84,7 +84,7 @@ package struct TransientMessage: Hashable, Sendable {
     /// The encoded content of an ``ActorMessage`` or of a signal.
     package let content: [UInt8]
 
-    /// Whether this is a signal for the actor runtime rather than a message for the actor's clauses.
+    /// Whether this is a signal for the actor runtime rather than a message for the actor's receive clauses.
     package let isSignal: Bool
 
     package init(to receiver: TransientID, _ content: [UInt8], isSignal: Bool = false) {

@@ -8,15 +8,15 @@ struct TextReference {
     let base: UnsafePointer<UInt8>
     let starts: UnsafeMutablePointer<UInt32>
     let lengths: UnsafeMutablePointer<UInt32>
-    /// Whether the slices point into the input block, or into a copy of it with the same ASCII and non-ASCII positions.
+    /// Whether the slices point into the input block, or into a copy whose non-ASCII bytes are at the same positions.
     let isInBlock: Bool
 
     /// The length of every selected slice, if all are known to have the same length.
     var commonLength: Int? = nil
 
-    /// The same strings in hash key form, if the slices point into keys.
+    /// The same strings as hash table keys, if the slices point into such keys.
     ///
-    /// A short key stores its text in its first bytes.
+    /// A short key stores its text inline, in its leading bytes.
     var keys: UnsafeMutablePointer<KeyWords>? = nil
 
     @inline(__always)
@@ -72,7 +72,7 @@ struct Selection {
 
 /// A pool of column buffers that are reused from batch to batch.
 ///
-/// A column stays in use until the batch ends. The pool has as many columns as the plan has steps.
+/// A column stays in use until the batch ends. The pool holds one column per plan step.
 @safe
 struct ColumnPool: ~Copyable {
     private let rowCount: Int

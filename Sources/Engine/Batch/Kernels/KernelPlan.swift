@@ -56,7 +56,7 @@ enum KernelScalar: Sendable {
 indirect enum KernelEffect: Sendable {
     case emit(key: KernelScalar, value: KernelScalar)
     case choose(KernelCondition, then: [KernelEffect], else: [KernelEffect])
-    /// Computes a value once for all nested effects.
+    /// Computes a value once and binds it for use in the nested effects.
     case bind(Int, KernelScalar, [KernelEffect])
 }
 
@@ -71,11 +71,11 @@ struct KernelPlan: Sendable {
     /// The number of values bound by ``KernelEffect/bind``.
     let boundCount: Int
 
-    /// Whether a row may have to fall back to the machine, because of non-ASCII text, an overflow or an index out of
-    /// range.
+    /// Whether a row may have to fall back to the register machine, because of non-ASCII text, an overflow or an index
+    /// out of range.
     let canBail: Bool
 
-    /// Whether a row may have to fall back to the machine even if the block is ASCII.
+    /// Whether a row may have to fall back to the register machine even if the input block is pure ASCII.
     let canBailInASCII: Bool
 
     /// Creates a plan, or returns nil if the map uses an operation that has no kernel.
@@ -95,9 +95,8 @@ struct KernelPlan: Sendable {
     /// The number of `emit` forms in the plan.
     var emitCount: Int { self.effects.reduce(0) { $0 + $1.emitCount } }
 
-    /// The constant, if the plan just emits each row as a key with a constant value.
-    ///
-    /// Otherwise nil.
+    /// The constant value, if the plan does nothing but emit each row as a key paired with that constant, and nil
+    /// otherwise.
     var plainValue: Int64? {
         guard self.effects.count == 1, case .emit(.text(.element), .integer(.constant(let value))) = self.effects[0]
         else { return nil }
@@ -106,7 +105,7 @@ struct KernelPlan: Sendable {
 }
 
 extension KernelText {
-    /// Whether the text points into the block, and is therefore ASCII if the block is.
+    /// Whether the text is a slice of the input block, and is therefore ASCII whenever the block is ASCII.
     fileprivate var isOfBlock: Bool {
         switch self {
         case .element: true
@@ -126,7 +125,7 @@ extension KernelEffect {
     }
 }
 
-/// A description of the rows of a block, which are either lines or tokens within lines.
+/// A description of how an input block is divided into rows, which are either lines or tokens within lines.
 private struct KernelRows {
     let shape: SplitShape
     let element: Variable
@@ -152,7 +151,7 @@ private struct KernelRows {
 
 /// A compiler from expressions to kernels.
 ///
-/// If any expression is unsupported, the whole map runs on the machine.
+/// If any expression is unsupported, the whole map runs on the register machine.
 private struct KernelCompiler {
     private let element: Variable
     private var bound: [Variable: KernelBinding] = [:]
@@ -308,7 +307,7 @@ private struct KernelCompiler {
         }
     }
 
-    /// Records that a result may overflow, which makes the row fall back to the machine even for ASCII text.
+    /// Records that a result may overflow, which makes the row fall back to the register machine even for ASCII text.
     private mutating func noteOverflow() {
         self.canBail = true
         self.canBailInASCII = true

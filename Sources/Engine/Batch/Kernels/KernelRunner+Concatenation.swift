@@ -14,7 +14,7 @@ extension KernelRunner {
     /// The number of rows that are processed together, chosen so that they stay in the L1 cache.
     private static let rowsPerGroup = 256
 
-    /// The number of bytes that one wide copy transfers, even if fewer are needed.
+    /// The number of bytes that one wide copy always transfers, even for shorter data.
     private static let stepBytes = 16
 
     mutating func concatenate(_ scalars: [KernelScalar], _ selection: Selection) -> TextReference {
@@ -84,7 +84,8 @@ extension KernelRunner {
     private static func append(_ parts: [Part], _ selection: Selection, to target: PartTarget) {
         var index = 0
         while index < parts.count {
-            // A short constant is merged with the preceding part, because that loop writes the constant's words anyway.
+            // Merge a short constant into the loop for the preceding part, which writes the constant's words in any
+            // case.
             var constant = ConstantPart()
             if index + 1 < parts.count, case .bytes(let bytes) = parts[index + 1], bytes.count <= Self.stepBytes {
                 constant.append(bytes)
@@ -126,16 +127,16 @@ extension KernelRunner {
         }
     }
 
-    /// The output memory for a group of rows, with `strideBytes` for each row.
+    /// The output buffer for a group of rows, with `strideBytes` bytes reserved per row.
     @safe
     private struct PartTarget {
         let memory: UnsafeMutablePointer<UInt8>
         let strideBytes: Int
         let lengths: UnsafeMutablePointer<UInt32>
 
-        /// Calls `write` with each row and the current end of its text.
+        /// Calls `write` for each row, passing the position at which to append to that row's string.
         ///
-        /// `write` returns the number of bytes that it wrote.
+        /// `write` returns the number of bytes written.
         @inline(__always)
         func append(
             _ selection: Selection,

@@ -2,7 +2,7 @@ internal import CKernels
 
 /// The kernel for `str` with short results, which assembles keys directly in machine words.
 ///
-/// A short key stores its text in its first bytes, so the keys can also be read as strings.
+/// A short key stores its text inline, in its leading bytes, so the keys can also be read as strings.
 extension KernelRunner {
     /// Builds strings of at most `longest` bytes, which must not exceed the capacity of a short key.
     mutating func concatenateAsKeys(_ parts: [Part], _ selection: Selection, longest: Int) -> TextReference {
@@ -25,7 +25,7 @@ extension KernelRunner {
     }
 }
 
-/// The keys under construction, and the length of each.
+/// The keys under construction, and their current lengths.
 @safe
 private struct KeyTarget {
     let keys: UnsafeMutablePointer<KeyWords>
@@ -78,8 +78,8 @@ private struct KeyTarget {
         }
     }
 
-    /// Selects one of four specialised loops, depending on whether the rows are still empty and whether there is a
-    /// constant.
+    /// Selects one of four specialised loops, depending on whether the keys are still empty and whether a constant
+    /// follows the part.
     @inline(__always)
     private func append<Text: KeyText>(
         _ constant: Text,

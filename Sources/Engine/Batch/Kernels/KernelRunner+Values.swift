@@ -91,9 +91,9 @@ extension KernelRunner {
         }
     }
 
-    /// Converts case.
+    /// Converts strings to upper or lower case.
     ///
-    /// The block is converted once for all of its slices, and other text is converted slice by slice.
+    /// Slices of the input block share one converted copy of the block. Other strings are converted individually.
     private mutating func changeCase(
         _ text: TextReference,
         _ selection: Selection,

@@ -5,9 +5,9 @@ internal import CKernels
 /// It splits rows, computes columns batch by batch, and emits the selected rows.
 ///
 /// Kernels are an optimistic path. A row that they cannot handle (a case conversion of non-ASCII text, an overflow, an
-/// index out of range) *bails*: the kernels emit nothing more for its record, and the machine runs the whole record, so
-/// that values and errors are the same as without kernels. The machine emits pairs in the same order, so the pairs that
-/// earlier batches of the block emitted for that record are skipped.
+/// index out of range) *bails*: the kernels emit nothing more for its record, and the register machine processes the
+/// whole record, so that values and errors are the same as without kernels. The machine emits pairs in the same order,
+/// so the pairs that earlier batches of the block emitted for that record are skipped.
 @safe
 struct KernelRunner: ~Copyable {
     let plan: KernelPlan
@@ -24,7 +24,7 @@ struct KernelRunner: ~Copyable {
     var texts: [BuiltText] = []
     var buffers = TextBuffers()
 
-    /// The offset of each row's text in a column of keys.
+    /// The byte offset of each row's string within a column of inline keys.
     let keyStarts: UnsafeMutablePointer<UInt32>
     let decimals = ShortDecimals()
 
@@ -91,8 +91,8 @@ struct KernelRunner: ~Copyable {
 
     /// Computes the next batch, or returns false at the end of the block.
     ///
-    /// Afterwards ``emits`` holds the pairs to emit, and ``takeBailedRecords()`` returns the records that the machine
-    /// must run.
+    /// Afterwards ``emits`` holds the pairs to emit, and ``takeBailedRecords()`` returns the records that fall back to
+    /// the register machine.
     mutating func nextBatch() -> Bool {
         let rows = unsafe self.mayBail ? self.rows : nil
         guard unsafe self.scanner.fill(&self.element, rows: rows) else { return false }
@@ -108,7 +108,7 @@ struct KernelRunner: ~Copyable {
     }
 
     /// Deselects the remaining tokens of a record that fell back to the register machine in an earlier batch, because
-    /// the machine has already run the whole record.
+    /// the machine has already processed the whole record.
     private mutating func deselectOpenRecord(_ selection: inout Selection) {
         unsafe self.bailed.update(repeating: 0, count: self.element.count)
         guard self.openHasBailed else { return }
@@ -128,8 +128,8 @@ struct KernelRunner: ~Copyable {
         self.hasBailed = true
     }
 
-    /// Returns the records of this batch that the machine must run, each with the number of pairs that it has already
-    /// emitted.
+    /// Returns the records in this batch that fall back to the register machine, each with the number of pairs already
+    /// emitted for it.
     ///
     /// The records are in ascending order. Their rows are removed from ``emits``.
     mutating func takeBailedRecords() -> [(row: UInt32, emitted: Int)] {

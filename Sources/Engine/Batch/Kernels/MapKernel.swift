@@ -24,7 +24,7 @@ struct MapKernel: ~Copyable {
 
     /// Returns whether the kernels would produce the same result for the given block as the register machine.
     ///
-    /// If not, the machine must run the whole block.
+    /// If not, the machine must process the whole block.
     func accepts(_ base: UnsafePointer<UInt8>, count: Int) -> Bool {
         unsafe !self.needsUTF8 || weir_is_ascii(base, count) != 0 || weir_is_utf8(base, count) != 0
     }
@@ -46,7 +46,7 @@ struct MapKernel: ~Copyable {
 
     /// Computes and emits a batch.
     ///
-    /// Returns the records that the machine must run, or nil at the end of the block.
+    /// Returns the records that fall back to the register machine, or nil at the end of the block.
     mutating func nextBatch(into output: inout MapOutput) throws(EvaluationError) -> [BailedRecord]? {
         guard self.runner?.nextBatch() == true else { return nil }
         let records = self.runner?.takeBailedRecords() ?? []
@@ -102,7 +102,7 @@ struct MapKernel: ~Copyable {
     }
 }
 
-/// A record that the kernels cannot process, and that the register machine must run instead.
+/// A record that the vectorised kernels cannot process, and that falls back to the register machine.
 struct BailedRecord {
     /// The byte range of the record's line in the block, including the line terminator.
     let range: Range<Int>

@@ -10,7 +10,7 @@ struct SplitShape: Hashable, Sendable {
     /// Splitting at these bytes is correct only for complete Unicode scalars, so the text must be valid UTF-8.
     let needsUTF8: Bool
 
-    /// The shape for whole lines, in which the line terminator is the only separator.
+    /// The splitting rule for whole lines, in which the line terminator is the only separator.
     static let lines = SplitShape(separators: ByteClass(), emptyPieces: .kept)
 
     private init(separators: ByteClass, emptyPieces: TokenScanner.EmptyPieces) {
@@ -26,7 +26,8 @@ struct SplitShape: Hashable, Sendable {
     init?(_ separator: Constant) {
         switch separator {
         case .string(let bytes):
-            // No byte of a multi-byte scalar equals an ASCII byte, so splitting at such a byte never splits a scalar.
+            // Every byte of a multi-byte UTF-8 sequence is non-ASCII, so splitting at an ASCII byte never cuts a
+            // character in two.
             guard bytes.count == 1, bytes[0] < 0x80, bytes[0] != UInt8(ascii: "\n"), bytes[0] != UInt8(ascii: "\r")
             else { return nil }
             self.separators = ByteClass(bytes)
@@ -34,10 +35,10 @@ struct SplitShape: Hashable, Sendable {
             self.needsUTF8 = false
         case .regex(let pattern):
             guard let parsed = Self.parse(pattern) else { return nil }
-            // Without repetition, a multi-byte scalar must be one separator, not one per byte.
+            // If the class is not repeated, a multi-byte character must count as one separator, not as one per byte.
             let hasWideMembers = (0x80...0xFF).contains { parsed.members.contains(UInt8($0)) }
             guard parsed.isRepeated || !hasWideMembers else { return nil }
-            // If empty tokens are kept, the carriage return of a line terminator must not produce one.
+            // If empty tokens are kept, the carriage return in a CRLF must not produce an extra empty token.
             guard parsed.isRepeated || !parsed.members.contains(UInt8(ascii: "\r")) else { return nil }
             self.separators = parsed.members
             self.emptyPieces = parsed.isRepeated ? .dropped : .keptInside
@@ -155,7 +156,7 @@ extension ByteClass {
         return members
     }()
 
-    /// The class of all bytes that are not members.
+    /// The complement of this byte class.
     ///
     /// It includes every byte of a non-ASCII scalar.
     var complement: ByteClass {

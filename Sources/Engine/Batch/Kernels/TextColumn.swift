@@ -8,9 +8,9 @@ struct TextSlices {
     let lengths: UnsafeMutablePointer<UInt32>
     let count: Int
 
-    /// The same strings in hash key form, if they were built that way.
+    /// The same strings as hash table keys, if they were built as keys.
     ///
-    /// In that case all of them are short enough to be stored inline.
+    /// In that case, all of them are short enough to be stored inline.
     var keys: UnsafePointer<KeyWords>? = nil
 }
 

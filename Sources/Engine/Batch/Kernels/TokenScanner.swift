@@ -91,7 +91,7 @@ struct TokenScanner: ~Copyable {
         return true
     }
 
-    /// Computes the masks for the next run of 64-byte chunks.
+    /// Computes the separator bit masks for the next group of 64-byte chunks.
     ///
     /// Returns false at the end of the block.
     @inline(__always)
@@ -144,7 +144,8 @@ struct TokenScanner: ~Copyable {
         let limit = column.capacity - 65
         while column.count < limit {
             if self.maskIndex == self.maskCount, !self.refill() {
-                // If the block ends inside a line, close the last token. After a final newline, no token is open.
+                // If the block ends inside a line, emit the final token. If it ends with a newline, no token is
+                // pending.
                 if self.lineStart < self.count {
                     unsafe self.close(&column, rows: rows, at: self.count, endsLine: true)
                 }

@@ -3,7 +3,7 @@ package import FluentSyntax
 package import JobPlan
 internal import WireFormat
 
-/// The destination of a map's pairs: a table before the shuffle, the shuffle itself, or the sink.
+/// The destination of the pairs that a map function emits: a pre-aggregation table, the shuffle or the sink.
 package struct MapOutput: ~Copyable {
     package enum Route {
         /// Pairs are aggregated by key and then sent to the shuffle.
@@ -63,19 +63,20 @@ package struct MapOutput: ~Copyable {
     /// The number of buffered pairs whose table slots have been prefetched.
     private var prefetchedCount = 0
 
-    /// The number of upcoming pairs to skip, because the kernels have already emitted them for the current record.
+    /// The number of upcoming pairs to skip, because the vectorised kernels have already emitted them for the current
+    /// record.
     var repeatedCount = 0 {
         didSet { self.pairs.allowsDirectAppends = self.repeatedCount == 0 }
     }
 
     /// The reason why an `emit` failed.
     ///
-    /// The lambda sees only a generic error.
+    /// The user's function sees only a generic error.
     private(set) var failure: EngineError?
 
     /// The maximum size in bytes of the pairs that one record may emit.
     ///
-    /// They are held until the record ends, here or in the output queue.
+    /// These pairs are buffered, here or in the output queue, until the record has been processed.
     private let recordBytesLimit: Int
 
     /// The size of the output queue when the current record started, and the limit on its growth.
@@ -92,10 +93,10 @@ package struct MapOutput: ~Copyable {
     /// The size in bytes above which the output queue must be drained before the next record.
     private static let fullBytes = 1 << 20
 
-    /// The number of pairs that are collected before they are looked up or shipped together.
+    /// The number of pairs that are buffered before they are aggregated or sent to the shuffle as a batch.
     private static let drainCount = 128
 
-    /// The number of distinct keys at which the table starts to be bypassed if pre-aggregation is ineffective.
+    /// The number of distinct keys above which pre-aggregation is bypassed if it is proving ineffective.
     private static let bypassKeyCount = 1 << 16
     static let batchBytes = 128 << 10
 
@@ -153,7 +154,7 @@ package struct MapOutput: ~Copyable {
     /// Whether the queue should be drained before the next record.
     var isFull: Bool { self.rows.readyBytes > Self.fullBytes }
 
-    /// Records the input offset of the record that emits the subsequent pairs.
+    /// Attributes subsequent pairs to the input record at the given offset.
     ///
     /// Pass nil if the pairs cannot be attributed to a single record.
     @inline(__always)
@@ -199,7 +200,8 @@ package struct MapOutput: ~Copyable {
         self.checkTable(added: column.count)
     }
 
-    /// Aggregates as many leading rows as the single-column fast path supports, and returns how many it aggregated.
+    /// Aggregates rows on the single-column fast path until it reaches an unsupported row, and returns the number
+    /// aggregated.
     ///
     /// The remaining rows must be emitted one by one.
     mutating func add(_ emit: KernelEmit) -> Int {
@@ -263,16 +265,16 @@ package struct MapOutput: ~Copyable {
         }
         self.aggregation.add(self.pairs)
         if self.misfits.isWanted {
-            // While the aggregation uses columns, all values are integers.
+            // As long as the aggregation uses integer columns, every value so far has been an integer.
             if self.aggregation.form != .integers { self.misfits.note(self.pairs) }
             self.misfits.forgetPairs()
         }
         self.checkTable(added: self.pairs.count)
     }
 
-    /// Ships the pairs as rows of integer columns.
+    /// Sends the pairs to the shuffle as rows of integer columns.
     ///
-    /// Returns false and ships nothing if any value is not an integer.
+    /// Returns false and sends nothing if any value is not an integer.
     private mutating func shipIntegers() -> Bool {
         for index in 0..<self.pairs.count where unsafe !self.pairs.values[index].has(.integer) { return false }
         let columns = self.aggregation.integers.columns
@@ -374,7 +376,7 @@ extension MapOutput: RecordHost {
         if self.pairs.count >= Self.drainCount || self.pairs.isHeavy { try self.relieve() }
     }
 
-    /// Formats a pair with long text directly, without copying it into the buffer.
+    /// Formats a pair that contains a long string directly, without copying it into the buffer.
     private mutating func writeDirectly(_ key: Value, _ value: Value) throws(EvaluationError) {
         do throws(EngineError) {
             try self.drainPairs()
@@ -392,9 +394,9 @@ extension MapOutput: RecordHost {
         }
     }
 
-    /// Frees buffer space in the middle of a record.
+    /// Frees buffer space while a record is still being processed.
     ///
-    /// If a failing record must leave no output, its pairs are held until it ends, up to a limit.
+    /// If a failed record must produce no output, its pairs stay buffered, up to a limit, until the record is complete.
     private mutating func relieve() throws(EvaluationError) {
         let nowhere = SourceRange(start: 0, end: 0)
         let isTooMuch =
@@ -421,7 +423,9 @@ extension MapOutput: RecordHost {
 }
 
 extension PairBuffer {
-    /// Returns a key as a value, whose text is stored in the buffer or in `arena`.
+    /// Returns the key at `index` as a value.
+    ///
+    /// A string key points into the buffer or into `arena`.
     func key(_ index: Int, in arena: inout Arena) throws(ValueDecodingError) -> Value {
         let words = unsafe self.keys[index]
         let longKey = unsafe words.isLong ? UnsafeRawPointer(self.longKey(index).start) : nil

@@ -49,7 +49,7 @@ package struct MapStage: ~Copyable {
         self.deadLetters = deadLetters
     }
 
-    /// Makes long-running lambdas fail when the job is cancelled.
+    /// Makes long-running user functions abort when the job is cancelled.
     package mutating func stop(when isCancelled: @escaping @Sendable () -> Bool) {
         self.machine.stop(when: isCancelled)
     }
@@ -117,9 +117,9 @@ package struct MapStage: ~Copyable {
         return true
     }
 
-    /// Saves the input lines whose values will cause an aggregate to fail.
+    /// Saves the input lines that emitted values of the wrong type for an aggregate, for use in the error message.
     ///
-    /// This must happen while the block is still available.
+    /// Call this while the input block is still available.
     private mutating func noteMisfits() throws(EngineError) {
         guard self.machine.host.misfits.isWanted else { return }
         try self.machine.host.drainPairs()
@@ -152,7 +152,7 @@ package struct MapStage: ~Copyable {
             self.decoder.seek(to: record.range.lowerBound)
             self.machine.host.repeatedCount = record.emittedCount
             _ = try self.nextRecord()
-            // The record was already counted with the lines of the block.
+            // The record was already counted when the block's lines were counted.
             self.recordCount &-= 1
             self.machine.host.repeatedCount = 0
         }
@@ -290,9 +290,9 @@ package struct MapStage: ~Copyable {
 enum MapCall {
     case record(FunctionIndex)
     case keyAndRecord(FunctionIndex)
-    /// The function takes the record's fields.
+    /// The function takes the record's fields as separate arguments.
     ///
-    /// `whole` is called for a record that has no fields.
+    /// `whole` is called instead if a record has no fields.
     case fields(FunctionIndex, whole: FunctionIndex, takesKey: Bool)
 }
 

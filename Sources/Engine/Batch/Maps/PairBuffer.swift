@@ -6,8 +6,8 @@ internal import WireFormat
 /// A pair never points into an arena or an input block: short keys and scalar values are inline, and everything else is
 /// encoded in `bytes`. The pairs of a failed record are retracted with ``truncate(to:)``.
 ///
-/// A pair with long text (``largeTextBytes``) is stored directly in the shuffle's row format, so that its bytes are not
-/// copied twice.
+/// A pair that contains a long string (``largeTextBytes``) is stored directly in the shuffle's row format, so that its
+/// bytes are not copied twice.
 @safe
 struct PairBuffer: ~Copyable {
     /// A position in the buffer, to which ``truncate(to:)`` rolls back.
@@ -28,11 +28,12 @@ struct PairBuffer: ~Copyable {
     private var capacity: Int
     private let directLimit: Int
 
-    /// The values.
+    /// The values of the buffered pairs.
     ///
-    /// A scalar is stored inline, and any other value as its tag and the offset and length of its encoding in `bytes`.
+    /// A scalar is stored inline. Any other value is stored as its tag plus the offset and length of its encoding in
+    /// `bytes`.
     ///
-    /// An offset that has ``largeRowFlag`` set is the index of a large row instead.
+    /// If ``largeRowFlag`` is set in the offset, the offset is instead the index of a large row.
     var values: UnsafeMutablePointer<Value> { unsafe self.cursor.pointee.values }
     var keys: UnsafeMutablePointer<KeyWords> { unsafe self.cursor.pointee.keys }
 
@@ -49,10 +50,10 @@ struct PairBuffer: ~Copyable {
     private var largeRows: [LargeRow] = []
     private var largeBytes = 0
 
-    /// Whether the buffer is large enough in bytes to be drained regardless of its pair count.
+    /// Whether the buffer holds enough bytes that it should be drained regardless of the number of pairs.
     private(set) var isHeavy = false
 
-    /// The text length above which a pair is stored as a large row.
+    /// The string length in bytes above which a pair is stored in a separate single-row batch.
     static let largeTextBytes = 128 << 10
     private static let heavyBytes = 1 << 20
     private static let largeRowFlag: UInt64 = 1 << 63
@@ -214,7 +215,7 @@ struct PairBuffer: ~Copyable {
 
     /// Returns the batch that holds a large pair, or nil for any other pair.
     ///
-    /// The batch may be passed on but not modified.
+    /// The caller may forward the batch but must not modify it.
     func largeBatch(_ index: Int) -> RecordBatch? {
         self.largeRows.isEmpty ? nil : self.largeRows.first { $0.index == index }?.batch
     }
@@ -304,7 +305,7 @@ struct PairBuffer: ~Copyable {
 }
 
 extension ValueWalkError {
-    /// Returns the error code that explains why a value cannot be passed out of a lambda through `operation`.
+    /// Returns the error code to report when a value cannot be serialised as output of `operation`.
     func code(operation: String, expected: String) -> EvaluationError.Code {
         switch self {
         case .notStorable(let tag): .typeMismatch(operation: operation, expected: expected, found: tag.typeName)

@@ -3,12 +3,12 @@ internal import WireFormat
 
 /// A combiner that reduces the number of pairs before the shuffle.
 ///
-/// Every pair that is added is eventually shipped, combined or unchanged, as a row of the form `.value`.
+/// Every added pair is eventually sent to the shuffle, either combined or unchanged, as a row in the `.value` format.
 protocol PairCombiner: AnyObject {
-    /// Adds all pairs of a buffer, and ships those that no longer fit in memory.
+    /// Adds all pairs of a buffer, and sends any that no longer fit in memory to the shuffle.
     func add(_ pairs: borrowing PairBuffer, into rows: inout RowOutput) throws(EngineError)
 
-    /// Ships all remaining pairs.
+    /// Sends all remaining pairs to the shuffle.
     func finish(into rows: inout RowOutput) throws(EngineError)
 }
 
@@ -23,7 +23,7 @@ extension CombineStep {
 
 /// A combiner that computes sums, minimums or maximums in aggregation tables as pairs arrive.
 ///
-/// Numbers and strings have separate tables. Values of other types are shipped unchanged.
+/// Numbers and strings have separate tables. Values of other types are sent to the shuffle unchanged.
 final class AggregateCombiner: PairCombiner {
     private let kind: AggregateKind
     private var numbers: CombineTable
@@ -66,7 +66,7 @@ final class AggregateCombiner: PairCombiner {
 
 /// A table of aggregates over values of one type.
 ///
-/// The aggregates are shipped as values.
+/// The aggregates are sent to the shuffle as ordinary values.
 private struct CombineTable: ~Copyable {
     private let kind: AggregateKind
     private let bytesLimit: Int
@@ -77,7 +77,7 @@ private struct CombineTable: ~Copyable {
     /// The number of upcoming pairs that will bypass the table, because pre-aggregation has been ineffective.
     private var bypassCount = 0
 
-    /// The number of distinct keys at which the table starts to be bypassed if pre-aggregation is ineffective.
+    /// The number of distinct keys above which pre-aggregation is bypassed if it is proving ineffective.
     private static let bypassKeyCount = 1 << 16
 
     init(_ kind: AggregateKind, bytesLimit: Int) {
@@ -136,9 +136,9 @@ final class BufferedCombiner: PairCombiner {
     /// The initial table size at which values are combined, which is about the size of an L2 cache.
     private static let combineBytesInitial = 2 << 20
 
-    /// The lower bound on the table size at which values are combined.
+    /// The minimum table size at which values are combined.
     ///
-    /// An empty table already uses more than half of this.
+    /// An empty table already uses more than half of this size.
     private static let combineBytesMinimum = 512 << 10
 
     init(_ combiner: consuming GroupCombiner, tableBytes: Int) {
@@ -169,7 +169,7 @@ final class BufferedCombiner: PairCombiner {
         self.shipAll(into: &rows)
     }
 
-    /// Combines the values in the table, and ships them all if that did not free enough memory.
+    /// Combines the values in the table, and flushes them all to the shuffle if that did not free enough memory.
     private func relieve(into rows: inout RowOutput) throws(EngineError) {
         let before = self.valueCount
         try self.combineAll(into: &rows)

@@ -17,10 +17,10 @@ package final class RecordMachine {
         self.machine = Machine(program: program, limits: limits, host: host)
     }
 
-    /// Makes long-running lambdas fail when the job is cancelled.
+    /// Makes long-running user functions abort when the job is cancelled.
     package func stop(when isCancelled: @escaping @Sendable () -> Bool) { self.machine.stop(when: isCancelled) }
 
-    /// Frees the values of the previous record, and returns what `body` builds for the next one.
+    /// Frees the previous record's values, then calls `body` to build the next record and returns the result.
     package func beginRecord(
         _ body: (inout Arena) throws(EvaluationError) -> (Value, Value)
     ) throws(EvaluationError) -> (Value, Value) {
@@ -50,18 +50,19 @@ struct CallbackHost: ~Copyable, RecordHost {
 }
 
 extension ProgramCompiler {
-    /// Compiles a function that is called only for what it emits.
+    /// Compiles a function that is called only for its `emit` calls, and whose return value is ignored.
     package mutating func add(emitting closure: Closure) throws(CompilationError) -> FunctionIndex {
         try self.add(closure.discardingResult)
     }
 }
 
-/// A compiled function over the records of a source, with the way in which those are decoded.
+/// A compiled function that is applied to each record of a source, together with the settings for decoding those
+/// records.
 package struct SourceFunction: Sendable {
     package let decode: DecodeStep
     let whole: FunctionIndex
 
-    /// The function over the decoded fields, or nil if whole records are decoded.
+    /// The variant of the function that takes only the projected fields, or nil if whole records are decoded.
     let projected: FunctionIndex?
     private let use: RecordUse
 
@@ -78,18 +79,17 @@ package struct SourceFunction: Sendable {
     /// The scanner that finds record boundaries in splits of CSV files, or nil for other formats.
     package var tableParts: TableParts? { TableParts(self.decode) }
 
-    /// Returns the given source, wrapped in an adapter if it may hold JSON documents of several lines.
+    /// Returns the given source, wrapped in an adapter if it may hold multi-line JSON documents.
     package func recordSource(_ source: any Source) -> any Source {
         guard case .json = self.decode.format else { return source }
         return JSONDocumentSource(source, use: self.use)
     }
 }
 
-/// A decoder that passes each record of a source's blocks to a ``SourceFunction``.
+/// A decoder that splits a source's blocks into records and passes each one to a ``SourceFunction``.
 ///
-/// ## Order of calls
-/// Call `beginSplit`. Then call `begin` with each block, followed by `next` until it returns false. Then call
-/// `endSplit`, and `next` again until it returns false.
+/// ## Order of calls Call `beginSplit`. Then call `begin` with each block, followed by `next` until it returns false.
+/// Then call `endSplit`, and `next` again until it returns false.
 package final class SourceRecords {
     private let function: SourceFunction
     private let owner: RecordMachine
@@ -117,7 +117,7 @@ package final class SourceRecords {
 
     /// Decodes a record and calls the function, or returns false at the end of the block.
     ///
-    /// After the errors `evaluation` and `undecodable`, the next call continues with the next record.
+    /// After an `evaluation` or `undecodable` error, the next call continues with the next record.
     package func next() throws(EngineError) -> Bool {
         self.owner.machine.beginRecord()
         do {
@@ -146,7 +146,7 @@ package final class SourceRecords {
     }
 }
 
-/// A formatter that writes records without keys as the lines of one output part, as a stream does.
+/// A formatter that writes keyless records as the lines of one output part, in the same format as a streaming job.
 package final class RecordLineWriter {
     private var formatter: PairFormatter
     private var arena: Arena
@@ -159,7 +159,7 @@ package final class RecordLineWriter {
 
     package var content: SinkContent { self.formatter.content }
 
-    /// The lines since the last call of ``removeAll()``.
+    /// The lines written since the last call to ``removeAll()``.
     package var bytes: Bytes { self.formatter.buffer.bytes }
 
     package func removeAll() { self.formatter.removeAll() }

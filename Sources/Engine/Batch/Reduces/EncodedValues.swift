@@ -73,7 +73,8 @@ extension AggregateState {
     }
 
     private static func appendLong(_ sum: Int128, to values: inout EncodedValues) {
-        // Write a 64-bit sum as two long integers. A single value would hide that the inputs included long integers.
+        // Write a sum that fits in 64 bits as two long integers. A single value would lose the fact that the inputs
+        // included long integers.
         let isShort = Int64(exactly: sum) != nil
         let offset: Int128 = isShort ? 1 << 70 : 0
         for part in isShort ? [sum + offset, -offset] : [sum] {

@@ -1,8 +1,8 @@
 internal import ConnectorKit
 
-/// A spool that keeps the values of one merged group so that they can be read again.
+/// A replay buffer that stores one key's values from a merge of sorted runs, so that they can be read more than once.
 ///
-/// Small groups stay in memory, and large ones go to disk.
+/// Small groups stay in memory, and large ones spill to disk.
 ///
 /// Memory: ``bufferBytes``, plus the largest value and one block while reading from disk. Every byte is copied a
 /// bounded number of times, however long a value is.

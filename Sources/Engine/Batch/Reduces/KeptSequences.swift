@@ -1,9 +1,9 @@
 internal import ConnectorKit
 internal import FluentSyntax
 
-/// Storage for lists that a reduce function creates for one key and that exceed its memory limit.
+/// Overflow storage for lists that a reduce function builds for one key and that exceed its memory limit.
 ///
-/// Each list is written to a spool so that it can be read again.
+/// Each list is written to a ``GroupSpool``, from which it can be read repeatedly.
 struct KeptSequences: ~Copyable {
     private var spools: [GroupSpool] = []
     private var encoding = ByteBuffer()

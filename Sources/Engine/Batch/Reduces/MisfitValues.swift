@@ -2,7 +2,7 @@
 ///
 /// The record is reported if the aggregation fails.
 package struct MisfitRecord: Sendable {
-    /// The location that identifies the key's group.
+    /// A location that identifies the key under which the value was emitted.
     package let group: RecordPlace
 
     /// The value in human-readable form.
@@ -15,8 +15,8 @@ package struct MisfitRecord: Sendable {
 
 /// A tracker that finds the records which emitted non-numeric values to a numeric aggregate.
 ///
-/// Pairs are aggregated in batches, after their records have been processed. The only cost per record is to store the
-/// index of its first pair. Pairs are examined only if some value is not an integer.
+/// Pairs are aggregated in batches, after their records have been processed. The only per-record cost is storing the
+/// index of the record's first pair. Pairs are examined only if some value is not an integer.
 @safe
 struct MisfitValues: ~Copyable {
     struct Misfit {
@@ -29,7 +29,7 @@ struct MisfitValues: ~Copyable {
     let isWanted: Bool
     private(set) var found: [Misfit] = []
 
-    /// The input offsets of records, indexed by the position of each record's first pair.
+    /// The input offset of each record, indexed by the buffer position of the record's first pair.
     ///
     /// An entry is ``unset`` if no record starts at that position, or ``unknown`` if the subsequent pairs cannot be
     /// attributed to a record.
@@ -44,9 +44,9 @@ struct MisfitValues: ~Copyable {
     /// The maximum number of pairs that can be buffered when a record starts.
     private static let indexLimit = 128
 
-    /// The maximum number of values to record.
+    /// The maximum number of non-numeric values to record.
     ///
-    /// The limit is needed because a job that deliberately compares strings emits many more.
+    /// Without a limit, a job that deliberately aggregates strings would record far too many.
     private static let inspectionLimit = 1_024
     private static let shownBytes = 80
 

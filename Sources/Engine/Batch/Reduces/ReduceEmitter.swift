@@ -5,7 +5,7 @@ internal import WireFormat
 
 /// The calling convention of the reduce function.
 enum ReduceCall {
-    /// The reduce is just `(emit key AGGREGATE)`, so the lambda need not run.
+    /// The reduce function is just `(emit key AGGREGATE)`, so it does not need to be called.
     case passThrough(AggregateCall)
     /// The function is called with the key and the results of the aggregates.
     case aggregates([AggregateCall], FunctionIndex)
@@ -46,7 +46,7 @@ struct ReduceEmitter: ~Copyable {
 
     mutating func stop(when isCancelled: @escaping @Sendable () -> Bool) { self.machine.stop(when: isCancelled) }
 
-    /// The first groups that were skipped.
+    /// The first groups that the error policy skipped, as examples for the summary.
     var rejectedExamples: [RejectedRecord] { self.examples.records }
 
     var deadLetterParts: [SinkPart] { self.deadLetters?.parts ?? [] }
@@ -141,7 +141,8 @@ struct ReduceEmitter: ~Copyable {
         columns: borrowing Aggregation
     ) throws(ValueDecodingError) -> AggregateState {
         if cursor.form == .integers { return columns.state(of: cursor.keyed, form: .integers) }
-        // Copy the bytes, because the block is reused before the state is, and the state's text points into them.
+        // Copy the bytes, because the state's strings point into them and the block is reused while the state is still
+        // needed.
         let bytes = cursor.valueBytes
         guard let copy = unsafe self.machine.workspace.arena.allocate(bytes.count) else { throw .outOfMemory }
         unsafe copy.copyMemory(from: bytes.start, byteCount: bytes.count)
@@ -184,7 +185,8 @@ struct ReduceEmitter: ~Copyable {
         } catch {
             if let failure = self.machine.host.failure { throw failure }
             if error.code == .cancelled { throw .cancelled }
-            // Only a dead letter reports the count, and computing it may require reading all remaining values.
+            // The value count is only needed for a dead letter, and computing it may require reading all remaining
+            // values.
             let count = self.deadLetters == nil ? 0 : try self.machine.host.countValues()
             return try self.reject(key, error, valueCount: count)
         }

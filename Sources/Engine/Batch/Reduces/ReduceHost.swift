@@ -11,7 +11,7 @@ struct ReduceHost: ~Copyable, RecordHost {
     private(set) var merger = RunMerger()
     private var spool: GroupSpool?
 
-    /// The number of merged values of the current group that have been consumed.
+    /// The number of the current key's values that have been consumed from the merge.
     private var passedCount: Int64 = 0
     private let store: any SpillStore
     var sequences: KeptSequences
@@ -29,7 +29,7 @@ struct ReduceHost: ~Copyable, RecordHost {
 
     /// The underlying error from a failed `emit` or value read.
     ///
-    /// The lambda sees only a generic error.
+    /// The user's function sees only a generic error.
     var failure: EngineError?
 
     /// Creates a host that spills distinct keys once they take more than `distinctBytesLimit` bytes.
@@ -175,13 +175,13 @@ struct ReduceHost: ~Copyable, RecordHost {
         return EvaluationError(.host(message: message), at: SourceRange(start: 0, end: 0))
     }
 
-    /// Starts a group that is in memory.
+    /// Starts reducing a group whose values are in memory.
     mutating func begin(_ values: ValueChain) {
         self.values = .chain(first: values, next: values)
         self.sequences.removeAll()
     }
 
-    /// Starts the merger's current group.
+    /// Starts reducing the group at the merger's current position.
     mutating func beginMerged(_ key: OwnedKey) {
         self.values = .merged(key)
         self.sequences.removeAll()
@@ -239,7 +239,7 @@ enum GroupValues {
     case chain(first: ValueChain, next: ValueChain)
     /// The merger's current rows.
     case merged(OwnedKey)
-    /// The merged rows, read again from the spool.
+    /// Rows that were already merged and are being replayed from the spool.
     case replayed
 }
 

@@ -29,7 +29,7 @@ package struct ReduceStage: ~Copyable {
         self.isSorted = isSorted
     }
 
-    /// Makes long-running lambdas fail when the job is cancelled.
+    /// Makes long-running user functions abort when the job is cancelled.
     package mutating func stop(when isCancelled: @escaping @Sendable () -> Bool) {
         self.emitter.stop(when: isCancelled)
     }

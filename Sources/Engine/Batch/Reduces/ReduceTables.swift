@@ -59,7 +59,8 @@ struct ReduceTables: ~Copyable {
         let isGrouping = self.kind == .groups
         let bytes = isGrouping ? self.groups.bytes : self.aggregation.bytes
         let keyCount = isGrouping ? self.groups.keyCount : self.aggregation.keyCount
-        // While a table grows, the old and new tables coexist briefly. That excess, half a table, may exceed the limit.
+        // During a resize, the old and new tables briefly coexist. This extra memory, half a table, is allowed to
+        // exceed the limit.
         let mustSpill =
             bytes + keyCount * RowOrder.bytesPerRow > self.bytesLimit
             || (isGrouping
@@ -90,7 +91,8 @@ struct ReduceTables: ~Copyable {
         }
     }
 
-    /// Spills the remaining rows if anything was spilled before, because all rows must then be read in sorted order.
+    /// Spills the remaining rows if any rows have already been spilled, because all rows must then be read in sorted
+    /// order.
     mutating func finish() throws(EngineError) {
         guard !self.runs.isEmpty else { return }
         let keyCount = self.kind == .groups ? self.groups.keyCount : self.aggregation.keyCount
@@ -206,7 +208,7 @@ struct ReduceTables: ~Copyable {
         }
     }
 
-    /// Limits the number of runs by merging ``fanIn`` runs of a level into one of the next.
+    /// Limits the number of runs by merging every ``fanIn`` runs at one level into a single run at the next level.
     ///
     /// Fewer runs are merged if their large rows would not fit in memory together.
     private mutating func mergeLevels() throws(SpillError) {
@@ -228,8 +230,8 @@ struct ReduceTables: ~Copyable {
 
     private func merged(_ runs: [SortedRun], level: Int) throws(SpillError) -> SortedRun {
         var merger = try RunMerger(runs, routing: self.routing)
-        // Runs differ in form only if values of another type appeared partway. In that case all are converted to
-        // states.
+        // Runs have different row formats only if a value of another type appeared partway through. In that case, all
+        // runs are converted to full aggregate states.
         let isUniform = runs.allSatisfy { $0.form == runs[0].form }
         let form = isUniform ? runs[0].form : .states
         var writer = try SortedRunWriter(store: self.store, form: form, level: level)

@@ -6,9 +6,9 @@ struct RowOrder: ~Copyable {
     private struct Entry: BitwiseCopyable {
         /// The result of ``KeyOrder/prefix(of:)``.
         let prefix: UInt64
-        /// The address of the slot's words.
+        /// The address of the row's hash table slot.
         ///
-        /// The lowest bit is set for a table of long keys.
+        /// The lowest bit is set if the slot is in the table of long keys.
         let address: UInt
     }
 

@@ -1,7 +1,7 @@
 /// The partial aggregate of one key, which can be merged with the states of other subtasks in any order.
 ///
-/// One state serves every kind of aggregate. Integers are summed in 128 bits and floats in double-double, so that the
-/// merge order does not affect the printed digits.
+/// The same state supports every kind of aggregate. Integers are summed in 128 bits and floats in double-double
+/// arithmetic, so that the merge order does not affect the printed digits.
 ///
 /// Source: Dekker, "A floating-point technique for extending the available precision", 1971, for the float sum.
 ///
@@ -55,7 +55,7 @@ package struct AggregateState: BitwiseCopyable, Sendable {
         }
     }
 
-    /// Adds a value, whose text must outlive the state.
+    /// Adds a value, whose string storage must outlive the state.
     ///
     /// The minimum and maximum are tracked only if `keepsExtremes` is set.
     @inline(__always)
@@ -123,7 +123,7 @@ package struct AggregateState: BitwiseCopyable, Sendable {
         if other.maximum.tag != .nil { self.addExtremum(other.maximum) }
     }
 
-    /// Adds a double-double without losing the rounding error of either part.
+    /// Adds a double-double number without losing the rounding error of either part.
     private mutating func addFloat(high: Double, low: Double) {
         let sum = self.floatHigh + high
         let virtual = sum - self.floatHigh
@@ -187,7 +187,7 @@ package struct AggregateState: BitwiseCopyable, Sendable {
 /// The result of an aggregate over the values of a key.
 package enum AggregateResult {
     case value(Value)
-    /// A sum wider than 64 bits, which is allowed because one of its terms was that wide.
+    /// A sum that needs more than 64 bits, which is allowed because at least one input was also wider than 64 bits.
     case long(Int128)
     /// The sum does not fit in 64 bits.
     case overflow
@@ -205,7 +205,7 @@ extension AggregateState {
         return self.hasLongs ? .long(self.integerSum) : .overflow
     }
 
-    /// Returns the mean as a float, or the value nil if there are no values.
+    /// Returns the mean as a float, or the language's nil value if there are no values.
     package func mean() -> AggregateResult {
         if let wrong = self.wrongType { return wrong }
         guard self.count > 0 else { return .value(.nil) }
@@ -226,7 +226,8 @@ extension AggregateState {
 
     private var wrongType: AggregateResult? {
         guard self.oddTags != 0 else { return nil }
-        // Report the wrong type with the highest tag, so that the message does not depend on the order of the values.
+        // If several types are invalid, report the one with the highest tag, so that the message does not depend on
+        // input order.
         let highest = UInt8(31 - self.oddTags.leadingZeroBitCount)
         guard let tag = Value.Tag(rawValue: highest) else { return nil }
         return .wrongType(expected: "a number", found: tag)
@@ -298,7 +299,7 @@ extension AggregateState {
         (1 << (UInt32(Value.Tag.handle.rawValue) + 1) - 1)
         & ~(1 << UInt32(Value.Tag.integer.rawValue) | 1 << UInt32(Value.Tag.float.rawValue))
 
-    /// Decodes a state, whose text is borrowed from `bytes`.
+    /// Decodes a state whose strings point into `bytes`.
     ///
     /// Throws if the bytes are not exactly one encoded state, or if no sequence of values could produce that state.
     package init(decoding bytes: Bytes, in arena: inout Arena) throws(ValueDecodingError) {
@@ -375,9 +376,9 @@ extension AggregateState {
 }
 
 extension AggregateState {
-    /// The text of the minimum, if it is a string or a long integer.
+    /// The out-of-line bytes of the minimum, if it is a string or a long integer.
     ///
-    /// It is stored outside the state and must be copied when the state moves.
+    /// They are stored outside the state, and must be copied when the state moves.
     var minimumText: Bytes? { self.minimum.isStringOrLongInteger ? self.minimum.text : nil }
     var maximumText: Bytes? { self.maximum.isStringOrLongInteger ? self.maximum.text : nil }
 

@@ -10,7 +10,7 @@ package import WireFormat
 package struct Aggregation: ~Copyable {
     /// Returns the columns that the given aggregates need.
     ///
-    /// A count column comes first if there is a minimum or maximum.
+    /// If they include a minimum or maximum, the first column is a count.
     package static func columns(for kinds: [AggregateKind]) -> [IntegerColumn] {
         var columns: [IntegerColumn] = []
         func need(_ column: IntegerColumn) {
@@ -92,7 +92,7 @@ package struct Aggregation: ~Copyable {
         }
     }
 
-    /// Adds pairs to full states in three passes, so that the cache misses for slots and states overlap.
+    /// Adds pairs to full aggregate states in three passes, so that the cache misses for slots and states overlap.
     private mutating func addStates(_ pairs: borrowing PairBuffer, _ range: Range<Int>) {
         unsafe withUnsafeTemporaryAllocation(of: UnsafeMutableRawPointer.self, capacity: range.count) { states in
             for index in range { unsafe self.states.short.prefetch(pairs.keys[index].hash) }
@@ -128,7 +128,7 @@ package struct Aggregation: ~Copyable {
         return range.upperBound
     }
 
-    /// Adds `delta` to the count or sum of each slice in the column.
+    /// Adds `delta` to the count or sum for each key in the column.
     mutating func add(_ column: TextSlices, delta: Int64) {
         var taken = 0
         if self.form == .integers {
@@ -254,9 +254,9 @@ package struct Aggregation: ~Copyable {
 }
 
 extension PairBuffer {
-    /// Returns a value in the form that an aggregate accepts.
+    /// Converts a buffered value into aggregate input.
     ///
-    /// Text is borrowed from the buffer, and a collection keeps only its type.
+    /// A string points into the buffer, and a collection is reduced to its type tag.
     func inlineText(_ value: Value) -> Value {
         guard value.isStringOrLongInteger else { return value }
         let encoding = self.encoding(of: value)

@@ -13,7 +13,7 @@ struct CombinerFunction: ~Copyable {
         self.range = program.functions[function.rawValue].lambda?.range ?? SourceRange(start: 0, end: 0)
     }
 
-    /// Calls the function with a sequence of these values.
+    /// Calls the function with the given values as a sequence.
     ///
     /// - Parameter values: The values of one key.
     /// - Returns: The encoded result, which is valid until the next call.
@@ -41,7 +41,7 @@ struct CombinerFunction: ~Copyable {
     }
 }
 
-/// The machine host of a combiner, which provides only the values of the key.
+/// The interpreter host for a combiner function, which provides access only to the current key's values.
 private struct CombinerHost: MachineHost {
     var first = ValueChain(address: 0)
     var next = ValueChain(address: 0)

@@ -109,7 +109,7 @@ enum CombinableType: Hashable {
 }
 
 extension Value {
-    /// Decodes a number or a string, borrowing its text from `bytes`.
+    /// Decodes a number or a string, without copying a string's contents out of `bytes`.
     ///
     /// Returns nil for any other value.
     init?(simple bytes: Bytes) {

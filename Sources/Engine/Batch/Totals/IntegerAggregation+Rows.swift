@@ -33,7 +33,7 @@ extension IntegerAggregation {
 
     /// Merges values into a row.
     ///
-    /// A minimum or maximum column is preceded by a count, which is 0 until the first value.
+    /// A minimum or maximum column is preceded by a count column, which is 0 until the first value is added.
     @inline(__always)
     private func merge(
         count: Int64,

@@ -10,7 +10,7 @@ package enum IntegerColumn: UInt8, Hashable, Sendable {
 
 /// A table that aggregates integers by key in 64-bit columns.
 ///
-/// Most jobs need only this form, which runs at memory speed.
+/// Most jobs need only this representation, whose speed is limited by memory access.
 ///
 /// A non-integer value or a sum that overflows 64 bits is rejected without changing the table, and the owner then
 /// switches to a ``StateAggregation``.
@@ -21,7 +21,7 @@ package struct IntegerAggregation: ~Copyable {
     var long: KeyTable
     var longKeys = ByteStore()
 
-    /// The number of rows by which prefetching runs ahead of insertion.
+    /// The prefetch distance, in rows ahead of the row being inserted.
     ///
     /// It is a power of two.
     private static let prefetchDistance = 32

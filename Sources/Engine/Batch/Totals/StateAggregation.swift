@@ -24,7 +24,7 @@ struct StateAggregation: ~Copyable {
 
     /// Adds a value.
     ///
-    /// Its text is copied if the state retains it.
+    /// A string is copied if the state needs to retain it.
     mutating func add(_ value: Value, to key: KeyWords, longKey: UnsafeRawPointer?) {
         unsafe self.add(value, to: self.state(of: key, longKey: longKey))
     }
@@ -64,7 +64,7 @@ struct StateAggregation: ~Copyable {
             ? unsafe address.load(as: AggregateState.self) : unsafe AggregateState(totalsAt: address)
     }
 
-    /// Copies text into the store, unless it is already held there.
+    /// Copies a string into the table's byte storage, unless it is already stored there.
     private mutating func kept(_ text: Bytes?, unless held: Bytes?) -> Bytes? {
         guard let text else { return nil }
         if let held, unsafe held.start == text.start { return nil }

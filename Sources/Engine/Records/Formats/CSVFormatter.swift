@@ -3,8 +3,8 @@ internal import JobPlan
 
 /// A formatter that writes pairs and records as lines of delimited fields.
 ///
-/// If the dialect has a header, each part starts with the column names. The first record determines the number of
-/// columns and, if it is a map, their names. With a header, lines end in a newline, as in other tools that write
+/// If the dialect has a header, each output part starts with the column names. The first record determines the number
+/// of columns and, if it is a map, their names. With a header, lines end in a newline, as in other tools that write
 /// headers. Without one, they end in CRLF, as RFC 4180 specifies.
 struct CSVFormatter {
     private let dialect: CSVDialect
@@ -60,7 +60,7 @@ struct CSVFormatter {
         try self.endRow(value, to: &buffer)
     }
 
-    /// Appends a field for each element of a list or value of a map.
+    /// Appends one field for each list element or map value.
     mutating func append(record: Value, to buffer: inout ByteBuffer) throws(ValueWalkError) {
         var start = buffer.count
         guard self.dialect.hasHeader else {
@@ -96,8 +96,8 @@ struct CSVFormatter {
 
     /// Returns whether a list key is expanded into one column per element.
     ///
-    /// That is the case if the program's column names allow for it, or if the program emits the key as a list literal
-    /// of the same length.
+    /// If column names are declared, it is expanded unless they leave exactly one column for the key. Otherwise it is
+    /// expanded if the program emits the key as a list literal of the same length.
     private func shouldSpread(_ key: Value, before value: Value) -> Bool {
         guard key.has(.list) else { return false }
         if let names = self.dialect.names { return key.count > 1 && names.count != 1 + Self.fieldCount(of: value) }

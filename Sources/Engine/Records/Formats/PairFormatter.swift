@@ -105,7 +105,7 @@ package struct PairFormatter: ~Copyable {
 
     /// Appends a value without a key.
     ///
-    /// A string is written unchanged. In CSV, each element of a list or value of a map is a field.
+    /// A string is written unchanged. In CSV, each list element or map value becomes a field.
     mutating func append(record: Value) throws(ValueWalkError) {
         switch self.format {
         case .text:

@@ -13,7 +13,7 @@ package enum StoredRecord {
     ///
     /// Returns the length of the key.
     ///
-    /// A record without a key may supply one in its `:key` field.
+    /// If there is no explicit key, the record's `:key` field is used if present.
     static func append(key: Value, value: Value, to buffer: inout ByteBuffer) throws(ValueWalkError) -> Int {
         let start = buffer.count
         let key = key.has(.nil) ? self.keyField(of: value) : key

@@ -15,9 +15,7 @@ struct StreamFormatter: ~Copyable {
     /// The kind of data that the stream emits.
     enum Content {
         case pairs
-        /// Self-contained maps.
-        ///
-        /// The key is used only for routing.
+        /// Self-contained map records, whose key is used only for routing.
         case groups
         /// Arbitrary values without keys.
         case records

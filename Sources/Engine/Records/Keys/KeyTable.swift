@@ -30,7 +30,7 @@ package struct KeyTable: ~Copyable {
 
     /// Creates an empty table.
     ///
-    /// Set `isDense` if allocating memory costs more than longer probes, as in a short-lived table.
+    /// Set `isDense` to trade longer probe sequences for less memory allocation, as suits a short-lived table.
     package init(
         payloadWordCount: Int,
         hasAddress: Bool,
@@ -41,7 +41,7 @@ package struct KeyTable: ~Copyable {
         self.payloadOffset = hasAddress ? 24 : 16
         self.slotBytes = self.payloadOffset + 8 * payloadWordCount
         self.mask = UInt64(slotCount - 1)
-        // With wide slots, free slots cost more than slightly longer probes.
+        // With wide slots, the memory wasted on free slots outweighs the cost of slightly longer probe sequences.
         self.fullEighths = isDense ? Self.denseEighths : self.slotBytes > 64 ? 5 : 4
         self.growthCount = Self.growthCount(slotCount, fullEighths: self.fullEighths)
         unsafe self.slots = Self.allocate(slotCount * self.slotBytes)
@@ -127,10 +127,12 @@ package struct KeyTable: ~Copyable {
         return unsafe words + 2
     }
 
-    /// Finds or inserts a long key, comparing its words and then its bytes, and returns the words of its slot.
+    /// Finds or inserts a long key, and returns a pointer to its slot.
     ///
-    /// The third word is the address of the key's bytes. It is 0 if the key is new, and the caller must then store an
-    /// address.
+    /// The key's inline words are compared before its bytes.
+    ///
+    /// The slot's third word is the address of the key's bytes. It is 0 if the key is new, and the caller must then
+    /// store an address.
     package mutating func longSlot(
         of key: KeyWords,
         bytes: UnsafeRawPointer,
@@ -159,10 +161,10 @@ package struct KeyTable: ~Copyable {
         }
     }
 
-    /// The length of a run of occupied slots that does not occur by chance.
+    /// The number of consecutive occupied slots that indicates clustering, because it is too long to occur by chance.
     private static let runLengthLimit: UInt64 = 1_024
 
-    /// Doubles the table if the region in which `hash` belongs is overfull.
+    /// Doubles the table if the slots around `hash` are heavily clustered.
     ///
     /// Keys that arrive in the slot order of another table overfill one region long before the whole table is full, and
     /// inserting them would take quadratic time.
@@ -193,7 +195,7 @@ package struct KeyTable: ~Copyable {
         return true
     }
 
-    /// Calls `body` with the words of each slot that is in use, in table order.
+    /// Calls `body` with a pointer to each occupied slot, in table order.
     @inline(__always)
     package func forEachSlot<Failure: Error>(
         _ body: (UnsafeMutablePointer<UInt64>) throws(Failure) -> Void
@@ -252,8 +254,8 @@ package struct KeyTable: ~Copyable {
 
     private static func allocate(_ bytes: Int) -> UnsafeMutableRawPointer {
         guard let memory = unsafe weir_table_allocate(bytes) else {
-            // The job's memory limit is far below the point at which the system refuses memory, so there is no way to
-            // recover.
+            // The job's memory limit should be reached long before allocation fails, so a failure here is
+            // unrecoverable.
             fatalError("cannot allocate a table of \(bytes) bytes: the system is out of memory")
         }
         return unsafe memory

@@ -5,9 +5,9 @@ package struct KeyedRow {
     /// The bytes of the key, if it is long.
     package let longKey: UnsafeRawPointer?
     package let payload: UnsafeRawPointer
-    /// The address of a short key's two words, if they are in a table.
+    /// The address of a short key's two inline words, if the key is stored in a hash table.
     ///
-    /// It allows the bytes to be read without copying.
+    /// This allows the key's bytes to be read without copying.
     private let words: UnsafeRawPointer?
 
     init(
@@ -77,7 +77,8 @@ package enum KeyOrder {
     @inline(__always)
     static func compareShortText(_ left: KeyWords, _ right: KeyWords) -> Int {
         if left.a != right.a { return left.a.byteSwapped < right.a.byteSwapped ? -1 : 1 }
-        // The top byte, which becomes the lowest, holds the length. It distinguishes padding from a real zero byte.
+        // The top byte, which is least significant after the byte swap, holds the length. It distinguishes padding from
+        // a real zero byte.
         if left.b != right.b { return left.b.byteSwapped < right.b.byteSwapped ? -1 : 1 }
         return 0
     }

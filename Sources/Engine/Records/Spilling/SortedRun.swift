@@ -277,7 +277,7 @@ package final class RunCursor {
 }
 
 extension KeyWords {
-    /// Returns whether these words, followed by `keyBytes` bytes, form a valid key.
+    /// Returns whether these inline key words are consistent with `keyBytes` bytes of out-of-line key data.
     ///
     /// The input may be untrusted.
     func isPossible(keyBytes: Int) -> Bool {
@@ -299,7 +299,7 @@ extension KeyedRow {
 
 /// A reader that merges several runs into one sorted sequence.
 package struct RunMerger: ~Copyable {
-    /// A cursor, with the cached fields that decide most comparisons.
+    /// A run cursor, together with cached sort fields that resolve most comparisons.
     private struct Entry {
         let partition: Int
         let prefix: UInt64

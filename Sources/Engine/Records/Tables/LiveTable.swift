@@ -16,7 +16,7 @@ package final class ChangeCounter: Sendable {
 ///
 /// It is backed by a distributed map.
 package protocol LiveTable: Sendable {
-    /// A counter that is incremented after the results of ``value(of:)`` may have changed.
+    /// A counter that is incremented whenever the results of ``value(of:)`` may have changed.
     var changes: ChangeCounter { get }
 
     /// Returns the encoded value for an encoded key.

@@ -4,7 +4,8 @@ extension LookupTable {
     /// If there is no exact match, numbers and numeric strings match each other: "7" finds 7, and 7 finds "7".
     ///
     /// This is needed because CSV fields are strings, whereas IDs in JSON are usually numbers. A numeric string matches
-    /// the number however it is formatted, but two strings must match exactly. `buffer` is scratch space for the key.
+    /// the number regardless of its formatting, but two strings must match exactly. `buffer` is scratch space for the
+    /// key.
     func record(of key: Value, encodedIn buffer: inout ByteBuffer) throws(ValueWalkError) -> Bytes? {
         buffer.removeAll()
         try ValueCodec.encodeKey(key, into: &buffer)

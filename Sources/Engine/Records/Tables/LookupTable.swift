@@ -2,7 +2,7 @@ internal import JobPlan
 
 /// A table of records by key, which is built once and then read by all subtasks of a process.
 ///
-/// An entry consists of the lengths of its key and record in 4 bytes each, followed by both as encoded by
+/// An entry consists of a 4-byte key length, a 4-byte record length, and then the key and record as encoded by
 /// ``ValueCodec``. An entry with an empty record marks a removed key. A slot holds the entry's position plus one in its
 /// upper bits, and 16 bits of the key's hash in its lower bits. A free slot is 0.
 // SAFETY: nothing changes after `init`.
@@ -42,8 +42,9 @@ package final class LookupTable: @unchecked Sendable {
         return record.count == 0 ? nil : record
     }
 
-    /// Returns the record whose string key represents the given encoded number in a non-canonical form, such as `07`
-    /// for 7.
+    /// Returns the record whose key is a non-canonical string form of the given number, such as `07` for 7.
+    ///
+    /// `key` is the encoded number.
     func record(ofSpelledNumber key: Bytes) -> Bytes? {
         self.spelledNumbers.position(of: key, in: self.entries.bytes).map {
             LookupEntry(self.entries.bytes, at: $0).record

@@ -36,7 +36,7 @@ package struct LookupTableBuilder: ~Copyable {
     private var slots: [UInt64] = Array(repeating: 0, count: 1_024)
     private var used = 0
 
-    /// The number of keys that have a record.
+    /// The number of live records.
     ///
     /// `deadBytes` is the size of the entries that have been superseded.
     private var recordCount = 0
@@ -162,7 +162,8 @@ package struct LookupTableBuilder: ~Copyable {
         if known == nil { self.used += 1 }
         if self.used * 2 > self.slots.count { self.grow() }
         Self.set(self.keyBytes.bytes, to: position, in: &self.slots, replacing: known)
-        // Compact only if more than half of the bytes are dead, which bounds the copying per byte added.
+        // Compact only if more than half of the bytes belong to superseded entries, which keeps the amortised cost of
+        // copying bounded.
         if self.byteCount > self.bytesLimit, self.deadBytes > self.entries.count / 2 { self.compact() }
         guard self.byteCount <= self.bytesLimit else { throw .tooLarge(bytesLimit: self.bytesLimit) }
     }

@@ -1,7 +1,7 @@
 internal import ConnectorKit
 internal import JobPlan
 
-/// The key and headers of a source message, which accompany its records to a sink that preserves them.
+/// The key and headers of a source message, which travel with the message's records if the sink preserves them.
 ///
 /// | bytes | field                                     |
 /// | ----: | ----------------------------------------- |
@@ -38,7 +38,7 @@ struct MessageMetadata {
         ///
         /// The result is valid until the next call. The headers are omitted if `reader` is nil.
         mutating func encode(_ message: StreamMessage, of reader: (any HeaderListingReader)?) -> Bytes? {
-            // The key of a change in the store is in the engine's own encoding.
+            // For a change event from the store, the key is in Weir's internal encoding.
             guard !message.isEncodedValue else { return nil }
             if let reader {
                 self.headers.removeAll(keepingCapacity: true)
@@ -122,7 +122,7 @@ struct MessageFormatter: ~Copyable {
 }
 
 extension MessageOptions {
-    /// Returns whether a source header is kept.
+    /// Returns whether a header from the source message is copied to the output.
     ///
     /// A header that the sink writes itself replaces source headers of the same name.
     fileprivate func keepsHeader(_ name: UnsafeRawBufferPointer) -> Bool {

@@ -26,7 +26,9 @@ package final class RecordContext {
     private var key = ByteBuffer()
     private var metadata = MessageMetadata.Encoder()
 
-    /// The reader of the current messages, if a side output keeps their headers.
+    /// The reader that provides the current messages' headers.
+    ///
+    /// It is set only if a side output preserves headers.
     var headerReader: (any HeaderListingReader)?
 
     init(tables: [LookupTable], sides: [SideStream] = []) {
@@ -149,7 +151,7 @@ package final class RecordContext {
         }
         guard let record = found else { return unsafe arguments.count > 2 ? arguments[2] : .nil }
         do {
-            // The text can be borrowed, because the table outlives every function that uses it.
+            // Strings can point into the table, because it outlives every function that uses it.
             return try ValueCodec.decode(record, in: &arena, text: .borrowed)
         } catch {
             throw EvaluationError(.memoryLimit(bytes: Int64(arena.limitBytes)), at: range)
@@ -250,7 +252,7 @@ final class SideStream {
     }
 }
 
-/// The origin of a split's records, which record functions can query.
+/// Information about where a split's records come from, which record functions can query.
 package struct SplitOrigin: Hashable, Sendable {
     /// The name that the program gives the source, or nil if it has none.
     let sourceName: String?
@@ -271,7 +273,7 @@ package struct SplitOrigin: Hashable, Sendable {
     }
 }
 
-/// The topic and partition from which a split's messages come.
+/// The topic and partition that a split reads.
 package struct MessageOrigin: Hashable, Sendable {
     let topic: String
     let partition: Int64

@@ -24,7 +24,7 @@ struct SpelledNumbers: Sendable {
         for position in positions { self.insert(position, entries) }
     }
 
-    /// Returns the position of the entry that matches a number's encoded key.
+    /// Returns the position of the entry whose key has the same numeric value as the given encoded number.
     func position(of key: Bytes, in entries: Bytes) -> Int? {
         guard !self.slots.isEmpty, case .entry(let position) = self.find(key, in: entries) else { return nil }
         return self.ambiguous.contains(position) ? nil : position
@@ -102,7 +102,7 @@ extension Bytes {
 }
 
 extension Value {
-    /// Returns whether `text` is this integer exactly as Weir prints it.
+    /// Returns whether `text` is the canonical decimal form of this integer.
     fileprivate func isWritten(as text: Bytes) -> Bool {
         if self.has(.longInteger) { return Bytes.areEqual(self.text, text) }
         guard self.has(.integer) else { return false }

@@ -1,7 +1,8 @@
 internal import ConnectorKit
 internal import JobPlan
 
-/// The per-record context that a source subtask maintains for functions that query it.
+/// The context of the current record in a source subtask, such as its origin and message metadata, which record
+/// functions can query.
 struct StageContext: ~Copyable {
     private let record: RecordContext
 
@@ -10,19 +11,19 @@ struct StageContext: ~Copyable {
     /// If none does, nothing is recorded per record.
     private let areUsed: Bool
 
-    /// The subtask's split numbers, indexed by the split index in a message.
+    /// A mapping from the reader's split index, which each message carries, to the subtask's split number.
     private var numbers: [Int] = []
     private var reader: (any StreamReader)?
     private var origins: [SplitOrigin?] = []
 
-    /// Whether any split has fields derived from its folder names.
+    /// Whether any split has fields derived from its directory names.
     ///
     /// `place` is the location of the split that was last queried.
     private var hasFields = false
     private var placeSplit = -1
     private(set) var place: SplitPlace?
 
-    /// Whether records carry the metadata of their messages to the stream's output, and whether that includes headers.
+    /// Whether source message metadata is propagated to the stream's output, and whether it includes headers.
     let carriesMetadata: Bool
     private let carriesHeaders: Bool
     private var headerReader: (any HeaderListingReader)?
@@ -42,8 +43,8 @@ struct StageContext: ~Copyable {
         if origin?.place?.fieldNames.isEmpty == false { self.hasFields = true }
     }
 
-    /// Switches to the given split, and returns whether its folder-derived fields differ from those of the previous
-    /// split.
+    /// Switches to the given split, and returns whether the fields derived from its path differ from the previous
+    /// split's.
     @inline(__always)
     mutating func changesFields(at split: Int) -> Bool {
         guard self.hasFields, split != self.placeSplit else { return false }
@@ -69,7 +70,9 @@ struct StageContext: ~Copyable {
         }
     }
 
-    /// Returns the ``MessageMetadata`` of a message of the current block, valid until the next call.
+    /// Returns the ``MessageMetadata`` for a message in the current block.
+    ///
+    /// The result is valid until the next call.
     mutating func metadata(of message: StreamMessage) -> Bytes? { self.encoder.encode(message, of: self.headerReader) }
 
     /// Starts processing a message and returns the number of its split.

@@ -2,8 +2,9 @@ package import FluentSyntax
 
 /// An equality test for results that may have been computed in different orders.
 ///
-/// Numbers are compared by value, and floats to nine digits of the largest number involved. A different order of
-/// addition rounds differently, and a sum that nearly cancels out keeps the rounding error of its terms.
+/// Numbers are compared by value, and floats must agree to nine significant digits, relative to the largest number
+/// involved. A different order of addition rounds differently, and a sum that nearly cancels out keeps the rounding
+/// error of its terms.
 package struct ApproximateEquality: Sendable {
     private let tolerance: Double
 

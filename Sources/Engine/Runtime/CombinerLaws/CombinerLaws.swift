@@ -2,15 +2,16 @@ internal import CoreTypes
 package import FluentSyntax
 package import JobPlan
 
-/// A law that a combiner must obey, because it may run any number of times, including zero, and on its own results.
+/// An algebraic law that a combiner must obey, because it may run any number of times, including zero, and on its own
+/// results.
 package enum CombinerLaw: String, CaseIterable, Hashable, Sendable {
     /// The combiner succeeds whenever the reduce function does.
     case total
     /// The result does not depend on the order of the values.
     case order
-    /// Combining two parts and then their results equals combining all values together.
+    /// Combining two subsets separately and then combining the results is the same as combining all values at once.
     case parts
-    /// Combining a single result again does not change it.
+    /// Combining a single result again leaves it unchanged.
     case again
     /// A combined value may be mixed with values that were not combined.
     case mixed
@@ -22,18 +23,18 @@ package enum CombinerLaw: String, CaseIterable, Hashable, Sendable {
 package struct CombinerCounterexample: Hashable, Sendable {
     package let law: CombinerLaw
 
-    /// The values that were combined, in two parts.
+    /// The test values, divided into two subsets.
     package let first: [Constant]
     package let second: [Constant]
 
-    /// Whether the second part was also combined.
+    /// Whether the second subset was also combined.
     ///
-    /// If not, its values were mixed with the result of the first part.
+    /// If not, its raw values were mixed with the combined result of the first subset.
     package let combinesSecond: Bool
 
     /// The two results that should have been equal.
     ///
-    /// They are values or, for the reduce, lists of emitted pairs.
+    /// They are values or, when testing the reduce function, lists of emitted pairs.
     ///
     /// `found` is nil if the evaluation failed.
     package let expected: Constant?
@@ -51,7 +52,7 @@ package struct CombinerVerdict: Hashable, Sendable {
     /// The list is empty if the combiner accepts none of the generated values.
     package let shapes: [String]
 
-    /// The guessed value types that the combiner rejects, each with the first error that it caused.
+    /// The candidate value types that the combiner rejected, each with the first error that it raised.
     package let refused: [RefusedShape]
     package let sampleCount: Int
 
@@ -141,7 +142,7 @@ package struct CombinerLaws: ~Copyable {
 
     /// Returns whether the combiner should be tested with values of the given shape.
     ///
-    /// A guessed shape qualifies only if the combiner never fails on it.
+    /// A shape that was guessed rather than inferred is used only if the combiner never fails on it.
     private mutating func takes(_ shape: ValueShape, isGuess: Bool) -> Bool {
         guard isGuess else { return true }
         for _ in 0..<Self.probeCount {
@@ -230,8 +231,8 @@ package struct CombinerLaws: ~Copyable {
         }
     }
 
-    /// Returns whether two values are equal or give the same reduce output, in which case the difference is
-    /// unobservable.
+    /// Returns whether two values are equal or make the reduce function produce the same output, in which case the
+    /// difference is unobservable.
     private mutating func areEquivalent(
         _ left: Constant,
         _ right: Constant,

@@ -6,7 +6,7 @@ struct CombinerTrial: ~Copyable {
     private let combiner: FunctionIndex
     private let reduce: FunctionIndex
 
-    /// The limits for one call, which are low because the values are few and small.
+    /// The resource limits for one call, which are low because the test inputs are small.
     private static let limits = MachineLimits(steps: 1_000_000, memoryBytes: 64 << 20)
 
     init(combiner: Closure, reduce: Closure) throws(CompilationError) {
@@ -65,7 +65,7 @@ private struct TrialHost: MachineHost {
     var position = 0
     var emitted: [Constant] = []
 
-    /// The maximum number of pairs that one call may emit, which is low because the values are few.
+    /// The maximum number of pairs that one call may emit, which is low because the test inputs are small.
     private static let emittedLimit = 100_000
 
     mutating func emit(key: Value, value: Value) throws(EvaluationError) {

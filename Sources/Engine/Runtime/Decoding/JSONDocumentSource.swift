@@ -147,7 +147,7 @@ private final class JSONDocumentReader: SourceReader {
     private let piece = SourceBlock(capacity: 256 << 10)
     private var cutter = JSONElementCutter()
 
-    /// The way the program uses its records, which guides layout detection.
+    /// How the program uses its records, which guides layout detection.
     ///
     /// It is nil once the layout is known.
     private var use: RecordUse?
@@ -156,7 +156,7 @@ private final class JSONDocumentReader: SourceReader {
     /// The partial value that was carried over from the previous chunk, and its offset.
     private var carry = ByteBuffer()
     private var position: Int64 = 0
-    /// The number of bytes of the resource that have been checked for a byte order mark.
+    /// The number of leading bytes that have been checked for a byte order mark.
     private var markCount = 0
     private var isAtEnd = false
 

@@ -2,7 +2,7 @@
 ///
 /// It accepts the same input as ``JSONReader`` and produces the same values. It handles the common cases itself and
 /// delegates the rare ones to that reader. Strings without escapes point into the record, or into a copy in the arena
-/// if too little memory after the record is readable.
+/// if the record is not followed by enough readable padding.
 @safe
 package struct JSONFieldExtractor: ~Copyable {
     /// The marker for a field that the record lacks.
@@ -22,9 +22,10 @@ package struct JSONFieldExtractor: ~Copyable {
 
     /// The requested names, without duplicates.
     private var names: [[UInt8]] = []
-    /// For each field that is requested more than once, its output index and the output index of its first occurrence.
+    /// The fields that are requested more than once, each given as the output index of the duplicate and of the first
+    /// occurrence.
     private var repetitions: [(field: Int, first: Int)] = []
-    /// For each of ``names``, its index in the output.
+    /// The output index for each entry of ``names``.
     private var fieldOfName: [Int] = []
     private let fieldCount: Int
     private var shape = RecordShape()
@@ -48,7 +49,7 @@ package struct JSONFieldExtractor: ~Copyable {
 
     /// Scans the first line of `text`, which must be followed by ``readAhead`` readable bytes.
     ///
-    /// Extraction is faster if it directly follows this call and is passed the result.
+    /// Passing the result to an extraction call that immediately follows makes that call faster.
     @inline(__always)
     package mutating func beginLine(of text: Bytes) -> JSONLine { self.index.readLine(of: text) }
 
@@ -88,7 +89,7 @@ package struct JSONFieldExtractor: ~Copyable {
         return .fields
     }
 
-    /// Reads a plain record that has the same fields as the previous one.
+    /// Reads an escape-free record that has the same fields as the previous one.
     ///
     /// ``beginLine(of:)`` must have just been called for it.
     ///
@@ -199,8 +200,9 @@ extension JSONFieldExtractor {
     /// Returns false for any other record.
     ///
     /// The index supplies the start of each field, and the code only verifies that the previous value ends there. No
-    /// step waits for the end of a value, so the processor can work on several fields in parallel. Each token has two
-    /// quotes and each string has at least two, so if the record has no further quotes, no string contains one.
+    /// step depends on the end of the previous value, so the processor can work on several fields in parallel. Each key
+    /// and each string value accounts for two quotes, so if the record has no additional quotes, no string contains
+    /// one.
     private func readKnown(_ text: Bytes, into values: UnsafeMutablePointer<Value>, arena: inout Arena) -> Bool {
         let count = self.shape.fieldCount
         let last = text.count &- 1
@@ -232,7 +234,7 @@ extension JSONFieldExtractor {
         return quoteCount == self.index.quoteCount
     }
 
-    /// Returns whether only whitespace remains, and if so records the shape of the record.
+    /// Returns whether only whitespace remains, and if so caches the record's key layout.
     @inline(__always)
     private mutating func endScan(_ text: Bytes, _ offset: Int, fieldCount: Int) -> Bool {
         guard Self.isEnd(text, offset) else { return false }
@@ -253,7 +255,7 @@ extension JSONFieldExtractor {
         return closing < text.count && text[closing] == UInt8(ascii: "}") && Self.isEnd(text, closing &+ 1)
     }
 
-    /// The token found between two values, or after the last one.
+    /// The text between two values (comma, key and colon), or the text after the last value.
     private struct FoundToken {
         let offset: Int
         let slot: Int
@@ -268,7 +270,7 @@ extension JSONFieldExtractor {
         guard text[mark] == (index == 0 ? UInt8(ascii: "{") : UInt8(ascii: ",")) else { return nil }
         let quote = JSONScan.skipSpace(text, mark &+ 1, limit: limit)
         guard text[quote] == UInt8(ascii: "\"") else { return nil }
-        // A key with escapes is left to the reader.
+        // Fall back to the full reader for a key that contains escapes.
         let keyEnd = JSONScan.stringStop(text, quote &+ 1, limit: limit)
         guard keyEnd < limit, text[keyEnd] == UInt8(ascii: "\"") else { return nil }
         let colon = JSONScan.skipSpace(text, keyEnd &+ 1, limit: limit)

@@ -4,8 +4,8 @@ internal import CKernels
 ///
 /// All offsets are found in one pass, so locating a field does not require parsing the previous one.
 ///
-/// Only plain text, which has no backslashes or control characters, can be indexed. In such JSON, every quote starts or
-/// ends a string.
+/// Only text without backslashes or control characters can be indexed. In such JSON, every quote starts or ends a
+/// string.
 @safe
 struct JSONFieldIndex: ~Copyable {
     private let positions: UnsafeMutablePointer<UInt32>

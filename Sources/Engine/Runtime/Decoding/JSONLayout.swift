@@ -63,11 +63,11 @@ package enum JSONLayout: Sendable {
         }
     }
 
-    /// Returns whether a value that extends beyond its first line is valid JSON up to the end of `text`.
+    /// Returns whether `text` is valid JSON so far when its first value is read as continuing past the first line.
     ///
     /// If `isWhole` is set and the text ends before the value does, the first line is treated as truncated.
     private static func continuesOnNextLine(_ text: Bytes, isWhole: Bool) -> Bool {
-        // The last line may be cut at any byte, so drop it. No token spans a line break.
+        // The last line may be truncated at any byte, so drop it. No JSON token spans a line break.
         var end = text.count
         while !isWhole, end > 0, text[end - 1] != UInt8(ascii: "\n") { end -= 1 }
         var arena = Arena(limitBytes: 64 * Self.detectionBytes)

@@ -4,7 +4,7 @@ internal import CKernels
 ///
 /// The objects are validated, and each must be on one line.
 package struct JSONMemberIndex {
-    /// A key without its quotes and a value, as offsets in the text.
+    /// An object member, given as the offsets of its key (without quotes) and its value in the text.
     package struct Member {
         package let keyStart: Int32
         package let keyEnd: Int32
@@ -12,7 +12,7 @@ package struct JSONMemberIndex {
         package let valueEnd: Int32
     }
 
-    /// An object, with its offset in the text and the index after its last member.
+    /// An indexed object, given as its offset in the text and the end index of its members.
     package struct Record {
         package let start: Int32
         package let memberEnd: Int32
@@ -21,15 +21,16 @@ package struct JSONMemberIndex {
     package private(set) var members: [Member] = []
     package private(set) var records: [Record] = []
 
-    /// The offset after the indexed objects.
+    /// The offset at which the indexed objects end.
     package private(set) var end = 0
 
-    /// The offset after the line in which indexing failed at ``end``, or nil if it did not fail.
+    /// The end offset of the invalid line that stopped indexing at ``end``, or nil if indexing did not fail.
     package private(set) var invalidLineEnd: Int?
 
     package init() {}
 
-    /// Indexes at most `recordLimit` objects of a text that is followed by ``JSONFieldExtractor/readAhead`` bytes.
+    /// Indexes up to `recordLimit` objects in `text`, which must be followed by ``JSONFieldExtractor/readAhead``
+    /// readable bytes.
     package mutating func build(_ text: Bytes, from start: Int, recordLimit: Int) {
         self.members.removeAll(keepingCapacity: true)
         self.records.removeAll(keepingCapacity: true)

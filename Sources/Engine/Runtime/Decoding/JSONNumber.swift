@@ -9,10 +9,10 @@ enum JSONNumber {
 
     /// The number of decimal digits that a float always represents exactly.
     ///
-    /// They also fit in two 8-byte words.
+    /// That many digits also fit in two 8-byte words.
     private static let exactDigitCount = 15
 
-    /// Returns the value of the number from `start` to `end`, which ``JSONScan`` has accepted.
+    /// Returns the value of the number from `start` to `end`, which ``JSONScan`` has validated.
     ///
     /// A long integer points to its digits in the text.
     @inline(__always)
@@ -27,9 +27,9 @@ enum JSONNumber {
         return self.rare(text, start, end, integerCount: count, limit: limit)
     }
 
-    /// Reads a number that fits in one wide load and has no exponent, as most do.
+    /// Parses a number that has no exponent and fits in one wide load, which is the common case.
     ///
-    /// Returns the offset of its end, or 0 if the text is not such a number.
+    /// Returns the end offset, or 0 if the text is not such a number.
     @inline(__always)
     static func readShort(_ text: Bytes, _ start: Int, into value: inout Value) -> Int {
         let isNegative = text[start] == UInt8(ascii: "-")
@@ -103,7 +103,8 @@ enum JSONNumber {
             offset &+= 1 &+ fractionCount
         }
         if offset < end {
-            // Parse the exponent after the `e`. No exact power needs more than three characters.
+            // Parse the exponent after the `e`. The exponent of an exactly representable power of ten needs at most
+            // three characters.
             guard end &- offset <= 4, let power = NumberText.integer(of: text.slice(offset &+ 1, end)) else {
                 return nil
             }
@@ -123,7 +124,7 @@ enum JSONNumber {
         return self.integerOfEight(text, first, count &- 8) &* 100_000_000 &+ lower
     }
 
-    /// Parses up to eight digits in one word, by combining adjacent groups of digits three times.
+    /// Parses up to eight digits in a single 64-bit word (SWAR), combining adjacent digit groups in three steps.
     @inline(__always)
     private static func integerOfEight(_ text: Bytes, _ first: Int, _ count: Int) -> UInt64 {
         let loaded = unsafe UnsafeRawPointer(text.start + first).loadUnaligned(as: UInt64.self)

@@ -2,11 +2,11 @@ internal import CKernels
 
 /// Functions that validate the parts of a JSON text and find their ends, without building values.
 ///
-/// The text ends at `limit` and must be followed by ``readAhead`` readable bytes of any content. A result may exceed
-/// the limit, depending on those bytes, so a caller that scans a whole text must compare its final offset with the
-/// limit. A negative offset means that the text is invalid, or that these functions cannot decide.
+/// The text ends at `limit` and must be followed by ``readAhead`` readable bytes of any content. Depending on that
+/// padding, a returned offset may exceed `limit`, so a caller that scans a whole text must compare its final offset
+/// with the limit. A negative offset means that the text is invalid, or that these functions cannot decide.
 package enum JSONScan {
-    /// The number of bytes after a text that wide loads may touch.
+    /// The number of padding bytes after the text that wide loads may read.
     static let readAhead = 128
 
     static let failure = -1

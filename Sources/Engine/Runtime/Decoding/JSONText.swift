@@ -10,7 +10,7 @@ package enum JSONText {
         }
     }
 
-    /// Unescapes the content of a string that ``JSONScan`` has accepted.
+    /// Unescapes the content of a string that ``JSONScan`` has validated.
     ///
     /// Returns nil if the arena is full.
     ///

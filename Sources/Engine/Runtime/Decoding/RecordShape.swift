@@ -25,7 +25,7 @@ struct RecordShape: ~Copyable {
         var quote: Int32 = 0
     }
 
-    /// The number of fields in the previous record, or 0 if not all of their tokens are cached.
+    /// The number of fields in the previous record, or 0 if not all of its keys are cached.
     private(set) var fieldCount = 0
 
     private let texts: UnsafeMutablePointer<UInt8>
@@ -43,7 +43,7 @@ struct RecordShape: ~Copyable {
         unsafe self.tokens.deallocate()
     }
 
-    /// Returns the length of the token of field `index` if that token occurs at `offset`, and 0 otherwise.
+    /// Returns the length of the cached key text for field `index` if that text occurs at `offset`, and 0 otherwise.
     @inline(__always)
     func match(_ index: Int, _ text: Bytes, at offset: Int) -> Int {
         guard index < Self.fieldLimit else { return 0 }
@@ -52,22 +52,22 @@ struct RecordShape: ~Copyable {
         return equal & token.mask == token.mask ? Int(token.count) : 0
     }
 
-    /// Returns whether the token of field `index` occurs at `offset`, which must be inside the text.
+    /// Returns whether the cached key text for field `index` occurs at `offset`, which must be inside `text`.
     @inline(__always)
     func isToken(_ index: Int, _ text: Bytes, at offset: Int) -> Bool {
         let mask = unsafe self.tokens[index].mask
         return unsafe weir_equal_mask(text.start + offset, self.texts + index &* Self.tokenLimit) & mask == mask
     }
 
-    /// Returns the length of a field's token.
+    /// Returns the length of a field's cached key text, including punctuation.
     @inline(__always)
     func tokenCount(_ index: Int) -> Int { Int(unsafe self.tokens[index].count) }
 
-    /// Returns the offset of the first quote in a field's token.
+    /// Returns the offset of the first quote in a field's cached key text.
     @inline(__always)
     func quote(_ index: Int) -> Int { Int(unsafe self.tokens[index].quote) }
 
-    /// Marks the end of a record that has `fieldCount` fields and whose tokens are currently cached.
+    /// Marks the end of a record whose `fieldCount` keys are now all cached.
     mutating func end(fieldCount: Int) {
         self.fieldCount = 0
         guard fieldCount <= Self.fieldLimit else { return }
@@ -75,11 +75,11 @@ struct RecordShape: ~Copyable {
         self.fieldCount = fieldCount
     }
 
-    /// Returns the output slot that the extractor stored with a field's token.
+    /// Returns the output slot that the extractor cached for the field at `index`.
     @inline(__always)
     func slot(_ index: Int) -> Int { Int(unsafe self.tokens[index].slot) }
 
-    /// Caches the token of field `index`, whose first quote is at offset `quote`.
+    /// Caches the key text of field `index`, whose first quote is at offset `quote`.
     mutating func remember(_ index: Int, _ token: Bytes, quote: Int, slot: Int) {
         guard index < Self.fieldLimit else { return }
         guard token.count <= Self.tokenLimit else {

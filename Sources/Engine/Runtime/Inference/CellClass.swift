@@ -24,7 +24,8 @@ package struct CellClass: Hashable, Sendable {
         case spacedInteger
         /// A number such as `1.234`, in which the point could be a decimal or a thousands separator.
         case ambiguousPoint
-        /// An ambiguous number such as `1.250`, with a trailing zero that software would normally omit from a fraction.
+        /// An ambiguous number such as `1.250`, whose trailing zero suggests a thousands separator, because software
+        /// normally omits trailing zeros from fractions.
         case ambiguousPaddedPoint
         /// A number such as `1,234`, in which the comma could be a decimal or a thousands separator.
         case ambiguousComma
@@ -33,7 +34,7 @@ package struct CellClass: Hashable, Sendable {
     /// The information that would be lost if the cell were read as a number.
     package enum Loss: UInt8, CaseIterable {
         case nothing
-        /// A leading zero or plus sign, as in postal codes and telephone numbers.
+        /// A leading zero or plus sign would be lost, as in postal codes and telephone numbers.
         case prefix
         case digits
     }
@@ -130,14 +131,14 @@ package struct CellClass: Hashable, Sendable {
         }
     }
 
-    // MARK: Losses
+    // MARK: Information loss
 
     /// The number of significant digits that a float always preserves.
     static let exactDigitLimit = 15
 
     /// The maximum number of significant digits that software normally prints for a float.
     ///
-    /// NumPy prints two more in exponent notation.
+    /// NumPy prints two more digits in exponent notation.
     private static let printedDigitLimit = 17
 
     /// The number of integer digits above which a float can no longer represent the last fractional digits.

@@ -11,7 +11,7 @@ package final class TableSchema: Sendable {
         /// The number format for each field separator.
         var styles: [UInt8: CSVNumberStyle] = [:]
 
-        /// A cell such as `1.250` that is assumed to be a decimal fraction, although its point could be a thousands
+        /// A cell such as `1.250` that was interpreted as a decimal fraction, although its point could be a thousands
         /// separator.
         package var assumedFraction: CellExample?
 
@@ -29,7 +29,7 @@ package final class TableSchema: Sendable {
         case bothSeparators(point: CellExample, comma: CellExample)
     }
 
-    /// A class of cells, together with their type under their file's number format.
+    /// A cell class, together with the type that such cells have under their file's number format.
     private struct Reading {
         let entry: ColumnEvidence.Entry
         let type: CSVCellType
@@ -49,8 +49,8 @@ package final class TableSchema: Sendable {
         let sorted = evidence.sortedColumns
         var tableStyles: [UInt8: Set<CSVNumberStyle>] = [:]
         for (key, column) in sorted { tableStyles[key.separator, default: []].formUnion(column.requiredStyles) }
-        // In a comma-separated file, "1,2" is as likely to be a list as a number, so it is no evidence for other
-        // columns.
+        // In a comma-separated file, "1,2" is as likely to be a list as a number, so it implies nothing about the
+        // number format of other columns.
         tableStyles[CSVDialect.standardSeparator]?.remove(.comma)
         var columns: [String: Column] = [:]
         var readings: [String: [Reading]] = [:]

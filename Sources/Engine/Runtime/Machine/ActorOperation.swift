@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// A builtin that most actor clauses call, and that therefore has its own instruction.
+/// A builtin that actors call so often that it has its own instruction.
 @frozen
 package enum ActorOperation: UInt8, Sendable, CaseIterable {
     case become
@@ -24,7 +24,7 @@ extension Instruction {
     /// The operation of an ``Opcode/actorOperation`` instruction.
     @inline(__always)
     var actorOperation: ActorOperation {
-        // Only the compiler writes the operand, so it is always one of the cases.
+        // Only the compiler writes this operand, so it is always a valid enum case.
         unsafe unsafeBitCast(UInt8(truncatingIfNeeded: self.c), to: ActorOperation.self)
     }
 

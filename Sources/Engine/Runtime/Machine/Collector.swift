@@ -1,8 +1,8 @@
 /// A copying garbage collector, which moves live values from one arena to another.
 ///
-/// It preserves sharing, including cycles of closures. Values that are outside the arena or pinned in it are left
-/// alone; they are older, so they cannot point to anything that moves. Copied collections wait in a work list until
-/// their elements are copied, so deep nesting does not use the stack.
+/// It preserves sharing, including cycles of closures. Values that are pinned or outside the arena are not moved. They
+/// are older, so they cannot point to anything that moves. Copied collections wait in a work list until their elements
+/// are copied, so deep nesting does not use the stack.
 @safe
 struct Collector: ~Copyable {
     /// The identity of a string or collection in the old arena.
@@ -94,7 +94,7 @@ struct Collector: ~Copyable {
 }
 
 extension Value {
-    /// Whether `bits` is an address that may be in an arena.
+    /// Whether `bits` holds a pointer that may point into an arena.
     var holdsAddress: Bool {
         self.rawTag >= Tag.string.rawValue && self.rawTag <= Tag.function.rawValue || self.has(.longInteger)
     }

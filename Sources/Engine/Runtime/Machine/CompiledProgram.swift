@@ -23,7 +23,8 @@ package final class CompiledProgram: Sendable {
         package let registerCount: Int
         package let codeStart: Int
         package let codeCount: Int
-        /// The source form, which is serialised when the function is sent to another process.
+        /// The function's source-level representation, which is serialised when the function is sent to another
+        /// process.
         package let lambda: Lambda?
         /// For each element of `lambda.captured`, whether its value is stored in the closure object.
         ///
@@ -58,8 +59,8 @@ package final class CompiledProgram: Sendable {
     ///
     /// At run time, each table is represented by a handle that holds its index.
     ///
-    /// The tables are followed by the constructor calls for ``references``, because jobs can also look up distributed
-    /// maps.
+    /// The array ends with the constructor calls for ``references``, because jobs can also use distributed maps as
+    /// lookup tables.
     package let tables: [ConnectorCall]
 
     /// The distributed collections that the functions refer to, which are also represented by handles.
@@ -69,17 +70,17 @@ package final class CompiledProgram: Sendable {
     let globalSlots: [String: Int]
     /// The names of the globals, as runtime values.
     let globalTexts: [Value]
-    /// The globals that have no slot and that actor messages and states can refer to by name.
+    /// The globals without a slot that actor messages and states can reference by name.
     let namedFunctions: [String: Value]
     /// Whether the functions are deterministic.
     ///
-    /// They are unless they use `now`, `uuid` or eventually consistent data.
+    /// This is true unless they use `now`, `uuid` or eventually consistent data.
     package let isRepeatable: Bool
 
-    /// The compiled function for each higher-order builtin, which runs when the builtin is called as a value.
+    /// A compiled wrapper for each higher-order builtin, which is used when the builtin is passed as a function value.
     let stubs: [Builtin: FunctionIndex]
 
-    // SAFETY: written by `init` before anything else sees the program, freed by `deinit`.
+    // SAFETY: written by `init` before the program is shared, and freed by `deinit`.
     nonisolated(unsafe) let code: UnsafeMutablePointer<Instruction>
     nonisolated(unsafe) let constants: UnsafeMutablePointer<Value>
     nonisolated(unsafe) let entries: UnsafeMutablePointer<Entry>

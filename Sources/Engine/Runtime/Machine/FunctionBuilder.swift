@@ -14,13 +14,13 @@ struct FunctionBuilder {
     /// The source range for instructions of generated functions, which have no source text.
     static let nowhere = SourceRange(start: -1, end: -1)
     static let registerLimit = 60_000
-    /// The maximum code length, which is bounded by the reach of conditional jumps.
+    /// The maximum code length, which is limited by the range of a conditional jump.
     static let codeLimit = 32_000
 
     let scope: Int
     let name: String
     let parameterCount: Int
-    /// The variable or global by which the function can call itself.
+    /// The variable or global through which the function calls itself recursively.
     let selfVariable: Int?
     let selfGlobal: String?
 

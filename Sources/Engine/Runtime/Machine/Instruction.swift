@@ -1,8 +1,8 @@
 /// An 8-byte instruction of a compiled function.
 ///
 /// `a`, `b` and `c` are registers unless the opcode specifies otherwise. Jumps are relative to the next instruction.
-/// The distance is in `c` if the instruction has two registers, and in `b` and `c` together (`wide`) if it has at most
-/// one.
+/// The jump distance is in `c` if the instruction has two registers, and in `b` and `c` together (`wide`) if it has at
+/// most one.
 @frozen
 package struct Instruction: BitwiseCopyable, Sendable {
     /// The opcode, `extra`, `a`, `b` and `c`, packed starting from the lowest byte.
@@ -23,7 +23,7 @@ package struct Instruction: BitwiseCopyable, Sendable {
 
     @inline(__always)
     package var opcode: Opcode {
-        // Only the initialiser writes it, so the raw value is always one of the cases.
+        // Only the initialiser writes this byte, so it is always a valid enum case.
         unsafe unsafeBitCast(UInt8(truncatingIfNeeded: self.bits), to: Opcode.self)
     }
 
@@ -71,7 +71,7 @@ package enum Opcode: UInt8, Sendable {
     /// global slot `wide` ← a
     case storeGlobal
     case jump
-    /// Jumps backwards, after counting a step against the budget and possibly collecting garbage.
+    /// Jumps backwards, after charging one step to the step budget and possibly collecting garbage.
     case jumpBack
     case jumpIfFalse
     case jumpIfTrue
@@ -132,24 +132,24 @@ package enum Opcode: UInt8, Sendable {
     case iterateNext
     /// Registers a … a + 3 ← state of splitting text b at separator c.
     case splitBegin
-    /// b ← next token of the string split in a.
+    /// b ← next token from the split state in a.
     ///
     /// Jumps by c if no tokens remain.
     case splitNext
-    /// Ends an iteration over a split string, counting a step like ``jumpBack``.
+    /// Ends one iteration of a loop over the tokens of a split string, and charges a step like ``jumpBack``.
     ///
-    /// If split a has another token, stores it in b and jumps by c.
+    /// If the split state in a has another token, stores it in b and jumps by c.
     case splitAgain
     /// Registers a … a + 2 ← state of a range whose start, end and step are in b … b + 2.
     case rangeBegin
     case rangeNext
     /// Fails unless a is a function.
     ///
-    /// `extra` is the builtin that requires one.
+    /// `extra` is the builtin that requires the function.
     case checkFunction
     /// Jumps by c unless a is a list of b elements.
     case jumpUnlessList
-    /// Jumps by c unless a is a symbol or keyword with the text of b.
+    /// Jumps by c unless a is a symbol or keyword whose name equals the text of b.
     case jumpUnlessHead
     /// a ← element number c of list b
     case loadElement
@@ -173,7 +173,7 @@ package enum Opcode: UInt8, Sendable {
     case connector
     /// Starts a transaction.
     ///
-    /// `extra` is the builtin that needs it, and a specifies its time limit.
+    /// `extra` is the builtin that started it, and register a holds its timeout.
     case beginTransaction
     /// a ← whether the transaction committed.
     ///

@@ -1,9 +1,10 @@
 internal import FluentSyntax
 
-/// Support for lists that loops build, including those that do not fit in memory.
+/// Support for building lists in loops, including lists that do not fit in memory.
 ///
-/// A loop over all values of a key may produce as much data as it reads. If a list takes a large part of the record's
-/// memory, its elements are handed to the host, which returns them as a stream. The program sees a list in both cases.
+/// A loop over all values of a key may produce as much data as it reads. If a list uses a large share of the per-record
+/// memory limit, its elements are spilled to the host, which returns them as a stream. The program sees a list in both
+/// cases.
 extension Machine where Host: ~Copyable {
     @inline(__always)
     mutating func append(_ value: Value, to register: UInt16, _ registers: Registers) throws(Code) {
@@ -17,7 +18,7 @@ extension Machine where Host: ~Copyable {
     /// Shorter lists are never spilled, even if their elements are large.
     private static var keptCountMinimum: Int { 1_024 }
 
-    /// The in-memory capacity of a list whose other elements have been spilled to the host.
+    /// The capacity of the in-memory buffer for a list that is being spilled to the host.
     private static var keptCapacity: Int { 4_096 }
 
     @inline(never)
@@ -25,7 +26,7 @@ extension Machine where Host: ~Copyable {
         let stream = list.builderStream
         guard stream != nil || self.isLarge(list) else { return try self.workspace.growing(list) }
         guard let number = try self.keep(list.elements, in: stream) else { return try self.workspace.growing(list) }
-        // The elements are no longer needed here. Reuse the buffer only if it is small.
+        // The elements have been spilled, so the buffer is free. Reuse it only if it is small.
         let isReused = list.builderCapacity <= Self.keptCapacity
         let builder =
             isReused
@@ -45,7 +46,7 @@ extension Machine where Host: ~Copyable {
     private mutating func keep(_ elements: Elements, in stream: Int?) throws(Code) -> Int? {
         do throws(EvaluationError) {
             guard let number = try self.host.keep(elements, in: stream) else {
-                // The host already holds some elements but cannot take these.
+                // Part of the list has already been spilled, but the host cannot accept these elements.
                 if stream != nil { throw EvaluationError(self.workspace.memoryLimit, at: self.failingRange()) }
                 return nil
             }

@@ -13,13 +13,13 @@ extension Machine where Host: ~Copyable {
         return extended
     }
 
-    /// Calls a retained function.
+    /// Calls a registered callback.
     ///
     /// - Parameters:
     ///   - number: The number that the host received for the function.
-    ///   - member: The key of the function, if a map was retained.
+    ///   - member: The key of the function, if a map of functions was registered.
     ///   - arguments: The arguments as JSON.
-    ///   - stored: Further arguments in the encoding of the store. A nil element is passed as the value nil.
+    ///   - stored: Further arguments in the store's binary encoding. A nil element is passed as the value nil.
     ///   - range: The source range at which the function was passed.
     /// - Returns: The function's result, or nil if there is no such member.
     /// - Throws: The error that the function raises.
@@ -68,7 +68,7 @@ extension Machine where Host: ~Copyable {
 }
 
 extension Workspace {
-    /// Parses JSON from a copy of the text, because the value may point into it.
+    /// Parses JSON from a copy of the text, because the resulting value may point into the text.
     fileprivate mutating func value(ofJSON text: [UInt8]) throws(Code) -> Value {
         let arguments = try self.makeElements(1)
         guard let copy = self.arena.makeText(.string, utf8: String(decoding: text, as: UTF8.self)) else {

@@ -20,7 +20,7 @@ extension Machine where Host: ~Copyable {
         }
     }
 
-    /// Returns to the caller, and returns the address of the caller's next instruction.
+    /// Pops the current frame, and returns the address of the caller's next instruction.
     @inline(__always)
     mutating func leave() -> UnsafePointer<Instruction> {
         self.depth &-= 1
@@ -181,14 +181,14 @@ extension Machine where Host: ~Copyable {
         var list = registers[i.b, 1]
         if list.has(.stream) { list = try self.materialise(list) }
         let elements = try self.workspace.elements(list, .apply)
-        // The stack after the caller's registers is unused.
+        // The stack space beyond the caller's registers is free.
         let first = self.extent &+ 1
         let limit = self.workspace.limits.memoryBytes / MemoryLayout<Value>.stride
         guard elements.count < limit else { throw self.workspace.memoryLimit }
         self.growStack(to: first + elements.count + 1)
         unsafe self.stack[first - 1] = function
         for index in 0..<elements.count { unsafe self.stack[first + index] = elements[index] }
-        // The range that the garbage collector scans includes these arguments.
+        // These arguments are within the stack range that the garbage collector scans.
         try self.callValue(function, at: first, elements.count, destination: Int(i.a))
     }
 }

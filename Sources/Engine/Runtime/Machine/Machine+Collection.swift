@@ -47,7 +47,7 @@ extension Machine where Host: ~Copyable {
             Swift.min(usedBytes * 2, (usedBytes + limitBytes) / 2)
         )
         guard self.workspace.limits.isStressed else { return }
-        // If there is a lot of live data, moving it at every opportunity would take too long.
+        // If there is a lot of live data, collecting at every opportunity would be too slow.
         self.collectionThreshold = movedBytes < Self.stressedBytes ? self.firstThreshold : usedBytes + movedBytes / 8
     }
 

@@ -31,7 +31,7 @@ extension Machine where Host: ~Copyable {
             let caught = try self.caughtValue(error.code)
             unsafe self.stack[register] = caught
         } catch {
-            // There is no memory left for the error's map, so the error cannot be caught.
+            // There is no memory left to build the error value, so the error cannot be caught.
             unsafe self.recoveries.removeAll()
             throw EvaluationError(error, at: self.failingRange())
         }
@@ -51,9 +51,9 @@ extension Machine where Host: ~Copyable {
         guard instruction.opcode == .rethrow else { return nil }
         let index = Int(unsafe self.stack[self.base + Int(instruction.a)].integer)
         let error = self.pendingErrors[index]
-        // The cleanup may have thrown and caught another value.
+        // The cleanup handler may have thrown and caught another value in the meantime.
         self.thrown = self.pendingValues[index]
-        // Later entries were left over by cleanups that failed themselves.
+        // Later entries are left over from cleanup handlers that themselves failed.
         self.pendingErrors.removeSubrange(index...)
         self.pendingValues.removeSubrange(index...)
         return error
@@ -61,7 +61,7 @@ extension Machine where Host: ~Copyable {
 
     /// Returns the source range of the running instruction.
     ///
-    /// For generated code, it is the range of the call.
+    /// For generated code, this is the range of the call site.
     func failingRange() -> SourceRange {
         var range = unsafe self.program.range(before: self.next)
         var level = self.depth

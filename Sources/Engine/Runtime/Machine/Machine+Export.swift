@@ -1,7 +1,7 @@
 package import FluentSyntax
 internal import JobPlan
 
-/// The export of values from a machine.
+/// Support for exporting values from a register machine.
 extension Machine where Host: ~Copyable {
     /// Converts a value to the form that is sent to workers.
     ///
@@ -25,7 +25,8 @@ extension Machine where Host: ~Copyable {
         var waiting = closure.reachableGlobalNames
         while let name = waiting.popLast() {
             guard seen.insert(name).inserted, let global = self.global(name) else { continue }
-            // Skip globals that cannot be serialised. A lambda that uses one fails with an undefined name.
+            // Skip globals that cannot be serialised. A lambda that uses such a global fails with an undefined-name
+            // error.
             guard let exported = try? self.constant(global, at: range, depth: 0) else { continue }
             globals[name] = exported
             waiting += exported.closures.flatMap(\.reachableGlobalNames)

@@ -80,7 +80,7 @@ extension Machine where Host: ~Copyable {
             preconditionFailure("the compiler emits only valid builtins")
         }
         let arguments = registers.slice(i.b, Int(i.extra))
-        // Routing these calls would take longer than performing them.
+        // Handle these calls inline, because dispatching them would cost more than the operation itself.
         if builtin == .modulo, arguments.count == 2, arguments[0].has(.integer), arguments[1].has(.integer),
             arguments[0].integer >= 0, arguments[1].integer > 0
         {
@@ -94,7 +94,9 @@ extension Machine where Host: ~Copyable {
         return try self.perform(builtin, arguments)
     }
 
-    /// Performs an actor operation, and looks up its source range only if the host declines the direct call.
+    /// Performs an actor operation.
+    ///
+    /// Its source range is looked up only if the host's fast path cannot handle the call.
     @inline(never)
     mutating func performActorOperation(
         _ i: Instruction,
@@ -116,7 +118,7 @@ extension Machine where Host: ~Copyable {
         case .workspace: return try self.workspace.perform(builtin, arguments)
         case .host: return try self.performInHost(builtin, arguments)
         case .hostWithCallback: return try self.performInHost(builtin, try self.hold(arguments))
-        // The entries of a distributed map are not stored in its value.
+        // A distributed map value is only a handle, so the host must look up the entries.
         case .hostForDistributedMap:
             switch arguments[0].dataForm {
             case .map, .set: return try self.performInHost(builtin, arguments)
@@ -149,9 +151,9 @@ extension Machine where Host: ~Copyable {
     }
 }
 
-/// The component that handles a builtin call.
+/// The dispatch target for a builtin call.
 ///
-/// It condenses the builtin table to one byte per builtin for the interpreter loop.
+/// The interpreter loop uses this one-byte summary instead of the full builtin table.
 private enum BuiltinRoute {
     case workspace
     case machine

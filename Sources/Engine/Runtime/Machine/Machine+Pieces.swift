@@ -2,7 +2,7 @@
 extension Machine where Host: ~Copyable {
     /// Runs a tokenise-and-emit loop natively, bypassing the interpreter.
     ///
-    /// The loop must split at a byte class and emit each token with the same scalar.
+    /// The loop must split on a single character class and emit each token with the same scalar value.
     ///
     /// The machine is at the loop's `splitAgain` both before and after the call, with fewer tokens left. The regular
     /// instructions handle long or empty tokens, the end of the text, a full buffer and an exhausted step budget.

@@ -17,8 +17,8 @@ extension Machine where Host: ~Copyable {
 
     /// Runs from `next` until the outermost call returns.
     ///
-    /// Instructions that cannot fail are implemented inline, with pointers in local variables. All others store their
-    /// position in `next`, from which errors get their source range, and call a method.
+    /// Instructions that cannot fail are implemented inline, with pointers in local variables. All others call a
+    /// method, after saving their position in `next` so that an error can report its source range.
     private mutating func run() throws(Code) -> Value {
         var pc = unsafe self.next
         var registers = unsafe Registers(self.stack + self.base)
@@ -191,7 +191,7 @@ extension Machine where Host: ~Copyable {
         }
         let again = unsafe pc.pointee
         guard again.opcode == .splitAgain else { return }
-        // A jump of -2 skips back over this instruction and the emit.
+        // A jump of -2 means that the loop body consists only of the emit.
         if again.b == key, again.jump == -2 { self.emitPieces(again, value, registers) }
         _ = unsafe self.splitAgain(&pc, registers)
     }
@@ -207,7 +207,7 @@ extension Machine where Host: ~Copyable {
         return Self.isName(registers[i.a].elements[0], like: unsafe constants[Int(i.b)])
     }
 
-    /// Returns whether the head of a list is a symbol or keyword with the text of `name`.
+    /// Returns whether the head of a list is a symbol or keyword whose text equals `name`.
     @inline(__always)
     private static func isName(_ head: Value, like name: Value) -> Bool {
         (head.has(.symbol) || head.has(.keyword)) && head.text.matches(name.text)
@@ -261,7 +261,8 @@ extension Machine where Host: ~Copyable {
         return true
     }
 
-    /// Counts the loop iteration that ends before `pc`, and collects garbage if the threshold is exceeded.
+    /// Charges one step for the loop iteration that ends before `pc`, and collects garbage if the threshold is
+    /// exceeded.
     @inline(__always)
     private mutating func countRound(_ pc: UnsafePointer<Instruction>) throws(Code) {
         self.workspace.countUnchecked()

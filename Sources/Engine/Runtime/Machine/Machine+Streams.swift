@@ -145,7 +145,7 @@ extension Machine where Host: ~Copyable {
 
     /// Aggregates the stream in the first argument.
     ///
-    /// A value that must survive garbage collection is kept on the stack after all registers.
+    /// A value that must survive garbage collection is kept on the stack, above the registers.
     private mutating func aggregate(_ builtin: Builtin, _ arguments: Elements) throws(Code) -> Value {
         let stream = Int(arguments[0].bits)
         var aggregate = Aggregate(builtin)

@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// Transactions, which are retried until their reads are still valid at commit.
+/// Transaction execution, which retries a transaction until its reads validate at commit.
 extension Machine where Host: ~Copyable {
     @inline(never)
     mutating func performTransaction(_ i: Instruction, _ registers: Registers) throws(Code) {

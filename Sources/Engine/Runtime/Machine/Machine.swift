@@ -5,13 +5,13 @@ package import FluentSyntax
 /// Each thread needs its own machine.
 ///
 /// A call's result is stored in the machine's arena, in the program or in the caller's memory. Neither the result nor
-/// the caller's existing values move until the next ``beginRecord()``. A value that a call emits or passes to the host
-/// is valid only until the host returns.
+/// the caller's existing values move until the next ``beginRecord()``. A value that is emitted or passed to the host is
+/// valid only until that host call returns.
 @safe
 package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
     typealias Code = EvaluationError.Code
 
-    /// The saved state of the running function's caller.
+    /// A call frame, which saves the state of the running function's caller.
     @unsafe
     struct Frame: BitwiseCopyable {
         let returnAddress: UnsafePointer<Instruction>
@@ -59,7 +59,7 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
     let globals: UnsafeMutablePointer<Value>
     /// The callbacks that the host may call later, which are retained until ``beginRecord()``.
     var held: [Value] = []
-    /// The number of values that each stream has delivered since it was rewound.
+    /// The number of values that have been read from each stream since it was last rewound.
     var streamPositions: [Int] = []
     /// The arena usage in bytes that triggers garbage collection.
     var collectionThreshold: Int
@@ -133,7 +133,7 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
         if !self.pendingErrors.isEmpty { self.forgetPending() }
         if !self.streamPositions.isEmpty { self.streamPositions.removeAll(keepingCapacity: true) }
         if !self.held.isEmpty { self.held.removeAll() }
-        // A stale value would point into this record's memory, where the garbage collector would follow it.
+        // Clear any stale value, which would otherwise be a dangling pointer for the garbage collector to follow.
         if self.thrown.bits != 0 { self.thrown = .nil }
     }
 
@@ -223,9 +223,9 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
 
     // MARK: Globals
 
-    /// The content of a global slot before its `define` has run.
+    /// The sentinel that a global slot holds until its `define` has run.
     ///
-    /// No value of the language has this tag.
+    /// No language value uses this tag.
     static var unsetGlobal: Value { Value(bits: 0, meta: 0xFF) }
 
     /// Sets a global.

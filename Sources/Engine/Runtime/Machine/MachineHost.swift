@@ -1,6 +1,8 @@
 package import FluentSyntax
 
-/// The interface between a machine and the code that runs it, and a lambda's only access to the outside world.
+/// The interface between a register machine and the code that embeds it.
+///
+/// The host provides a lambda's only access to the outside world.
 ///
 /// A machine is generic over its host, so that `emit` in a job's lambda compiles to a direct call. Values passed to the
 /// host are valid only until the call returns, so the host must copy anything that it retains.
@@ -11,7 +13,7 @@ package protocol MachineHost: ~Copyable {
     /// The property is read once, and the cursor must remain valid for the lifetime of the host.
     var pairCursor: PairCursorReference? { get }
 
-    /// Returns whether the host's last error is a request to suspend the machine rather than a real failure.
+    /// Returns whether the host's last error signals a suspension of the machine rather than a real failure.
     ///
     /// If so, ``Machine/runToEnd()`` later retries the interrupted instruction.
     mutating func isSuspending(after code: EvaluationError.Code) -> Bool
@@ -19,9 +21,9 @@ package protocol MachineHost: ~Copyable {
     /// Receives one emitted pair.
     mutating func emit(key: Value, value: Value) throws(EvaluationError)
 
-    /// Returns the next value of a stream that the host supplied as a `.stream` value, or nil at its end.
+    /// Returns the next element of a host-supplied `.stream` value, or nil at the end of the stream.
     ///
-    /// Text and elements are built in `arena`.
+    /// Strings and collections are allocated in `arena`.
     mutating func next(of stream: Int, in arena: inout Arena) throws(EvaluationError) -> Value?
 
     /// Rewinds a stream to its first value.
@@ -52,9 +54,9 @@ package protocol MachineHost: ~Copyable {
         in arena: inout Arena
     ) throws(EvaluationError) -> Value
 
-    /// Performs an actor operation if it succeeds without waiting.
+    /// Performs an actor operation on the fast path, if it can succeed without waiting.
     ///
-    /// If this returns nil, it has had no effect, and the machine calls ``perform(_:_:at:in:)`` instead.
+    /// A nil result means that nothing was done, and the machine then calls ``perform(_:_:at:in:)`` instead.
     mutating func performDirectly(_ operation: ActorOperation, _ arguments: Elements, in arena: inout Arena) -> Value?
 
     /// Returns the result of `get` on a handle if it is available immediately.
@@ -69,8 +71,8 @@ package protocol MachineHost: ~Copyable {
         in arena: inout Arena
     ) throws(EvaluationError) -> Value
 
-    /// Returns the constant that is sent to workers if a lambda captured this handle, or nil if the handle cannot be
-    /// sent.
+    /// Returns the serialisable constant that represents this handle when a lambda that captures it is sent to workers,
+    /// or nil if the handle cannot be sent.
     func constant(ofHandle handle: Int) -> Constant?
 
     /// Starts a transaction, which makes subsequent store operations atomic.
@@ -85,7 +87,8 @@ package protocol MachineHost: ~Copyable {
 
     /// Ends a transaction that raised an error, and returns whether the host expects a retry.
     ///
-    /// The error is final only if the reads that preceded it are still valid.
+    /// The error is propagated only if the reads that preceded it are still valid, because stale data may have caused
+    /// it.
     mutating func failTransaction(_ error: EvaluationError) throws(EvaluationError) -> Bool
 }
 
@@ -186,7 +189,7 @@ extension EvaluationError {
         guard builtin == .param, let name = unsafe arguments.first, name.isText else {
             return EvaluationError(.host(message: "\(builtin.name) cannot be used inside a job's function"), at: range)
         }
-        // The planner substitutes the parameters whose names and defaults are constants.
+        // The planner has already substituted any parameter whose name and default are constants.
         guard arguments.count == 1 else {
             let message =
                 "inside a job's function, the default value of param must be a constant; define the parameter at the "

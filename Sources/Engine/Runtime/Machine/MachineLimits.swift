@@ -23,8 +23,8 @@ package struct MachineLimits: Hashable, Sendable {
     /// This mode is for tests.
     package var isStressed = false
 
-    /// The size limit in bytes for globals that are sent to actors only in case a message names a function that uses
-    /// them.
+    /// The size limit in bytes for globals that are sent to actors speculatively, in case a message refers to a
+    /// function that uses them.
     static let namedFunctionBytes = 256 << 10
 
     package init(steps: Int = 100_000_000, memoryBytes: Int = 256 << 20, callDepth: Int = 10_000) {

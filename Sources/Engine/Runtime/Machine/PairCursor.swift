@@ -1,12 +1,12 @@
-/// The write position in a ``PairBuffer``, which lets a machine append the most common pairs without a call.
+/// The write position in a ``PairBuffer``, which lets a machine append common kinds of pair without a function call.
 ///
 /// It has a fixed address and the same lifetime as the buffer.
 @safe
 struct PairCursor {
     var count = 0
-    /// The maximum number of pairs in the buffer after a direct append.
+    /// The pair count up to which direct appends are allowed.
     ///
-    /// If it is 0, all pairs go to ``PairBuffer/append(key:value:)``.
+    /// If it is 0, all pairs go through ``PairBuffer/append(key:value:)``.
     var limit = 0
     var keys: UnsafeMutablePointer<KeyWords>
     var values: UnsafeMutablePointer<Value>
@@ -24,7 +24,7 @@ extension UnsafeMutablePointer<PairCursor> {
     @inline(__always)
     func append(key: Value, value: Value) -> Bool {
         let count = unsafe self.pointee.count
-        // An empty string may have no address.
+        // An empty string may have a null address.
         let isShortText = key.has(.string) && UInt(bitPattern: key.count &- 1) < UInt(KeyWords.inlineLimit)
         guard isShortText, value.isScalar, KeyWords.canRead(key.bits), unsafe count < self.pointee.limit else {
             return false

@@ -126,7 +126,7 @@ extension ProgramCompiler {
         }
     }
 
-    /// Compiles the test for a list of `count` elements that starts with the name in constant number `symbol`.
+    /// Compiles a test for a list of `count` elements whose head is the symbol at constant pool index `symbol`.
     private func compileHead(
         _ symbol: Int,
         count: Int,

@@ -101,7 +101,7 @@ extension ProgramCompiler {
         return true
     }
 
-    /// Returns the constant that is added, if it is small enough for an immediate operand.
+    /// Returns the constant addend of an addition or subtraction, if it fits in an immediate operand.
     private static func immediate(_ builtin: Builtin, _ arguments: [Expression]) -> Int? {
         let isStep = builtin == .increment || builtin == .decrement
         let isNegative = builtin == .subtract || builtin == .decrement

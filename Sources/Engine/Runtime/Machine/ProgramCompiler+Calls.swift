@@ -141,7 +141,8 @@ extension ProgramCompiler {
         _ bindings: [FunctionBinding],
         in builder: inout FunctionBuilder
     ) throws(CompilationError) {
-        // The closures' numbers are needed before the first is declared, so assign them consecutively.
+        // The closures refer to each other's function numbers before they are declared, so reserve consecutive numbers
+        // first.
         var number = self.parts.functions.count
         for binding in bindings {
             let index = self.addConstant(try self.makeClosureValue(number), source: nil)
@@ -202,7 +203,7 @@ extension ProgramCompiler {
         if let number = try self.knownFunction(function, in: builder) {
             let known = self.parts.functions[number]
             if known.parameterCount == arguments.count, number <= UInt16.max {
-                // A callee's registers start after the register that would hold its closure.
+                // A callee's registers start after the register that is reserved for its closure.
                 _ = builder.allocate()
                 let first = try self.compileArguments(arguments, in: &builder)
                 builder.emit(Instruction(.call, a: register, b: first, c: number), range)
@@ -236,7 +237,7 @@ extension ProgramCompiler {
         }
     }
 
-    /// Compiles a call with too many arguments for registers, by passing them as a list.
+    /// Compiles a call that has too many arguments to pass in registers, by passing them as a list.
     private mutating func compileLongCall(
         _ function: Expression,
         _ arguments: [Expression],

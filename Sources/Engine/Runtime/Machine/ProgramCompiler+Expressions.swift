@@ -102,7 +102,7 @@ extension ProgramCompiler {
         }
     }
 
-    /// Compiles the kinds of expression that have dedicated methods.
+    /// Compiles the expression kinds that each have a dedicated compilation method.
     private mutating func compileForm(
         _ expression: Expression,
         to destination: Int?,
@@ -226,7 +226,7 @@ extension ProgramCompiler {
 
     /// Compiles `and` or `or`.
     ///
-    /// The result is the value of the last operand evaluated.
+    /// The result is the value of the last operand that is evaluated.
     private mutating func compileChain(
         _ expressions: [Expression],
         stopsOn opcode: Opcode,

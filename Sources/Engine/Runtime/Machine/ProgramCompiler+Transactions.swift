@@ -2,7 +2,7 @@ internal import FluentSyntax
 
 /// Compiles the transactional builtins, which retry a function until its transaction commits without a conflict.
 extension ProgramCompiler {
-    /// Compiles `distributed-transaction`, which takes a limit and a function.
+    /// Compiles `distributed-transaction`, which takes a retry timeout and a function.
     mutating func compileTransaction(
         _ arguments: [Expression],
         to destination: Int?,
@@ -41,7 +41,7 @@ extension ProgramCompiler {
             let lookUp = Instruction(.builtin, extra: 2, a: registers[0], b: entry, c: Int(Builtin.get.rawValue))
             builder.emit(lookUp, range)
             try compiler.compileCall(of: callee, with: registers, to: entry + 2, in: &builder, at: range)
-            // The host implements only the final store of this builtin.
+            // The host implements only the final write. The lookup and the function call are compiled inline.
             let store = Instruction(.builtin, extra: 3, a: result, b: entry, c: Int(Builtin.updateEntry.rawValue))
             builder.emit(store, range)
             builder.move(entry + 2, to: result, range)

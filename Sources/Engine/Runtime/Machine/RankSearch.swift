@@ -11,7 +11,7 @@ struct RankSearch: ~Copyable {
     private enum Step {
         /// The search is narrowing down the candidates, which are the numbers whose sort keys start with `prefix`.
         case narrowing
-        /// The search is looking for a number with this sort key, after skipping `rank` equal ones.
+        /// The search is scanning for the number with this sort key, skipping the first `rank` matches.
         case finding(UInt128)
         case done
     }
@@ -31,7 +31,7 @@ struct RankSearch: ~Copyable {
     private var kept: [UInt128] = []
     /// A histogram of the candidates by the next `digitBits` bits of their sort keys.
     ///
-    /// It is empty as long as all candidates fit in memory.
+    /// The histogram is empty as long as all candidates fit in memory.
     private var counts: [Int] = []
     private var least = UInt128.max
     private var greatest: UInt128 = 0
@@ -142,7 +142,7 @@ extension Value {
             let integer = self.integer
             float = Double(integer)
             if integer.magnitude > 1 << 53 {
-                // 2^63 is the only possible float here that does not fit in an integer.
+                // 2^63 is the only float that can occur here and does not fit in an `Int64`.
                 if float >= 0x1p63 || Int64(float) > integer { float = float.nextDown }
                 rest = UInt64(integer - Int64(float))
             }

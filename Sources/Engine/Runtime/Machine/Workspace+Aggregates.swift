@@ -95,7 +95,8 @@ package struct NumberSum: Hashable, Sendable {
 
     package var float: Double {
         var total = self
-        // Never add parts larger than the total, because they would cancel and lose the last digits of the floats.
+        // Avoid adding terms that are larger than the total, because cancellation would lose the low-order digits of
+        // the floats.
         let whole = Double(self.integers)
         total.addToPair(whole)
         if let exact = Int128(exactly: whole), exact != self.integers {

@@ -121,7 +121,7 @@ extension Workspace {
         var result: Int64 = 1
         var square = base.integer
         var rest = exponent.integer
-        // Bases of magnitude 0 and 1 never overflow, and all others overflow within 64 iterations.
+        // Bases 0, 1 and -1 never overflow, and all others overflow within 64 iterations.
         while rest > 0 {
             if rest & 1 == 1 {
                 let (product, overflowed) = result.multipliedReportingOverflow(by: square)

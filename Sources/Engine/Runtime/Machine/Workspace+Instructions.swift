@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// The implementations of instructions that are too long for the interpreter loop.
+/// The implementations of instructions that are too long to inline in the interpreter loop.
 extension Workspace {
     @inline(never)
     mutating func compareSlowly(_ i: Instruction, _ registers: Registers) throws(Code) -> Bool {

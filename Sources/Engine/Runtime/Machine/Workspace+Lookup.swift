@@ -97,7 +97,7 @@ extension Workspace {
 
     /// Returns a copy of the map with `key` set to `value`.
     ///
-    /// If the key is new and the map is the most recent allocation, the map is extended in place.
+    /// If the key is new and the map is the arena's most recent allocation, the map is extended in place.
     private mutating func storing(
         _ value: Value,
         at key: Value,
@@ -120,7 +120,7 @@ extension Workspace {
         return Value(.map, of: grown)
     }
 
-    /// Returns the same elements followed by `count` additional slots.
+    /// Returns the given elements extended by `count` additional slots.
     mutating func longer(_ elements: Elements, by count: Int) throws(Code) -> Elements {
         let stride = MemoryLayout<Value>.stride
         if unsafe self.arena.extend(unsafe UnsafeRawPointer(elements.start + elements.count), by: count * stride) {
@@ -132,7 +132,8 @@ extension Workspace {
         return copy
     }
 
-    /// Performs the lookup (two arguments) or the store (three arguments) that surround the function call in `update`.
+    /// Performs one half of `update`: the lookup before its function call (two arguments) or the store after it (three
+    /// arguments).
     private mutating func update(_ arguments: Elements) throws(Code) -> Value {
         guard arguments.count == 2 else {
             let map = try self.map(arguments[0], .update)

@@ -9,7 +9,8 @@ extension Workspace {
             let elements = try self.elements(arguments[arguments.count - 1], builtin)
             return try self.sorted(elements, by: elements, sign: sign, builtin)
         case .sortBy:
-            // The compiled code has already called the function. Its results come first, and the order comes last.
+            // The compiled code has already applied the key function. The computed keys are the first argument, and the
+            // sort order is the last.
             let sign = arguments.count == 3 ? try self.sign(ofOrder: arguments[2], builtin) : 1
             return try self.sorted(arguments[1].elements, by: arguments[0].elements, sign: sign, builtin)
         case .frequencies:

@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// The builtins that need only their arguments and the ability to allocate memory.
+/// The pure builtins, which need only their arguments and an allocator.
 ///
 /// The arguments have already been evaluated for the current record, and their count has been checked. No argument is a
 /// stream.
@@ -61,7 +61,7 @@ extension Workspace {
         case .isKeyword: Value(value.has(.keyword))
         case .isSymbol: Value(value.has(.symbol))
         case .isPermanentFailure:
-            // The argument is the map that `catch` and `on-failure` receive.
+            // The argument is an error map, as received by `catch` and `on-failure`.
             Value(
                 value.has(.map)
                     && value.entry("error").map { $0.isText && EvaluationError.Code.isPermanent($0.text.string) }

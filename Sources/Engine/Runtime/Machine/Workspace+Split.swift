@@ -5,8 +5,8 @@ internal import RegularExpressions
 /// The incremental implementation of `split`.
 ///
 /// The state occupies four registers: the text, the offset of the next substring (past the end if there is none), the
-/// separator, and a lookahead. The separator is a string or a regex. A regex that is a single byte class is stored as
-/// an integer instead: its bits are the address of the regex record, and its count indicates whether the class is
+/// separator, and a lookahead mask. The separator is a string or a regex. A regex that is a single byte class is stored
+/// as an integer instead: its bits are the address of the regex record, and its count indicates whether the class is
 /// repeated.
 ///
 /// Only a byte class uses the lookahead. Its bits mark the unconsumed separators in a 64-byte window, and its count is
@@ -41,7 +41,7 @@ extension Workspace {
 
     /// Returns whether the regex can be matched byte by byte on this text.
     ///
-    /// Invalid UTF-8 has bytes that match no class.
+    /// That may not be possible for invalid UTF-8, whose invalid bytes match no class.
     private static func isByteClass(_ record: RegexRecord, for text: Bytes) -> Bool {
         guard unsafe record.byteClass != nil else { return false }
         return !record.contains(0x80) || text.isASCII || text.isUTF8
@@ -144,12 +144,12 @@ extension Workspace {
 }
 
 extension Registers {
-    /// Loads the next substring of a byte-class split, if it is not empty and the lookahead already contains its end.
+    /// Loads the next substring of a byte-class split, if it is not empty and its end is already in the lookahead mask.
     ///
     /// Otherwise, returns false and changes nothing, and the caller must search for the substring.
     @inline(__always)
     static func takePiece(_ i: Instruction, _ registers: Registers) -> Bool {
-        // Only a byte class has a lookahead.
+        // Only a byte-class separator uses the lookahead mask.
         let ahead = registers[i.a, 3]
         guard ahead.bits != 0 else { return false }
         let start = Int(registers[i.a, 1].integer)
@@ -186,7 +186,7 @@ extension Registers {
                 registers[i.a, 3] = Value(.integer, bits: separators, count: window)
                 return true
             }
-            // A separator before the start belongs to a first piece that was dropped.
+            // A separator before the start offset ended an empty first piece, which was dropped.
             if end >= start { start = end &+ 1 }
         }
     }

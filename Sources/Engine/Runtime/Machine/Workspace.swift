@@ -8,7 +8,7 @@ package struct Workspace: ~Copyable {
 
     package var arena: Arena
     package let limits: MachineLimits
-    /// The number of steps remaining in the current slice of the step budget.
+    /// The number of steps remaining until the next periodic check, which divides the step budget into slices.
     ///
     /// If it is negative, ``refill()`` starts the next slice or throws.
     package private(set) var stepsLeft = 0
@@ -63,7 +63,7 @@ package struct Workspace: ~Copyable {
     /// Starts the next slice of steps.
     @inline(never)
     mutating func refill() throws(Code) {
-        // A function with a time slice returns to its scheduler soon anyway.
+        // A preemptible function returns to its scheduler soon anyway, so it needs no cancellation check.
         if self.preemptionMark == 0, let isCancelled = self.isCancelled, isCancelled() { throw .cancelled }
         let left = self.allStepsLeft
         guard left >= 0 else { throw self.stepLimit }

@@ -44,11 +44,11 @@ extension ZoneClock {
         switch unit.length {
         case .elapsed(let milliseconds):
             let excess = (local % milliseconds + milliseconds) % milliseconds
-            // An hour that repeats when the clock goes back has two starts.
+            // When the clocks go back, the repeated hour has two start times.
             if time - excess >= self.periodStart { return time - excess }
             start = local - excess
         case .days(let days):
-            // 1970 started three days after a Monday.
+            // 1 January 1970 was a Thursday, three days after a Monday.
             let day = CalendarTime.day(of: local)
             start = (day - ((day + 3) % days + days) % days) * CalendarTime.millisecondsPerDay
         case .months(let months):

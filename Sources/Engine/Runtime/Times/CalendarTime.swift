@@ -39,7 +39,7 @@ struct CalendarTime: Hashable {
         self.hour = rest / 60
     }
 
-    /// Returns whether a time could be within the years 0 to 9999 in some zone.
+    /// Returns whether a timestamp could fall within the years 0 to 9999 in some time zone.
     ///
     /// Arithmetic on such a time cannot overflow.
     static func isNear(_ milliseconds: Int64) -> Bool {

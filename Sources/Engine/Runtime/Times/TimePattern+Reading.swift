@@ -107,7 +107,8 @@ private struct PatternReader {
     /// Reads an offset, an abbreviation, or the name of the given zone.
     private mutating func readZone(prefersName: Bool) -> Bool {
         if self.cursor.next == UInt8(ascii: "+") || self.cursor.next == UInt8(ascii: "-") { return self.readOffset() }
-        // `CET` is the name of a zone that has summer time, and also the abbreviation of its winter time.
+        // `CET` is both the name of a zone that observes daylight saving time and the abbreviation for that zone's
+        // standard time.
         if let zone = self.zone, prefersName || TimeWord(zone.name).zoneOffset == nil, self.cursor.take(zone.name) {
             return true
         }

@@ -11,7 +11,7 @@ extension TimeText {
             date.day <= CalendarTime.dayCount(date.year, date.month)
         else { return nil }
         let midnight = CalendarTime.days(date.year, date.month, date.day) * CalendarTime.millisecondsPerDay
-        // Cameras always include the time. Without one, text with colons need not be a date.
+        // Camera timestamps always include a time of day. Without one, colon-separated numbers may not be a date.
         if self.cursor.isAtEnd { return separator == UInt8(ascii: ":") ? nil : TimeReading(local: midnight) }
         guard self.cursor.take(UInt8(ascii: " ")) || self.cursor.take(UInt8(ascii: "T")) else { return nil }
         self.cursor.skipSpaces()

@@ -8,7 +8,7 @@ struct TimeText {
     private var abbreviation: TimeWord?
     private var isLeapSecond = false
     private var hasZoneName = false
-    /// Whether an offset may still follow, as it may after the `GMT` of `GMT+0100`.
+    /// Whether a numeric offset may still follow, as in `GMT+0100` after `GMT` has been read.
     private var mayHaveOffset = true
 
     /// The maximum length of a timestamp in bytes, including any time zone comment.
@@ -28,7 +28,7 @@ struct TimeText {
         if let reading = reader.numbers() { return reading }
         reader = TimeText(text)
         if let reading = reader.typed() { return reading }
-        // Only dates with a month name remain, and they have a letter among their first bytes.
+        // The only remaining formats contain a month name, and have a letter within their first few bytes.
         guard (0..<min(text.count, 6)).contains(where: { (0x61...0x7A).contains(text[$0] | 0x20) }) else { return nil }
         reader = TimeText(text)
         return reader.names()
@@ -72,7 +72,7 @@ struct TimeText {
                 self.cursor.digits(2, into: &date.day)
             else { return separator == UInt8(ascii: "-") ? self.rareDay(date.year) : nil }
         } else {
-            // This is the basic format. With 14 digits, the time follows without a separator.
+            // This is the ISO 8601 basic format. If there are 14 digits, the time follows the date without a separator.
             let count = self.cursor.digitCount
             guard count == 4 || count == 10, self.cursor.digits(2, into: &date.month),
                 self.cursor.digits(2, into: &date.day)
@@ -102,7 +102,7 @@ struct TimeText {
             let isOfYear = monday + 3 >= CalendarTime.days(year, 1, 1) && monday + 3 <= CalendarTime.days(year, 12, 31)
             return isOfYear ? monday + Int64(weekday - 1) : nil
         }
-        // Seven digits on their own are more likely to be a number.
+        // Seven digits with nothing after them are more likely to be a plain number than an ordinal date.
         guard self.cursor.digitCount == 3, isExtended || self.cursor.byte(after: 3) | 0x20 == UInt8(ascii: "t"),
             self.cursor.digits(3, into: &number), number >= 1, number <= (CalendarTime.isLeapYear(year) ? 366 : 365)
         else { return nil }
@@ -260,7 +260,8 @@ extension TimeText {
         } else if date.day == nil {
             date.day = number
         } else {
-            // Old HTTP uses `Thursday, 29-Feb-24`. Without the weekday, it is unclear which number is the year.
+            // The obsolete HTTP date format is `Thursday, 29-Feb-24`. Without the weekday, it is unclear which number
+            // is the year.
             guard date.year == nil, date.weekday != nil, date.month != nil, count == 2 else { return false }
             date.year = CalendarTime.fullYear(number)
         }

@@ -85,16 +85,16 @@ struct TimeZoneReader {
             guard type < known.count, change > changes.last ?? .min, change < TimeZoneRules.end else {
                 throw Self.damaged
             }
-            // In some files, the first transition represents the beginning of time.
+            // In some files, the first transition is a sentinel for the infinite past.
             changes.append(max(change, TimeZoneRules.beginning))
             types.append(known[type])
         }
         return (changes, types)
     }
 
-    /// Reads the rule between the two newlines at the end of the file.
+    /// Reads the POSIX TZ rule in the file's footer, between the last two newlines.
     ///
-    /// Returns nil if it is empty.
+    /// Returns nil if the rule is empty.
     mutating func rule() throws(Problem) -> YearlyClockRule? {
         guard self.position < self.data.count, self.data[self.position] == 0x0A else { throw Self.damaged }
         let text = self.data[(self.position + 1)...].prefix { $0 != 0x0A }

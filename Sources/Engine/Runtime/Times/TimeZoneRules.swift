@@ -52,7 +52,7 @@ package struct TimeZoneRules: Hashable, Sendable {
     package init(name: String, data: [UInt8]) throws(Problem) {
         self.name = name
         var reader = TimeZoneReader(data)
-        // Skip the block of 32-bit times, which comes first and exists for old programs.
+        // Skip the leading block of 32-bit times, which exists only for legacy readers.
         let short = try reader.header()
         guard short.version >= 2 else {
             throw Problem(
@@ -93,8 +93,8 @@ package struct TimeZoneRules: Hashable, Sendable {
         return (milliseconds - (rest < 0 ? rest + 1_000 : rest)) / 1_000
     }
 
-    /// Returns the UTC offset that the abbreviation denoted closest to the given local time, searching one year in each
-    /// direction.
+    /// Returns the UTC offset that the abbreviation stood for around the given local time, searching up to one year in
+    /// each direction.
     ///
     /// The offset of an abbreviation can change: `MSK` was four hours ahead of UTC from 2011 to 2014.
     func offset(of abbreviation: TimeWord, nearLocal local: Int64) -> Int? {

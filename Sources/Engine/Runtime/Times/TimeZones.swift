@@ -1,6 +1,6 @@
 /// The rules of the time zones that a program refers to.
 ///
-/// They accompany the program so that its jobs use the same rules on every node.
+/// The rules are distributed with the program so that its jobs use the same rules on every node.
 package struct TimeZones: Hashable, Sendable {
     /// The contents of the time zone files, keyed by zone name.
     ///

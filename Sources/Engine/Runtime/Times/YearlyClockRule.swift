@@ -2,9 +2,9 @@
 struct YearlyClockRule: Hashable, Sendable {
     /// The day of the year on which a transition occurs.
     private enum Day: Hashable, Sendable {
-        /// A weekday in a month.
+        /// The nth weekday of a month.
         ///
-        /// The week is 1 to 5, with 5 for the last, and the weekday is 0 for Sunday.
+        /// `week` is 1 to 5, where 5 means the last occurrence. `weekday` is 0 for Sunday.
         case weekday(month: Int, week: Int, weekday: Int)
         /// A zero-based day of the year, including 29 February.
         case ofYear(Int)

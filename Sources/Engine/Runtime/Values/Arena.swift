@@ -8,15 +8,15 @@ package struct Arena: ~Copyable {
 
     /// The maximum number of bytes to allocate.
     ///
-    /// The machine reports an allocation beyond it as a memory limit error.
+    /// The machine reports an allocation that exceeds this limit as a memory limit error.
     package let limitBytes: Int
 
     private var chunks: [UnsafeMutableRawBufferPointer]
     private var cursor: UnsafeMutableRawPointer
     private var end: UnsafeMutableRawPointer
-    /// The end of the last allocation, before rounding.
+    /// The end address of the most recent allocation, before alignment padding.
     ///
-    /// Only that allocation can be extended.
+    /// Only that allocation can be extended in place.
     private var lastEnd: UnsafeMutableRawPointer?
 
     /// The number of leading chunks that ``pin()`` has pinned.
@@ -135,7 +135,7 @@ package struct Arena: ~Copyable {
         self.pinnedBytes = 0
     }
 
-    /// Returns whether an address is in the part of this arena that garbage collection frees.
+    /// Returns whether an address is in the unpinned part of this arena, which garbage collection frees.
     func isCollected(_ address: UInt64) -> Bool {
         for index in max(self.pinnedChunkCount - 1, 0)..<(unsafe self.chunks.count) {
             let chunk = unsafe self.chunks[index]
@@ -185,7 +185,7 @@ package struct Arena: ~Copyable {
         }
     }
 
-    /// Overwrites memory with a byte that is neither a valid tag nor likely to occur in text.
+    /// Poisons memory by filling it with a byte that is neither a valid tag nor likely to occur in text.
     private static func spoil(_ memory: UnsafeMutableRawBufferPointer) {
         unsafe _ = memory.initializeMemory(as: UInt8.self, repeating: 0xA5)
     }

@@ -1,4 +1,5 @@
-/// Operations that avoid a call or a loop for the short names and keys in messages, by using two overlapping words.
+/// Fast operations on the short names and keys in messages, which use two overlapping word loads instead of a function
+/// call or a loop.
 extension Bytes {
     @inline(__always)
     func copy(to target: UnsafeMutablePointer<UInt8>) {

@@ -8,13 +8,13 @@ package struct DataReference: Hashable, Sendable {
     /// The timeout for each operation on the data structure.
     package private(set) var timeoutMilliseconds = DataForm.timeoutMilliseconds
 
-    /// The lease duration of a lock, after which an idle holder loses the lock.
+    /// The lock's lease duration, after which an idle holder loses the lock.
     package private(set) var leaseMilliseconds = DataForm.timeoutMilliseconds
 
     /// The maximum number of times that a queue item is delivered.
     package private(set) var attemptLimit = DataForm.attempts
 
-    /// Whether this reference is to the queue's failed items, which reached the attempt limit without being completed.
+    /// Whether this refers to the queue's dead-letter items, which reached the attempt limit without being completed.
     package private(set) var hasFailures = false
 
     /// Whether the structure is eventually consistent: a counter, a set, or a map with `:consistency 'eventual`.

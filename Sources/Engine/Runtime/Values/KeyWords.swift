@@ -155,7 +155,8 @@ extension KeyWords {
             offset += 16
         }
         if offset < count {
-            // Callers only hash keys of at least 16 bytes, so the last 16 bytes exist. They overlap the previous block.
+            // Callers hash only keys of at least 16 bytes, so it is safe to load the last 16 bytes, which may overlap
+            // the previous block.
             let low = unsafe (address + count - 16).loadUnaligned(as: UInt64.self)
             let high = unsafe (address + count - 8).loadUnaligned(as: UInt64.self)
             first = Self.mix(first ^ low, high ^ 0x4B33_A62E_D433_D4A3)

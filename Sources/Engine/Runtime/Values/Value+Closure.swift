@@ -62,12 +62,12 @@ extension Value {
         return Value(.function, bits: UInt64(UInt(bitPattern: space)), count: count)
     }
 
-    /// Allocates a function value that refers to its function by name only, or returns nil if the arena is full.
+    /// Allocates a by-name function reference, or returns nil if the arena is full.
     static func function(named name: Value, in arena: inout Arena) -> Value? {
         arena.makeElements(2).map { self.function(named: name, in: $0) }
     }
 
-    /// Builds a function value that refers to its function by name only, in the space of two values.
+    /// Builds a by-name function reference in `space`, which must have capacity for two values.
     static func function(named name: Value, in space: Elements) -> Value {
         (space[0], space[1]) = (.nil, name)
         unsafe UnsafeMutableRawPointer(space.start).storeBytes(of: Self.noFunction, as: UInt32.self)

@@ -54,7 +54,7 @@ extension Value {
 
     /// Returns whether two functions are closures of the same lambda with identical captured values.
     ///
-    /// A reference by name equals every function with that name.
+    /// A by-name function reference is equal to any function with that name.
     private static func areEqualFunctions(_ left: Value, _ right: Value) -> Bool {
         if left.isNameReference || right.isNameReference { return left.functionName == right.functionName }
         guard left.rawTag == right.rawTag else { return false }
@@ -98,7 +98,7 @@ extension Value {
         let a = left.pairs
         let b = right.pairs
         for index in 0..<left.count {
-            // Maps built the same way have their keys in the same order.
+            // Try the same position first, because maps that were built in the same way have the same key order.
             var found: Int? = nil
             if try self.areEqual(a[2 * index], b[2 * index], asKeys: true, walk: &walk, depth: depth) {
                 found = index

@@ -47,7 +47,7 @@ extension Value {
         return right.has(.longInteger) ? -1 : 1
     }
 
-    /// Returns whether `min` or `max` should prefer `value` to `kept` if the two are numerically equal.
+    /// Breaks a tie for `min` or `max`, returning true if `value` should replace the numerically equal `kept`.
     ///
     /// An integer is preferred to a float, and negative zero is treated as less than positive zero, so that the result
     /// does not depend on input order.

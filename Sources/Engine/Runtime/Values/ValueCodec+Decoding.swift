@@ -14,7 +14,7 @@ package enum ValueDecodingError: Error, Hashable, Sendable {
 }
 
 extension ValueCodec {
-    /// Whether decoded text points into the encoded bytes or is copied.
+    /// The choice of whether decoded strings point into the encoded bytes or are copied.
     package enum TextStorage: Sendable {
         /// The text points into the encoded bytes, which the caller must keep alive as long as the value.
         case borrowed
@@ -133,10 +133,11 @@ private struct ValueDecoder {
         in arena: inout Arena,
         depth: Int
     ) throws(ValueDecodingError) -> Value {
-        // As in the encoder, only collections count towards the depth, so that everything it writes can be read.
+        // As in the encoder, only collections count towards the depth, so that every encoded value can be decoded.
         guard depth <= ValueWalk.depthLimit else { throw .tooDeep(offset: self.offset - 1) }
         let count = Int(try self.number(UInt32.self)) * perEntry
-        // Every value takes at least one byte, so a count above the remaining size is rejected before allocating.
+        // Every value takes at least one byte, so reject an element count that exceeds the remaining bytes before
+        // allocating.
         guard count <= self.bytes.count - self.offset - self.pendingElementCount else {
             throw .truncated(offset: self.offset)
         }

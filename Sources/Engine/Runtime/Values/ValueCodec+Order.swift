@@ -1,9 +1,9 @@
 package import FluentSyntax
 
 extension ValueCodec {
-    /// Appends bytes that compare as `sort` compares the value, and that are no prefix of another value's bytes.
+    /// Appends an order-preserving, prefix-free encoding of the value, whose byte order matches the order of `sort`.
     ///
-    /// The encoding cannot be decoded, and is never stored beyond the end of a job.
+    /// The encoding cannot be decoded, and never outlives the job.
     package static func encodeOrder(
         _ value: Value,
         into buffer: inout ByteBuffer,
@@ -35,7 +35,10 @@ extension ValueCodec {
         }
     }
 
-    /// Appends the nearest float, the side of it on which the number lies, and the digits if the two differ.
+    /// Appends the sort key of a number.
+    ///
+    /// The key consists of the nearest float, a marker for whether the number is below, equal to or above that float
+    /// and, unless they are equal, the number's digits.
     private static func appendOrder(ofNumber value: Value, to buffer: inout ByteBuffer) {
         let nearest =
             value.has(.float)
@@ -54,7 +57,7 @@ extension ValueCodec {
         for digit in text { buffer.append(isNegative ? ~digit : digit) }
     }
 
-    /// Appends the sorted entries of a map or members of a set.
+    /// Appends the sort key of a map or set, which lists its entries or members in sorted order.
     private static func appendOrder(
         _ values: Elements,
         by size: Int,

@@ -105,7 +105,7 @@ package struct ValueJSON {
         buffer.append(UInt8(ascii: "\""))
     }
 
-    /// Returns the length of the run of bytes at `start` that need no escaping.
+    /// Returns the number of consecutive bytes, from `start`, that need no escaping.
     ///
     /// These are the ASCII characters other than control characters, `"` and `\`. Eight bytes are checked at a time.
     private static func plainCount(_ text: Bytes, from start: Int) -> Int {

@@ -5,7 +5,7 @@ internal import FluentSyntax
 ///
 /// Collections are printed in literal syntax: `[1 "a" nil]`, `{:a 1}`, `#{1 2}`.
 package struct ValueText {
-    /// The maximum size of the output.
+    /// The maximum size of the output in bytes.
     ///
     /// Longer output is an error.
     package let byteLimit: Int

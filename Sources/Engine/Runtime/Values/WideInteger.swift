@@ -191,7 +191,8 @@ extension WideInteger {
             let (quotient, remainder) = self.divided(left, by: right[0])
             return (quotient, [remainder])
         }
-        // Scaling makes the divisor's top limb large, so that the estimate of each digit is at most two too high.
+        // Normalise the divisor so that its top limb is large, which makes each estimated quotient digit at most 2 too
+        // high.
         let scale = self.base / (right[right.count - 1] + 1)
         var rest = self.scaled(left, by: scale)
         let divisor = Array(self.scaled(right, by: scale).dropLast())

@@ -1,10 +1,12 @@
-/// The elements that one subtask has produced for an external edge, in the order in which they must be sent.
+/// An ordered queue of the stream elements that one subtask has produced for an external edge.
 ///
 /// Isolation: one worker thread.
 package final class ExternalChannel {
     private var ready: [RoutedElement] = []
     private var hasSentIdle = false
-    /// The newest watermark of the edge, which after a restore is that of the checkpoint.
+    /// The latest watermark sent on the edge.
+    ///
+    /// After a restore, this is the checkpointed watermark.
     package private(set) var sentWatermark: Int64
 
     /// Creates a channel.
@@ -12,12 +14,12 @@ package final class ExternalChannel {
     /// If `sentWatermark` is the final watermark, it will be sent again.
     package init(sentWatermark: Int64) { self.sentWatermark = min(sentWatermark, WatermarkTracker.end - 1) }
 
-    /// Adds rows for one subtask of the edge's consumer.
+    /// Queues a batch of rows for the given downstream subtask.
     package func send(_ batch: any ExternalBatch, to subtask: Int) {
         self.ready.append(RoutedElement(destination: subtask, element: .external(batch)))
     }
 
-    /// Adds the watermark if it has advanced, and a marker if the producer has become idle or active.
+    /// Queues the watermark if it has advanced, and a status marker if this subtask has become idle or active.
     package func pass(_ watermark: Int64, isIdle: Bool) {
         // Repeating an unchanged watermark clears the idle status downstream.
         if watermark > self.sentWatermark || (self.hasSentIdle && !isIdle) {
@@ -30,7 +32,7 @@ package final class ExternalChannel {
         self.broadcast(.idle)
     }
 
-    /// Adds an element for all subtasks of the edge's consumer.
+    /// Queues an element for every downstream subtask.
     package func broadcast(_ element: StreamElement) {
         self.ready.append(RoutedElement(destination: nil, element: element))
     }

@@ -1,49 +1,53 @@
 package import ConnectorKit
 package import JobPlan
 
-/// One subtask's decoder of an external source, together with the steps of the source's edge.
+/// A per-subtask decoder for an external source, which also runs the processing steps on the source's outgoing edge.
 ///
 /// It sends rows to its ``ExternalChannel``. Read positions, watermarks, idleness and rejected records are handled by
 /// ``ExternalSourceStage``.
 package protocol ExternalSource: AnyObject {
-    /// Starts a block of a file, which stays unchanged until ``next()`` returns nil.
+    /// Starts decoding a file block, which must remain unchanged until ``next()`` returns nil.
     ///
     /// `number` identifies the split. Records that start before `firstOffset` have already been read.
     func begin(_ block: SourceBlock, of split: Split, number: Int, firstOffset: Int64) throws(EngineError)
-    /// Starts a block of messages, which stays unchanged until ``next()`` returns nil.
+    /// Starts decoding a block of messages, which must remain unchanged until ``next()`` returns nil.
     ///
     /// `name` returns the name of a message's split.
     func begin(_ messages: MessageBlock, name: @escaping (_ split: Int) -> String) throws(EngineError)
-    /// Notes that a split has no more blocks, after which ``next()`` returns its remaining records.
+    /// Signals that a split has no more blocks.
+    ///
+    /// Subsequent calls to ``next()`` return the split's remaining records.
     func end(_ number: Int) throws(EngineError)
-    /// Decodes some records and passes them to the edge, or returns nil if the block is exhausted.
+    /// Decodes the next batch of records and sends them downstream, or returns nil if the block is exhausted.
     func next() throws(EngineError) -> ExternalRecords?
     /// Returns the event time of a block's first record in milliseconds, if it has one, without consuming the block.
     func firstTime(of block: SourceBlock, split: Split) -> Int64?
-    /// Sends the rows that must precede a watermark.
+    /// Sends any buffered rows that must be delivered before the given watermark.
     func advance(to watermark: Int64) throws(EngineError)
-    /// Sends all rows that are held back.
+    /// Sends all buffered rows.
     func flush() throws(EngineError)
 }
 
-/// The progress that one step of an ``ExternalSource`` has made.
+/// The result of one decoding step of an ``ExternalSource``.
 ///
-/// Its buffers are valid until the next call of the source.
+/// Its buffers are valid until the next call to the source.
 @safe package struct ExternalRecords {
-    /// The number of messages or bytes of the block that are done, including those of earlier steps.
+    /// The number of messages or bytes consumed from the block so far, including those consumed in earlier steps.
     package var consumed: Int
     package var rowCount = 0
     /// The event time of each row in microseconds, or nil if the source has no watermark.
     package var times: UnsafePointer<Int64>?
     /// For each row, the index of its message or the offset of its line in the block.
     package var records: UnsafePointer<UInt32>?
-    /// The records that could not be decoded or processed, to which the source's error policy applies.
+    /// The records that could not be decoded or processed.
+    ///
+    /// The source's error policy determines how they are handled.
     package var rejected: [RejectedRecord] = []
 
     package init(consumed: Int) { self.consumed = consumed }
 }
 
-/// The stage of a source subtask that reads an external source.
+/// The source stage for a subtask that reads an external source.
 package final class ExternalSourceStage: SourceStage {
     private enum Input {
         case none
@@ -53,7 +57,9 @@ package final class ExternalSourceStage: SourceStage {
 
     private struct SplitState {
         let name: String
-        /// The offset before which all records have been read.
+        /// The read position.
+        ///
+        /// All records before this offset have been read.
         var position: Int64 = 0
     }
 
@@ -71,7 +77,7 @@ package final class ExternalSourceStage: SourceStage {
 
     /// Creates the stage.
     ///
-    /// `deadLetters` is used only if `onError` asks for dead letters.
+    /// `deadLetters` is used only if `onError` is the dead-letter policy.
     package init(
         _ source: any ExternalSource,
         channel: ExternalChannel,
@@ -148,12 +154,12 @@ package final class ExternalSourceStage: SourceStage {
         return true
     }
 
-    /// Advances the event time of the splits.
+    /// Advances each split's event time according to the given records.
     ///
-    /// `place` returns the split and the position of a record.
+    /// `place` returns a record's split and position.
     private func observe(_ records: ExternalRecords, place: (_ record: Int) -> (split: Int, position: Int64)) {
         guard let times = unsafe records.times, let indexes = unsafe records.records else { return }
-        // A local tracker avoids an exclusivity check for each row.
+        // Moving the tracker into a local variable avoids an exclusivity check for each row.
         var clock = exchange(&self.clock, with: WatermarkTracker(.unknown))
         for row in 0..<records.rowCount {
             let (quotient, rest) = unsafe times[row].quotientAndRemainder(dividingBy: 1_000)
@@ -173,7 +179,9 @@ package final class ExternalSourceStage: SourceStage {
 
     // MARK: Output
 
-    /// Sends the watermark if it has advanced, which it does at most once for each block or tick.
+    /// Sends the watermark if it has advanced.
+    ///
+    /// This happens at most once per block or clock tick.
     package func advance(isComplete: Bool, isForced: Bool) throws(EngineError) {
         try self.pass(self.clock.advance(isComplete: isComplete))
     }
@@ -182,7 +190,7 @@ package final class ExternalSourceStage: SourceStage {
 
     private func pass(_ watermark: Int64) throws(EngineError) {
         if watermark > self.channel.sentWatermark { try self.source.advance(to: watermark) }
-        // The other subtasks advance event time without an idle one, so it must not hold back any rows.
+        // Event time advances without waiting for an idle subtask, so an idle subtask must flush its buffered rows.
         if self.clock.isFullyIdle { try self.source.flush() }
         self.channel.pass(watermark, isIdle: self.clock.isFullyIdle)
     }

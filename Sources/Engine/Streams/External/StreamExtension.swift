@@ -1,46 +1,52 @@
 package import ConnectorKit
 package import WireFormat
 
-/// The implementation of the external sources, stages and edges of a stream.
+/// An extension that implements a stream's external sources, stages and edges, which are those that the engine does not
+/// run itself.
 ///
 /// Sources and stages are identified by their positions in the stream's graph.
 ///
 /// Isolation: any thread. Each object that it creates is used by one thread.
 package protocol StreamExtension: Sendable {
-    /// The interval in milliseconds at which stages receive the time, or nil if they do not need it.
+    /// The interval in milliseconds at which stages receive clock ticks, or nil if they need none.
     var tickMilliseconds: Int64? { get }
-    /// Whether every stage must receive a tick after the same input, because ticks take the place of barriers.
+    /// Whether clock ticks are aligned like checkpoint barriers, so that every stage receives a tick at the same point
+    /// in the input.
     var alignsTicks: Bool { get }
-    /// The advice in the error for a record that cannot be decoded.
+    /// The hint that is appended to the error message for a record that cannot be decoded.
     var skipAdvice: String { get }
 
-    /// Returns the framing in which the files of a source are read.
+    /// Returns the record framing that is used to read the given source's files.
     func framing(of source: Int) -> Framing
-    /// Returns the content of a side output, or nil if no external edge leads to it.
+    /// Returns the kind of content that a side output receives, or nil if no external edge leads to it.
     func content(ofSide side: Int) -> SinkContent?
-    /// Creates one subtask's decoder of a source, which sends its rows to `channel`.
+    /// Creates the decoder for one subtask of a source.
+    ///
+    /// The decoder sends its rows to `channel`.
     func makeSource(_ source: Int, subtask: Int, channel: ExternalChannel) throws(EngineError) -> any ExternalSource
     func makeOperator(_ stage: Int, subtask: Int, outputs: ExternalOutputs) throws(EngineError) -> any ExternalOperator
 }
 
-/// The rows of an external edge, which are passed by reference within a process.
+/// A batch of rows on an external edge, which is passed by reference within a process.
 package protocol ExternalBatch: AnyObject, Sendable {
     var rowCount: Int { get }
-    /// The memory that the rows occupy, by which channels are limited.
+    /// The memory size of the rows in bytes, which counts towards a channel's capacity limit.
     var byteCount: Int { get }
 
-    /// Returns the form in which the rows are sent to another process.
+    /// Serialises the rows for transfer to another process.
     func encoded() -> EncodedBatch
 }
 
 // SAFETY: the bytes are not changed after the initialiser has returned.
-/// The bytes of an ``ExternalBatch`` on their way between processes, which the receiver must validate.
+/// A serialised ``ExternalBatch`` in transit between processes.
+///
+/// The receiver must validate its contents.
 package final class EncodedBatch: ExternalBatch, @unchecked Sendable {
-    /// A batch of one row, whose payload is the content.
+    /// A single-row ``RecordBatch`` whose payload holds the serialised rows.
     package let carrier: RecordBatch
     package let rowCount: Int
 
-    /// Copies the encoding of `rowCount` rows.
+    /// Creates a batch by copying the serialised form of `rowCount` rows.
     package init(_ bytes: UnsafeRawBufferPointer, rowCount: Int) {
         self.carrier = RecordBatch(form: .value, capacity: RecordBatch.rowBytes(keyBytes: 0, payloadBytes: bytes.count))
         self.rowCount = rowCount
@@ -48,7 +54,8 @@ package final class EncodedBatch: ExternalBatch, @unchecked Sendable {
         unsafe UnsafeMutableRawBufferPointer(start: payload, count: bytes.count).copyMemory(from: bytes)
     }
 
-    /// Accepts a batch from another process, or returns nil if it cannot be the carrier of encoded rows.
+    /// Wraps a batch that was received from another process, or returns nil if it is not a valid container for
+    /// serialised rows.
     package init?(carrier: RecordBatch, rowCount: Int64) {
         guard carrier.rowCount == 1, (0...Int64(UInt32.max)).contains(rowCount) else { return nil }
         self.carrier = carrier
@@ -57,7 +64,7 @@ package final class EncodedBatch: ExternalBatch, @unchecked Sendable {
 
     package var byteCount: Int { self.carrier.count }
 
-    /// The encoding of the rows, which is valid as long as this object is.
+    /// The serialised rows, which are valid for the lifetime of this object.
     package var content: UnsafeRawBufferPointer {
         let row = unsafe RecordRow(self.carrier.base)
         return unsafe UnsafeRawBufferPointer(start: row.payload, count: row.payloadBytes)
@@ -66,15 +73,15 @@ package final class EncodedBatch: ExternalBatch, @unchecked Sendable {
     package func encoded() -> EncodedBatch { self }
 }
 
-/// The places to which one subtask of an external stage writes.
+/// The output buffers of one subtask of an external stage.
 ///
-/// The subtask is not stepped again until everything in them has been passed on.
+/// The subtask does not run its next step until all of them have been drained.
 package struct ExternalOutputs {
-    /// The channel of each external edge to a stage, in the order of the graph's edges.
+    /// The channel for each external edge that leads to another stage, in the graph's edge order.
     package var channels: [ExternalChannel] = []
-    /// The pending records of each external edge to a sink, and the form that the sink expects.
+    /// The pending records for each external edge that leads to a sink, and the format that the sink expects.
     package var sinks: [(block: OutputBlock, form: OutputForm)] = []
-    /// The records for the edges that apply a function, or nil if the stage has none.
+    /// The output records for edges that apply a user function, or nil if the stage has no such edges.
     package var records: EmittedRecords?
     /// The pending lines for the dead-letter sink.
     package var deadLetters: OutputBlock?
@@ -84,40 +91,43 @@ package struct ExternalOutputs {
 
 /// One subtask of an external stage.
 ///
-/// ## Order of calls
-/// After each `take`, `advance`, `tick` or `flush`, `step` is called until it returns false. `freeze` follows a
-/// completed `flush`, and the previous checkpoint has then been settled. If there is state to restore, `restore` and
-/// `finishRestoring` precede all other calls.
+/// ## Order of calls After each `take`, `advance`, `tick` or `flush`, `step` is called until it returns false. `freeze`
+/// is called only after `flush` has completed and `settle` has been called for the previous checkpoint. If there is
+/// state to restore, `restore` and `finishRestoring` precede all other calls.
 package protocol ExternalOperator: AnyObject {
-    /// Accepts the rows of an external edge.
+    /// Receives a batch of rows from an external edge.
     ///
-    /// `port` is the position of the edge among those into the stage.
+    /// `port` is the index of that edge among the stage's inputs.
     func take(_ batch: any ExternalBatch, port: Int) throws(EngineError)
-    /// Accepts the records of an edge that applies a function, which are valid until `step` returns false.
-    func take(_ records: EmittedRecords, port: Int) throws(EngineError)
-    /// Accepts the combined watermark of all ports, which has increased.
-    func advance(to watermark: Int64) throws(EngineError)
-    /// Requests the rows that wait to fill a batch, because ``StreamExtension/tickMilliseconds`` have passed or the
-    /// input has become idle.
+    /// Receives records from an edge that applies a user function.
     ///
-    /// It may directly follow `advance`.
+    /// The records are valid until `step` returns false.
+    func take(_ records: EmittedRecords, port: Int) throws(EngineError)
+    /// Receives a new, higher watermark, combined across all input ports.
+    func advance(to watermark: Int64) throws(EngineError)
+    /// Asks the operator to emit its partially filled batches, because ``StreamExtension/tickMilliseconds`` have
+    /// elapsed or the input has become idle.
+    ///
+    /// This may be called directly after `advance`.
     func tick() throws(EngineError)
-    /// Requests all output that can be sent, before a barrier or the end of the output.
+    /// Asks the operator to emit all pending output, before a checkpoint barrier or the end of the stream.
     func flush() throws(EngineError)
-    /// Performs a bounded amount of work, and returns false if none is left.
+    /// Performs a bounded amount of work, and returns false if no work remains.
     func step() throws(EngineError) -> Bool
-    /// The watermark of all outputs, which is valid when `step` has returned false.
+    /// The output watermark, which is valid once `step` has returned false.
     var watermark: Int64 { get }
 
-    /// Returns the pieces of the state, in the order in which they are restored.
+    /// Snapshots the state for a checkpoint, and returns its pieces in restore order.
     ///
     /// Pieces with the same name must be adjacent, and in the order in which they were written.
     func freeze(_ checkpoint: Int64) throws(EngineError) -> [StatePiece]
-    /// Releases the pieces that `freeze` has returned for a checkpoint.
+    /// Releases the state pieces that `freeze` returned, once the checkpoint has completed or been aborted.
     func settle(_ checkpoint: Int64, isStored: Bool)
-    /// Restores the keys of a chunk that this subtask owns, whichever subtask wrote it.
+    /// Restores the keys that this subtask owns from a checkpoint chunk, which any subtask may have written.
     func restore(_ chunk: [UInt8], piece: String) throws(EngineError)
-    /// Ends a restore, with the stored pieces that later checkpoints may refer to.
+    /// Finishes restoring.
+    ///
+    /// `pieces` lists the stored state pieces that later incremental checkpoints may reuse.
     func finishRestoring(keeping pieces: [StatePiece]) throws(EngineError)
 
     var metrics: ExternalMetrics { get }
@@ -129,7 +139,7 @@ package struct ExternalMetrics: Hashable, Sendable {
     package var firingCount = 0
     package var lateCount = 0
     package var rejectedCount = 0
-    /// The number of retractions that were dropped because their row was not stored.
+    /// The number of retractions that were dropped because the retracted row was not in the operator's state.
     package var unknownRetractionCount = 0
     package var expiredKeyCount = 0
     package var keyCount = 0

@@ -1,4 +1,4 @@
-/// Metrics on the data that a source subtask has pre-aggregated but not yet sent to the window stage.
+/// Metrics on the pre-aggregated data that a source subtask has not yet sent to the window stage.
 package struct GatheredMetrics: Hashable, Sendable {
     /// The number of keys.
     ///
@@ -6,12 +6,12 @@ package struct GatheredMetrics: Hashable, Sendable {
     package var keyCount = 0
     package var bytes = 0
 
-    /// The end of the earliest window that contains any of this data.
+    /// The end time of the earliest window that contains any of the buffered data.
     package var firstEnd: Int64?
 
     /// The out-of-orderness bound in milliseconds.
     ///
-    /// A record must be this far past the end of a window to close the window.
+    /// A window closes once a record arrives whose event time is this far past the window's end.
     package var bound: Int64 = 0
 
     package init(keyCount: Int = 0, bytes: Int = 0) {
@@ -19,7 +19,7 @@ package struct GatheredMetrics: Hashable, Sendable {
         self.bytes = bytes
     }
 
-    /// Adds the metrics of another source of the same subtask.
+    /// Adds the metrics from another source in the same subtask.
     package mutating func add(_ other: GatheredMetrics) {
         self.keyCount += other.keyCount
         self.bytes += other.bytes

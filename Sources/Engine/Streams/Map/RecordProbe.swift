@@ -17,7 +17,7 @@ package struct StepFlow: Hashable, Sendable {
     /// The fields of the first sampled record, separated by commas.
     package var exampleFields = ""
 
-    /// A bit mask of the ``StepProbe/steps`` that have dropped a sampled record.
+    /// A bit mask of the ``StepProbe/steps`` that have filtered out a sampled record.
     package var droppingSteps: UInt64 = 0
 
     package init() {}

@@ -1,9 +1,9 @@
 package import ConnectorKit
 
-/// The stage of a source subtask, which turns the blocks of one source into the elements of its edge.
+/// The first stage of a source subtask, which converts a source's blocks into stream elements.
 ///
-/// The members have the meaning and the order of calls of those of ``StreamMapStage``. They are called for each block
-/// or step, and never for each record.
+/// Its members have the same semantics and call order as those of ``StreamMapStage``. They are called once per block or
+/// step, never per record.
 ///
 /// Isolation: one worker thread.
 package protocol SourceStage: AnyObject {
@@ -39,7 +39,7 @@ package protocol SourceStage: AnyObject {
     var rejectedExamples: [RejectedRecord] { get }
 }
 
-/// The stage of a source whose records are decoded and mapped by the stream's functions.
+/// A source stage that decodes records and applies the stream's map functions to them.
 package final class MapSourceStage: SourceStage {
     private var stage: StreamMapStage
 

@@ -25,7 +25,7 @@ struct StreamMapHost: ~Copyable, RecordHost {
 
     init(columnCount: Int, recordBytesLimit: Int, context: RecordContext) {
         self.context = context
-        // With several columns each emitted list must be unpacked, so the virtual machine may not append pairs
+        // With several columns, each emitted list must be unpacked, so the virtual machine may not append pairs
         // directly.
         self.pairs = PairBuffer(directLimit: columnCount > 1 ? 0 : Self.drainCount - 1)
         self.mark = self.pairs.mark
@@ -115,7 +115,8 @@ struct StreamMapHost: ~Copyable, RecordHost {
     /// The number of buffered pairs when the mark was set.
     var markCount: Int { self.mark.count }
 
-    /// Discards everything emitted since the mark was set, including the columns of a partially rejected list.
+    /// Discards everything emitted since the mark was set, including any columns already written for a list that was
+    /// then rejected.
     mutating func truncateToMark() {
         self.pairs.truncate(to: self.mark)
         for column in self.columns { column.pairs.truncate(to: column.mark) }

@@ -10,7 +10,7 @@ enum StreamMapInput {
 }
 
 extension RecordBatch {
-    /// Returns a compact copy if the batch is mostly empty, and the batch itself otherwise.
+    /// Returns a compact copy if most of the batch's capacity is unused, and the batch itself otherwise.
     ///
     /// This saves memory when there are many time slices with few records each.
     func fitted() -> RecordBatch {

@@ -5,7 +5,7 @@ extension StreamMapStage {
     /// Processes up to `left` consecutive records on the fast path, and decrements `left`.
     ///
     /// A record qualifies if its decoded fields are emitted unchanged and it is in the same time slice as the previous
-    /// record. Such records cannot be rejected, so no rollback mark is set, and their times are not reported
+    /// record. Such records cannot be rejected, so no rollback mark is set, and their event times are not tracked
     /// individually.
     ///
     /// - Returns: Whether the decoder has stopped at a record that must be processed on the general path.

@@ -53,7 +53,7 @@ package struct StreamMapStage: ~Copyable {
     package let deadLetters: OutputBlock?
     private static let recordsPerStep = 64
 
-    /// The memory limit for pre-aggregated time slices that are held back because no window needs them yet.
+    /// The memory limit for pre-aggregated time slices that stay buffered because no window needs them yet.
     private static let heldBytesLimit = 256 << 20
     private static let fullBytes = 1 << 20
 
@@ -126,8 +126,8 @@ package struct StreamMapStage: ~Copyable {
         self.decoders[split].firstOffset = position
     }
 
-    /// Returns a resume position for the split, which lies after the start of the last processed record and no later
-    /// than the start of the next record.
+    /// Returns the split's resume position, which is past the last processed record's start but not past the next
+    /// one's.
     package func positionAfterLastRecord(of split: Int) -> Int64 { self.decoders[split].recordOffset + 1 }
 
     /// Emits the final watermark, which fires every window.
@@ -292,7 +292,7 @@ package struct StreamMapStage: ~Copyable {
             if self.clock.observe(time, in: split) { self.clock.findings.setPlace(box.place) }
             self.context.setTime(time)
             self.beginTime(time)
-            // The pairs of another slice may have been flushed since the mark was set.
+            // Set the mark again, because pairs from another slice may have been flushed in the meantime.
             self.machine.host.setMark()
             try self.functions.callMap(&self.machine, box)
             if self.machine.host.hasEmittedTooMuch { throw self.machine.host.emittedTooMuch }
@@ -396,7 +396,7 @@ package struct StreamMapStage: ~Copyable {
         self.drain()
     }
 
-    /// Switches to passing tables by reference, which requires all subtasks of the next stage to be in this process.
+    /// Starts passing tables downstream by reference, which requires the whole next stage to be in this process.
     package mutating func handOverTables() { self.tables.handOver() }
 
     /// Sends every time slice that starts at or before the given time, oldest first.
@@ -452,7 +452,7 @@ package struct StreamMapStage: ~Copyable {
     /// Sends the given watermark if it may fire a window or, if `isForced` is true, if it has advanced at all.
     package mutating func pass(_ watermark: Int64, isIdle: Bool, isForced: Bool) {
         self.takePairs()
-        // Individual records must not be held back, because late ones fire their windows immediately.
+        // Individual records must not stay buffered, because a late record fires its windows immediately.
         self.flushRows(as: .timed)
         if watermark > self.sentWatermark {
             guard isForced || self.windows.mayFire(between: self.sentWatermark, and: watermark) else { return }

@@ -76,7 +76,7 @@ package final class EmittedRecords {
         self.entries.append(Entry(start: start, keyCount: keyCount, count: count, time: time))
     }
 
-    /// Appends the records that an edge has sent individually, without their keys.
+    /// Appends the timestamped records from a batch of unaggregated rows, dropping their keys.
     package func append(timed batch: RecordBatch) throws(EngineError) {
         var offset = 0
         while offset < batch.count {

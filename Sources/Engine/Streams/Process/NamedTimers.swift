@@ -89,7 +89,7 @@ struct NamedTimers: ~Copyable {
 
     /// The firing times of the timers that have been removed.
     ///
-    /// After ``settle()``, it contains only the times that must also be removed from the state store.
+    /// After ``settle()``, this array contains only the times that must also be removed from the state store.
     private(set) var releasedTimes: [Int64] = []
 
     /// Loads the named timers from a key's stored value and returns the state that follows them.
@@ -166,7 +166,7 @@ struct NamedTimers: ~Copyable {
         self.append(name, at: time)
     }
 
-    /// Records an unnamed timer if a named timer has, or had, the same time.
+    /// Tracks an unnamed timer if its firing time coincides with that of a current or removed named timer.
     mutating func noteUnnamed(at time: Int64) {
         guard self.isListed(time), !self.entries.contains(where: { $0.time == time && !$0.isNamed }) else { return }
         self.append(nil, at: time)
@@ -220,7 +220,7 @@ struct NamedTimers: ~Copyable {
     /// Encodes these timers together with the given state, or returns nil if there is nothing to store.
     mutating func encode(with state: StoredState?) -> StoredState? {
         self.encoding.removeAll(capacityLimit: ProcessLimits.stateBytes)
-        // The names must not expire with `:ttl` before their timers have fired.
+        // Timer names must not be expired by `:ttl` before their timers have fired.
         var keptFrom = state?.writtenAt
         if !self.entries.isEmpty {
             self.encoding.append(Self.mark)

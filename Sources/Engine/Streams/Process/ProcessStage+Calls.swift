@@ -24,7 +24,7 @@ extension ProcessStage where Store: ~Copyable {
         return true
     }
 
-    /// Fires the key's earliest named timer if the given record time shows that the timer is overdue.
+    /// Fires the key's earliest named timer if the timer is overdue relative to the record's event time.
     ///
     /// The watermark advances only between batches, so the record could otherwise reschedule or clear a timer that is
     /// already due.
@@ -111,7 +111,7 @@ extension ProcessStage where Store: ~Copyable {
             }
         } catch {
             try self.reject(key, error, mark, at: time, record.map { [$0] } ?? [])
-            // A named timer has fired even if its call failed.
+            // A named timer counts as fired even if its handler failed.
             self.machine.host.discardChanges()
         }
         // Timers set after the final watermark are ignored, because they could keep firing forever.
@@ -155,7 +155,7 @@ extension ProcessStage where Store: ~Copyable {
         } else {
             self.store.removeState(of: key)
         }
-        // The key's bytes may belong to the store, which frees them with the key's last timer.
+        // The key's bytes may be owned by the store, which frees them when the key's last timer is removed.
         for time in self.named.releasedTimes { self.store.removeTimer(at: time, of: key) }
     }
 }

@@ -15,7 +15,7 @@ extension ProcessStage where Store: ~Copyable {
         switch (self.settings.nilKeys, self.operation) {
         case (.match, _): return false
         case (.report, _):
-            // A join processes the same record again if it has more matches than fit in one step.
+            // Count each record only once. A join revisits a record if it has more matches than fit in one step.
             if self.isBetweenRecords { self.nilKeyCount += 1 }
             return false
         case (.drop, _): break

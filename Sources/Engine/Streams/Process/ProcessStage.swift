@@ -16,7 +16,7 @@ struct ProcessSettings: Sendable {
     /// Whether emitted records carry their key.
     let keepsKeys: Bool
 
-    /// Whether emitted records carry the ``MessageMetadata`` of the record that caused them.
+    /// Whether emitted records carry the ``MessageMetadata`` of the input record that produced them.
     let carriesMetadata: Bool
     let nilKeys: NilKeyPolicy
 
@@ -80,7 +80,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     /// The named timers of the key that is being processed.
     var named = NamedTimers()
 
-    /// The number of overdue timers that have fired before the record at ``offset``.
+    /// The number of overdue timers that have been fired ahead of the record at ``offset``.
     var overdueCount = 0
 
     /// The maximum number of rows or timers processed per step, which keeps the stage from delaying other work.
@@ -271,7 +271,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
                 latest = max(latest, passed)
             }
         }
-        // For a record this late, the state needed to detect duplicates has already expired.
+        // The record is so late that the state needed to detect duplicates has already expired.
         guard !self.isPassed(time + kept) else { return true }
         self.times.append(littleEndian: time)
         self.store.setState(of: key, to: self.times.bytes, writtenAt: latest)
@@ -337,7 +337,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
 }
 
 extension TimedRow {
-    /// The only value in this row.
+    /// The row's single raw value.
     ///
     /// The row's layout must collect raw values rather than aggregate them.
     var onlyValue: Bytes {

@@ -10,7 +10,7 @@ struct ClockGrid: Hashable, Sendable {
     private let offset: Int64
     private let zone: TimeZoneRules
 
-    /// The number of consecutive grid windows in one sliding window.
+    /// The number of consecutive grid intervals that make up one sliding window.
     private let count: Int64
 
     /// A description of the grid, used to check state compatibility.
@@ -60,7 +60,7 @@ struct ClockGrid: Hashable, Sendable {
         var number = self.number(of: local)
         var start = self.moment(self.beginning(of: number))
         var end = self.moment(self.beginning(of: number + 1))
-        // If the clock was set back across the start of a window, that window continues.
+        // If the clocks went back across a window's start time, that window is extended.
         while end <= time {
             number += 1
             (start, end) = (end, self.moment(self.beginning(of: number + 1)))
@@ -69,7 +69,8 @@ struct ClockGrid: Hashable, Sendable {
         return min(start, time)..<end
     }
 
-    /// Returns whether the UTC offset change at the given second shifts the boundaries of windows of the given size.
+    /// Returns whether the UTC offset change at the given time, in seconds, shifts the boundaries of windows of the
+    /// given size.
     private func isCut(at second: Int64, _ size: Int64) -> Bool {
         let change = self.zone.period(at: second).type.offset - self.zone.period(at: second - 1).type.offset
         return Int64(change) * 1_000 % size != 0

@@ -59,7 +59,7 @@ struct CountedSlices {
 
     func metrics(of position: Index) -> SliceMetrics { self.all[position].metrics(spillingFrom: self.leastSpilled) }
 
-    /// The positions and spillable sizes of the slices that have data to spill, largest first.
+    /// The position and spillable size of each slice that has spillable data, largest first.
     var largestToSpill: [(position: Index, bytes: Int)] {
         var found: [(position: Index, bytes: Int)] = []
         var position = self.all.startIndex

@@ -6,8 +6,8 @@ internal import CKernels
 /// and the one-based index of the key's previous entry. Entries are found through a hash table of indices that is at
 /// most half full. Each entry takes 40 bytes, plus 8 to 16 in the table, plus the bytes of a long value.
 ///
-/// A set that keeps duplicates has no hash table and accepts every value. Its consumer must then deduplicate the
-/// values.
+/// If the set is configured to keep duplicates, it has no hash table and accepts every value. Its consumer must then
+/// deduplicate the values.
 @safe
 struct DistinctValues: ~Copyable {
     private static let entryWords = 5

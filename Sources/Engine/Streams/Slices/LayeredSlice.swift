@@ -8,10 +8,10 @@ internal import WireFormat
 ///
 /// Layers that are evicted from memory are written to disk unchanged; see ``SpilledTable``.
 ///
-/// Tables skip deduplication if their values rarely repeat. Such tables remain separate layers if a rolling window
+/// Tables skip deduplication if their values rarely repeat. Such tables remain separate layers if a ``RollingWindow``
 /// consumes them, since the window deduplicates anyway.
 ///
-/// A new slice has no layers and stores its first rows as they arrived; see ``PackedRows``.
+/// A new slice has no layers and stores its first rows unaggregated; see ``PackedRows``.
 struct LayeredSlice: HasStartTime {
     struct Layer {
         enum Content {
@@ -21,7 +21,7 @@ struct LayeredSlice: HasStartTime {
 
         fileprivate(set) var content: Content
 
-        /// The state pieces in completed checkpoints that make up this layer.
+        /// The checkpointed state pieces from which this layer can be restored.
         ///
         /// The array is empty if the layer has not been checkpointed.
         fileprivate(set) var pieces: [StoredPiece] = []
@@ -128,7 +128,7 @@ struct LayeredSlice: HasStartTime {
     /// The table that receives restored data, or nil if the restore is complete.
     var restoringBox: SliceBox? { self.layers.first(where: \.isRestoring)?.box }
 
-    /// Returns `restoringBox` for modification.
+    /// Returns the table that is being restored, for modification.
     mutating func openRestoring() -> SliceBox? { self.restoringBox }
 
     /// Records that the given state piece has been fully restored, if it belongs to this slice.
@@ -193,7 +193,7 @@ struct LayeredSlice: HasStartTime {
 
     /// Takes ownership of a table as a new layer.
     ///
-    /// - Returns: False if the table should be merged instead.
+    /// - Returns: False if the caller should merge the table into an existing layer instead.
     mutating func add(_ box: SliceBox) -> Bool {
         guard !self.isPacked, self.layers.count < Self.layerLimit else { return false }
         if box.table.isComplete, self.layers.last?.isOpen == true { return false }
@@ -210,9 +210,9 @@ struct LayeredSlice: HasStartTime {
         return box
     }
 
-    /// Returns all data as tables for a rolling window.
+    /// Returns the slice's data as tables for a ``RollingWindow``.
     ///
-    /// The tables may share keys and values.
+    /// The same key or value may appear in several tables.
     ///
     /// No part of the slice may be on disk.
     mutating func tables(_ make: () -> SliceBox) -> [SliceBox] {
@@ -298,7 +298,7 @@ struct LayeredSlice: HasStartTime {
 
     // MARK: Checkpoints
 
-    /// Adds the key count of each state piece that this slice references to the total for that piece's checkpoint.
+    /// Adds this slice's key counts to `counts`, grouped by the checkpoint that stores each referenced state piece.
     func countPieces(into counts: inout [Int64: Int]) {
         for layer in self.layers {
             for piece in layer.pieces { counts[piece.id.checkpoint, default: 0] += piece.keyCount }
@@ -308,7 +308,8 @@ struct LayeredSlice: HasStartTime {
     /// Freezes all layers and returns their state pieces.
     ///
     /// The layers remain unchanged until the checkpoint completes or is aborted. `next` returns the ID for a new piece.
-    /// `sparse` lists the checkpoints whose pieces are mostly unreferenced; their remaining pieces are rewritten.
+    /// `sparse` lists the checkpoints whose pieces are mostly no longer referenced. Pieces that are still in those
+    /// checkpoints are rewritten.
     mutating func freeze(sparse: Set<Int64>, next: () -> PieceID) -> [StatePiece] {
         if self.moving != nil { _ = self.merge(limit: .max) }
         self.dropPieces(sparse: sparse)
@@ -332,7 +333,7 @@ struct LayeredSlice: HasStartTime {
         return pieces
     }
 
-    /// Discards the stored pieces of layers that should be rewritten.
+    /// Drops the references to checkpointed pieces for layers that the next checkpoint should rewrite.
     ///
     /// The pieces of all later layers are discarded too, because pieces are restored in the order in which they were
     /// written.
@@ -375,8 +376,8 @@ struct LayeredSlice: HasStartTime {
 /// | u32, u32 | ``magic``, ``version``                               |
 /// | i64, u32 | slice start, number of rows                          |
 /// | –        | rows in ``SnapshotFormat``                           |
-// SAFETY: a slice does not modify a frozen layer until the checkpoint is settled, and after that nothing reads this
-// value.
+// SAFETY: a slice does not modify a frozen layer until the checkpoint has completed or been aborted, after which this
+// value is never read.
 struct FrozenSlice: FrozenState, @unchecked Sendable {
     /// The bytes `WSLC` as a little-endian integer.
     static let magic: UInt32 = 0x434C_5357

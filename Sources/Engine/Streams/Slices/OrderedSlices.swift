@@ -6,7 +6,8 @@ protocol HasStartTime {
 /// A collection of time slices sorted by start time, with fast lookup, insertion and removal even for millions of
 /// slices.
 ///
-/// The slices are stored in non-empty runs of at most ``runLimit`` elements, so an update moves only part of one run.
+/// The slices are stored in non-empty chunks of at most ``runLimit`` elements, so an update shifts elements only within
+/// one chunk.
 struct OrderedSlices<Slice: HasStartTime>: BidirectionalCollection {
     struct Index: Comparable {
         fileprivate var run: Int

@@ -47,7 +47,8 @@ struct RollingWindow: ~Copyable {
     /// Expired slices remain until the window advances.
     private var entered: [SlicedWindows.KeptSlice] = []
 
-    /// The distinct values from the entering or leaving slice that are queued while their table entries are prefetched.
+    /// The queue of distinct values, from the slice that is entering or leaving the window, whose table entries are
+    /// being prefetched.
     private var waiting = WaitingEntries<WaitingValue>()
     private var moving = (start: Int64(0), isEntering: true)
 
@@ -122,7 +123,9 @@ struct RollingWindow: ~Copyable {
     /// The start of the newest slice in the window.
     var newest: Int64 { self.entered.last?.start ?? .min }
 
-    /// Adds the tables of a slice that starts after ``newest``.
+    /// Adds a slice's tables to the window.
+    ///
+    /// The slice must start after ``newest``.
     ///
     /// The tables must not change while they are in the window.
     mutating func enter(_ tables: [SlicedWindows.KeptSlice]) {

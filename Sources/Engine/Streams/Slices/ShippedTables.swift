@@ -2,7 +2,7 @@ internal import WireFormat
 
 /// Slice tables in transit to a subtask in the same process.
 ///
-/// The receiver adopts a table if it has none for that slice.
+/// If the receiver has no table for that slice yet, it takes ownership of the table instead of merging it.
 ///
 /// Isolation: one owner at a time, like ``RecordBatch``; the sender must drop its references to the tables.
 package final class ShippedTables {
@@ -25,7 +25,7 @@ package final class ShippedTables {
         self.rowCount += box.table.keyCount
     }
 
-    /// The tables' contents encoded as rows, for a consumer outside this process, such as a later run.
+    /// The tables' contents encoded as rows, for a consumer outside this process, such as a later run of the stream.
     package var elements: [StreamElement] {
         var elements: [StreamElement] = []
         var buffer = ByteBuffer()

@@ -12,7 +12,7 @@ struct TableExpectation {
     /// The number of tables completed since the last check for duplicates.
     private var unseenCount = 0
 
-    /// The number of open slices at which new slices are no longer presized.
+    /// The number of open slices at which new slice tables stop being preallocated.
     ///
     /// Widely scattered event times produce many slices with few keys each.
     private static let openLimit = 8
@@ -75,7 +75,7 @@ final class SliceBox {
     /// - Returns: The number of bytes by which the table grew.
     func add(_ pairs: PairSelection, of host: borrowing StreamMapHost, times: [Int64]) -> Int {
         let bytesBefore = self.table.bytes
-        // Access the property only once, because each access check costs more than adding a key.
+        // Access the property only once, because each exclusivity check costs more than adding a key.
         self.table.add(pairs, of: host, times: times)
         return self.table.bytes - bytesBefore
     }

@@ -55,7 +55,7 @@ package struct SliceGrid: Hashable, Sendable {
     @inline(__always)
     private var clockGrid: ClockGrid? { if case .zoned(let grid) = self.clock { grid } else { nil } }
 
-    /// A grid with a single window that covers all time.
+    /// A grid with a single global window that spans all time.
     static let everything = SliceGrid(
         uncheckedSize: 4 * Self.timeLimit,
         slide: 4 * Self.timeLimit,
@@ -132,7 +132,7 @@ package struct SliceGrid: Hashable, Sendable {
 }
 
 extension SliceGrid {
-    /// Returns the bounds and window properties of the slice that contains the given time.
+    /// Returns the time range of the slice that contains the given time, together with how it relates to the windows.
     func span(of time: Int64) -> SliceSpan {
         SliceSpan(
             start: self.sliceStart(of: time),

@@ -6,7 +6,7 @@ struct SliceMetrics {
     /// The number of bytes that spilling would free now.
     var bytesToSpill = 0
 
-    /// The number of additional bytes that the tables will soon need in order to grow.
+    /// The additional memory, in bytes, that the tables will need for their next resize.
     var growthBytes = 0
 
     /// The number of keys.

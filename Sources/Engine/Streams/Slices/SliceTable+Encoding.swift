@@ -1,7 +1,7 @@
 internal import JobPlan
 internal import WireFormat
 
-/// The binary encoding of a key's aggregate states, used for the exchange, spilling and checkpoints.
+/// The binary encoding of a key's aggregate states, used for shuffling, spilling and checkpoints.
 ///
 /// Columns are concatenated without padding, and numbers are little-endian.
 ///
@@ -155,7 +155,7 @@ extension SliceTable {
         }
     }
 
-    /// Reads and merges `count` rows in ``SnapshotFormat``, skipping keys for whose hash `wanted` returns false.
+    /// Reads and merges `count` rows in ``SnapshotFormat``, skipping any key whose hash is rejected by `wanted`.
     ///
     /// - Throws: The same errors as ``merge(_:into:arena:)``.
     mutating func merge(

@@ -21,10 +21,11 @@ extension SliceTable {
         self.insert(&waiting)
     }
 
-    /// The number of merged rows between two checks for an overfull region of the table.
+    /// The number of rows to merge between checks for clustering in the hash table.
     static let clusterCheckRows = 128
 
-    /// Grows a table whose region around a key is overfull, because the merged rows arrive in slot order.
+    /// Grows the table if the slots around a key are heavily clustered, which happens when merged rows arrive in slot
+    /// order.
     @inline(never)
     mutating func relieveCluster(at key: KeyWords, _ waiting: inout WaitingEntries<WaitingInsert>) {
         self.insert(&waiting)
@@ -132,8 +133,8 @@ extension SliceTable {
         unsafe self.keep(Self.value(at: node), time: Int64(bitPattern: others[0]), in: words, takesLast: takesLast)
     }
 
-    /// Updates a `first` or `last` aggregate with the given encoded value if its event time is earlier or later,
-    /// respectively.
+    /// Updates a `first` aggregate if the encoded value has an earlier event time, or a `last` aggregate if it has a
+    /// later one.
     mutating func keep(_ value: Bytes, time: Int64, in words: UnsafeMutablePointer<UInt64>, takesLast: Bool) {
         let held = unsafe Int64(bitPattern: words[0])
         if unsafe words[1] != 0 {

@@ -29,7 +29,7 @@ extension SliceTable {
     /// The minimum list length for which sorting is worthwhile.
     private static var rankedLeast: Int { 32 }
 
-    /// Prunes a list to its largest values or its first records, keeping their arrival order.
+    /// Prunes a top-N list to its largest values or highest-ranked records, preserving their arrival order.
     private static func keepLargest(_ limit: Int, in words: UnsafeMutablePointer<UInt64>, by records: RecordOrder?) {
         var arena = Arena(limitBytes: 64 << 20)
         var nodes: [UInt] = []

@@ -1,7 +1,7 @@
 extension SliceTable {
     /// The number of keys whose values are prefetched together.
     ///
-    /// It roughly matches the number of memory loads that a CPU can have in flight.
+    /// This roughly matches the number of memory loads that a CPU can have in flight.
     private static var keysFetched: Int { 32 }
 
     /// Calls `body` with every key and its states.

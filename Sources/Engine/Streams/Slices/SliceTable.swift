@@ -12,7 +12,7 @@ struct SliceTable: ~Copyable {
     var store = ByteStore(firstChunkBytes: 256)
     let distincts: [DistinctSet]
 
-    /// The counter used to assign the numbers that identify keys in the distinct-value sets.
+    /// The counter that assigns each key the numeric ID by which the distinct-value sets refer to it.
     private var keyNumbers: UInt64 = 0
 
     /// Creates an empty table.
@@ -165,7 +165,7 @@ struct SliceTable: ~Copyable {
         column.aggregate.skipsNil && value.rawTag == Value.Tag.nil.rawValue
     }
 
-    /// Returns a copy of the value whose text points into `encoding`, just after the tag byte.
+    /// Returns a copy of the value whose string contents point into `encoding`, just after the tag byte.
     private static func inline(_ value: Value, _ encoding: Bytes?) -> Value {
         guard let encoding, value.isStringOrLongInteger else { return value }
         return Value(value.tag, text: encoding.slice(1, encoding.count))
@@ -390,7 +390,7 @@ struct SliceTable: ~Copyable {
             let collection = try ValueCodec.decode(encoding, in: &arena, text: .borrowed)
             try ValueCodec.encodeKey(collection, into: &buffer)
         } catch {
-            // The value is too large to sort, so it is compared by its bytes as they are.
+            // The value is too large to canonicalise by sorting, so its raw encoding is compared instead.
             buffer.removeAll()
             buffer.append(encoding)
         }

@@ -3,9 +3,9 @@ internal import WireFormat
 /// A layer of a slice that has been spilled to disk.
 ///
 /// Its rows are hash-partitioned, and the partitions are read one at a time. A window is merged one partition at a
-/// time, in a table that needs only a fraction of the memory for all keys. This is the partitioning of a hybrid hash
-/// join (DeWitt et al., "Implementation Techniques for Main Memory Database Systems", 1984), with states merged instead
-/// of rows joined.
+/// time, so only a fraction of its keys are in memory at once. This is the partitioning of a hybrid hash join (DeWitt
+/// et al., "Implementation Techniques for Main Memory Database Systems", 1984), with states merged instead of rows
+/// joined.
 struct SpilledTable: Sendable {
     let keyCount: Int
 
@@ -26,7 +26,7 @@ struct SpilledTable: Sendable {
     @inline(__always)
     private static func partition(_ hash: UInt64) -> Int { Int(hash &>> 32) & (Self.partitionCount - 1) }
 
-    /// A placeholder routing with a single partition, which suffices because the rows are unordered.
+    /// A placeholder routing configuration with a single partition, which suffices because the rows are unordered.
     private static let routing = Routing(keyGroupCount: 1, partitionCount: 1, subtaskCount: 1)
 
     /// Writes a table to disk.
@@ -130,7 +130,7 @@ private final class SpilledPartitionWriter {
     }
 }
 
-/// A spilled layer of a time slice, which the checkpoint writer encodes.
+/// A spilled layer of a time slice, frozen so that the checkpoint writer can encode it.
 struct FrozenSpilledSlice: FrozenState {
     let start: Int64
     let table: SpilledTable

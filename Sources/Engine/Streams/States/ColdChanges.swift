@@ -1,4 +1,4 @@
-/// An ordered log of the writes to a ``ColdStates`` since its last snapshot.
+/// An ordered log of the writes to the disk tier (``ColdStates``) since its last snapshot.
 ///
 /// The log consists of ``ProcessSnapshot`` chunks that are stored in the same table, so it also resides on disk.
 final class ColdChanges {
@@ -10,7 +10,7 @@ final class ColdChanges {
 
     private static let mark: UInt8 = 4
 
-    /// The chunk size.
+    /// The size of a log chunk in bytes.
     ///
     /// Each chunk stays in memory until it is full.
     private static let chunkBytes = 128 << 10

@@ -38,7 +38,7 @@ struct ColdFilter: ~Copyable {
         Int(spread.multipliedFullWidth(by: self.lineCount).high) * Self.wordsPerLine
     }
 
-    /// Returns the word within the cache line and the bit mask for one of a key's bits.
+    /// Returns the position of one of a key's filter bits, as a word index within the cache line and a bit mask.
     private static func place(_ spread: UInt64, _ number: Int) -> (word: Int, bit: UInt64) {
         let bits = spread &>> UInt64(9 * number)
         return (Int(bits & 7), 1 &<< (bits &>> 3 & 63))

@@ -1,8 +1,8 @@
 /// An on-disk priority queue of keys, ordered by due time.
 ///
-/// An entry's table key is the queue's mark followed by the big-endian time and serial number, so that the earliest
-/// entry sorts first. Its value is the ``ColdKey`` encoding of the key. Some entries are read ahead. Scans start after
-/// the entries that were removed, because they would otherwise have to skip every deleted entry.
+/// An entry's table key is the queue's prefix byte followed by the big-endian time and serial number, so that the
+/// earliest entry sorts first. Its value is the ``ColdKey`` encoding of the key. Some entries are read ahead. Scans
+/// resume after the last removed entry, so that they do not have to skip over deleted entries.
 struct ColdQueue: ~Copyable {
     /// The sort key of an entry: its time, with ties broken by the key's serial number, so that older keys come first.
     struct Place: Comparable {
@@ -21,15 +21,15 @@ struct ColdQueue: ~Copyable {
 
     private let mark: UInt8
 
-    /// A lower bound on the position of all entries.
+    /// A lower bound on the sort keys of all entries.
     private var start = Place(time: .min, serial: 0)
 
     /// A lower bound on the time of all entries.
     private var earliest = Int64.max
 
-    /// The entries that were read ahead.
+    /// The read-ahead buffer.
     ///
-    /// The first `doneCount` of them have been removed.
+    /// Its first `doneCount` entries have already been removed from the queue.
     private var ahead: [Item] = []
     private var doneCount = 0
     private var keys = ByteBuffer()

@@ -143,7 +143,7 @@ final class ColdStates {
 
     // MARK: Checkpoints
 
-    /// The number of changes above which a full snapshot is as cheap as an incremental one.
+    /// The number of changes at which an incremental snapshot is no longer cheaper than a full one.
     private var mostChanges: Int { max(self.keyCount / 2, Self.changesAllowed) }
     private static let changesAllowed = 1_024
 

@@ -1,4 +1,4 @@
-/// The chain of incremental checkpoint data for a state store: one full snapshot followed by deltas.
+/// The incremental checkpoint chain of a state store: one full snapshot followed by deltas.
 struct KeyedPieces {
     private struct Piece {
         var id: PieceID
@@ -37,7 +37,7 @@ struct KeyedPieces {
         }
         var index = firstIndex
         for position in self.pieces.indices where self.pieces[position].content != nil {
-            // Pieces of an earlier checkpoint that did not complete are written again.
+            // Rewrite any pieces that belong to an earlier checkpoint that never completed.
             self.pieces[position].id = PieceID(checkpoint: checkpoint, index: index)
             index += 1
         }

@@ -4,7 +4,7 @@
 final class TrackedChanges {
     /// The numbers of the changed entries, without duplicates.
     ///
-    /// Some of them may no longer be live.
+    /// Some of these entries may since have been removed.
     fileprivate var numbers: [Int] = []
 
     /// The deleted keys that may still exist in a checkpoint.
@@ -17,7 +17,7 @@ final class TrackedChanges {
 
     var bytes: Int { self.numbers.capacity * MemoryLayout<Int>.stride + self.removed.count }
 
-    /// The size in bytes that the deletion log may always reach, regardless of the size of the store.
+    /// The minimum size limit for the deletion log, in bytes, which applies however small the store is.
     fileprivate static let removedBytesAllowed = 1 << 20
 }
 

@@ -20,7 +20,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         var timerCount = 0
         /// A serial number that distinguishes entries that reuse the same index and orders keys by creation.
         var serial: Int64
-        /// The serial number of the key's record in the disk tier, or 0 if it has none.
+        /// The serial number of the key's record in the disk tier, or 0 if the key is not on disk.
         var storedSerial: Int64 = 0
         /// Whether ``expiries`` has an entry for this key at or before its last write time.
         var isExpiring = false
@@ -35,7 +35,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         var isLive = true
         /// Whether the entry is listed in the ``TrackedChanges``.
         var isNoted = false
-        /// Whether a checkpoint may contain the key.
+        /// Whether the key may be present in an existing checkpoint.
         var isHeld = false
     }
 
@@ -66,7 +66,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
     /// The changes since the last snapshot, or nil if changes are not being tracked.
     var changes: TrackedChanges?
 
-    /// The position at which the eviction scan resumes.
+    /// The clock hand, which is the position at which the eviction scan resumes.
     var hand = 0
 
     /// The maximum number of states removed by one call to ``dropSome(writtenUpTo:)``.
@@ -229,7 +229,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
 
     /// Removes an entry's timers.
     ///
-    /// Their heap items remain until they are due.
+    /// Their stale heap items are left in place until they become due.
     private mutating func removeTimers(of number: Int) {
         var timer = self.entries[number].firstTimer
         while timer > 0 {
@@ -444,7 +444,8 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         self.find(key).map { self.entries[$0].timerCount } ?? 0
     }
 
-    /// Rebuilds the timer heap if it contains too many stale items for keys whose earliest timer has changed.
+    /// Rebuilds the timer heap if it has accumulated too many stale items, which arise when a key's earliest timer
+    /// changes.
     mutating func tidyDue() {
         guard self.due.count > 2 * (self.timers.count - self.freeTimers.count) + Self.garbageAllowed else { return }
         var fresh = TimerHeap()

@@ -154,7 +154,8 @@ package struct TieredStateStore: ~Copyable, KeyedStateStore {
     /// Loads the entry's key into memory if the timer is still valid, and otherwise removes the stale entry.
     private mutating func promote(_ due: ColdQueue.Place, _ lower: ColdStates) throws(SpillError) {
         let key = try ColdKey.key(lower.timers.firstKey)
-        // A key in memory no longer has a timer this early, or that timer would have been returned as the next one.
+        // If the key is in memory, this entry is stale, because an in-memory timer this early would already have been
+        // returned.
         if !self.upper.ask(for: key), let record = try lower.record(of: key), record.serial == due.serial,
             record.times.first == due.time
         {
@@ -190,7 +191,7 @@ package struct KeyedSpill: Sendable {
 
 /// The operations that a ``TieredStateStore`` needs from its memory tier.
 extension MemoryStateStore {
-    /// The size in bytes of an entry and its share of the index.
+    /// The size in bytes of one entry, including its share of the hash index.
     fileprivate static var entryBytes: Int { MemoryLayout<Entry>.stride + KeyIndex.bytesPerNumber }
 
     /// Creates an empty store to replace one that has been spilled, with capacity for as many entries as fit in

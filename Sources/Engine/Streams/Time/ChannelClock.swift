@@ -35,7 +35,7 @@ package struct ChannelClock: Sendable {
         return self.update()
     }
 
-    /// Applies the watermarks and idleness markers among the given elements of a channel.
+    /// Applies any watermarks and idleness markers in the given elements, which arrived on one channel.
     package mutating func take(_ elements: [StreamElement], from channel: Int) {
         for element in elements {
             switch element {

@@ -17,7 +17,7 @@ package struct SplitAligner: Sendable {
     /// Creates an aligner with a non-negative limit in milliseconds.
     package init(limit: Int64) {
         precondition(limit >= 0, "the limit must not be negative")
-        // A limit larger than the range of valid times makes no difference.
+        // Clamp the limit, because a value beyond the range of valid times has no further effect.
         self.limit = min(limit, SliceGrid.timeLimit)
     }
 

@@ -72,7 +72,7 @@ package struct TimeFindings: Hashable, Sendable {
     }
 }
 
-/// A time unit that a program may mistakenly use for event times instead of milliseconds.
+/// A time unit other than milliseconds that a program may be using for event times by mistake.
 package enum TimeUnit: Int64, Hashable, Sendable {
     // The raw value is the number of units per second.
     case seconds = 1
@@ -82,7 +82,7 @@ package enum TimeUnit: Int64, Hashable, Sendable {
     /// The range from the start of 2001 to the start of 2100, in seconds since 1970.
     private static let recentSeconds: Range<Int64> = 978_307_200..<4_102_444_800
 
-    /// Guesses a timestamp's unit by finding the one, other than milliseconds, that places it in this century.
+    /// Guesses that a timestamp uses a unit other than milliseconds, if that unit would place it in this century.
     ///
     /// Interpreted as milliseconds, such a timestamp would be in the first weeks of 1970 or in the far future.
     package init?(seemingOf time: Int64) {

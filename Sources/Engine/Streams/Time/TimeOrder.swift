@@ -21,7 +21,7 @@ package enum TimeOrder: Hashable, Sendable {
 struct ObservedDisorder: Sendable {
     private static let margin: Int64 = 4
 
-    /// The largest delay that the current bound accounts for.
+    /// The largest observed delay that the current out-of-orderness bound already covers.
     ///
     /// It is unlimited if the bound is configured explicitly.
     private(set) var covered: Int64
@@ -33,7 +33,7 @@ struct ObservedDisorder: Sendable {
         switch order {
         case .bounded(let bound):
             precondition(bound >= 0, "the bound must not be negative")
-            // A bound larger than the range of valid times makes no difference.
+            // Clamp the bound, because a value beyond the range of valid times has no further effect.
             self.bound = min(bound, SliceGrid.timeLimit)
             self.covered = .max
         case .assumed: (self.bound, self.covered) = (0, 0)

@@ -107,12 +107,13 @@ package struct WatermarkTracker: Sendable {
             self.settleTimes()
             self.changedSplit = split
         }
-        // The first record of a split also passes this test.
+        // This condition also holds for the first record of a split.
         guard UInt64(bitPattern: time &- latest) > self.findings.greatestLeap else { return false }
         return self.findings.noteLeap(from: latest, to: time)
     }
 
-    /// Returns a fast-path clock for consecutive records from the given split, or nil if the split is not active.
+    /// Returns a lightweight event-time tracker for consecutive records from the given split, or nil if the split is
+    /// not active.
     ///
     /// No other method may be called until ``end(_:of:)``.
     func run(of split: Int) -> ClockRun? {
@@ -125,7 +126,7 @@ package struct WatermarkTracker: Sendable {
         )
     }
 
-    /// Updates the split with the event times that the given fast-path clock has observed.
+    /// Updates the split with the event times observed by the given fast-path tracker.
     mutating func end(_ run: ClockRun, of split: Int) {
         guard run.latest > self.splits[split].latest else { return }
         self.splits[split].latest = run.latest
@@ -193,7 +194,7 @@ package struct WatermarkTracker: Sendable {
         if isComplete, self.finishedCount == self.splits.count {
             self.current = Self.end
         } else if self.order != .unknown {
-            // If all splits are finished, new ones may still be added that continue from that time.
+            // Even if all splits are finished, new splits may still be added that continue from the same event time.
             let isSilent = self.activeCount == 0 && self.finishedCount < self.splits.count
             let reached = self.activeCount > 0 ? self.times.smallest : isSilent ? self.newest : Self.none
             if reached != Self.none { self.current = max(self.current, reached - self.disorder.bound - 1) }
@@ -225,7 +226,7 @@ struct ClockRun {
     @inline(__always)
     mutating func observe(_ time: Int64) -> Bool {
         guard time > self.latest else { return self.latest &- time <= self.greatestDelay }
-        // The first record of a split also fails this test.
+        // The first record of a split also fails this check.
         guard time <= self.horizon, UInt64(bitPattern: time &- self.latest) <= self.greatestLeap else { return false }
         self.latest = time
         return true

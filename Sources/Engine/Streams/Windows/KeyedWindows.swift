@@ -105,7 +105,7 @@ struct KeyedWindows: ~Copyable {
         self.store[number].start = min(self.store[number].start, record.time)
         self.store[number].end = max(self.store[number].end, end)
         self.store[number].isFired = false
-        // A session that the watermark has passed is due, even if part of it has fired before.
+        // A session is due once the watermark has passed its end, even if part of it has already fired.
         if self.watermark != WatermarkTracker.none, self.store[number].end - 1 <= self.watermark {
             guard self.trigger.firesOnEachLateRecord else {
                 self.timers.push(time: self.watermark + 1, number, self.store[number].serial)
@@ -143,7 +143,7 @@ struct KeyedWindows: ~Copyable {
         if numbers.first.map({ self.store[$0].count == slice }) ?? true {
             let position = numbers.first.map { self.store[$0].pane + 1 } ?? 0
             let new = unsafe self.store.add(key, longKey: longKey, start: record.time, end: record.time + 1)
-            // For count windows, `pane` is the number of earlier slices of the key.
+            // For count windows, `pane` holds the slice's position, which is the number of earlier slices for this key.
             self.store[new].pane = position
             if let former = numbers.first { self.passEarly(from: former, to: new) }
             numbers.insert(new, at: 0)
@@ -162,7 +162,7 @@ struct KeyedWindows: ~Copyable {
         return .fires(newest, forgets: false)
     }
 
-    /// Moves the early firing counters of an incomplete window to its newest slice.
+    /// Transfers an incomplete window's early-firing counters to its newest slice.
     private mutating func passEarly(from former: Int, to new: Int) {
         self.store[new].earlyCount = self.store[former].earlyCount
         self.store[new].freshCount = self.store[former].freshCount
@@ -175,7 +175,7 @@ struct KeyedWindows: ~Copyable {
         self.store[number].freshCount = 0
     }
 
-    /// Returns the position of the first slice of the next window to fire, given the position of the newest slice.
+    /// Returns the position of the first slice in the next window to fire, given the newest slice's position.
     private static func firstSlice(ofWindowWith position: Int64, _ count: Int64, _ slide: Int64) -> Int64 {
         let slice = Self.greatestCommonDivisor(count, slide)
         let end = (position / (slide / slice) + 1) * (slide / slice)

@@ -11,7 +11,7 @@ struct OpenTables {
     private var slices = OrderedSlices<OpenSlice>()
     private let layout: WindowLayout
 
-    /// The table index for each key group, or empty if one table holds all keys.
+    /// A mapping from key group to table index, which is empty if a single table holds all keys.
     private var tablesOfGroups: [Int32] = []
     private var tableCount = 1
     private let routing: Routing
@@ -116,7 +116,8 @@ struct OpenTables {
     private mutating func box(_ table: Int, of position: OrderedSlices<OpenSlice>.Index) -> SliceBox {
         if let box = self.slices[position].boxes[table] { return box }
         let expectation = self.expectation.next(openCount: self.slices.count - 1)
-        // A table that the next stage adopts as its own must not contain duplicate values.
+        // If the next stage takes ownership of a table instead of merging it, the table must not contain duplicate
+        // values.
         let isMerged = !self.areHandedOver || self.tableCount > 1
         let box = SliceBox(self.layout, expectation: expectation, isShipped: isMerged)
         self.slices[position].boxes[table] = box

@@ -61,16 +61,16 @@ struct PaneTable {
     }
 }
 
-/// The progress of an incremental pass that performs early or late window firings.
+/// The progress of an incremental scan over windows that performs early or late firings.
 struct PaneWalk {
     enum Target {
-        /// Windows that have not ended yet.
+        /// Early firings of windows that have not ended yet.
         case early
-        /// Fired windows that late records have changed.
+        /// Late firings of windows that late records have changed.
         case late
-        /// Per-key windows that have not ended yet.
+        /// Early firings of per-key windows that have not ended yet.
         case keyed
-        /// The per-key windows of the given keys, if they do not fit in memory.
+        /// Firings of the per-key windows of the given keys, used if those windows do not fit in memory.
         case stored(StoredWindows, SliceBox)
     }
 

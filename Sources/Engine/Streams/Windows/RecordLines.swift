@@ -73,9 +73,9 @@ struct RecordLines: ~Copyable {
     private var lines = ByteBuffer()
     private var counts: [Int] = []
 
-    /// The block size for copying text.
+    /// The number of bytes that each wide copy transfers.
     ///
-    /// Up to this many bytes are read and written past the end of the text.
+    /// Up to this many bytes may be read and written past the end of the text.
     private static let step = 16
 
     /// The maximum length of a number or a quoted group key.
@@ -124,7 +124,7 @@ struct RecordLines: ~Copyable {
         return !pieces.isEmpty
     }
 
-    /// Appends the line of a key.
+    /// Appends the output line for one key.
     ///
     /// - Returns: False, without appending anything, if the fast path does not support the key or its results.
     mutating func append(_ key: KeyWords, _ words: UnsafePointer<UInt64>) -> Bool {

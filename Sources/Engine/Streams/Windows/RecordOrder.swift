@@ -1,9 +1,11 @@
-/// The order in which `top` ranks records, each of which is the last element of a list that starts with its sort keys.
+/// The ranking order for the `top` aggregate.
+///
+/// Each ranked entry is a list that consists of the sort keys followed by the record.
 struct RecordOrder: Sendable {
     /// The direction of each sort key.
     let descending: [Bool]
 
-    /// Returns the indices of the entries from first to last.
+    /// Returns the indices of the entries in rank order.
     ///
     /// Ties are broken by the records themselves, so that the result does not depend on the order of arrival.
     func ranking(_ entries: [Value]) throws -> [Int] {
@@ -12,7 +14,7 @@ struct RecordOrder: Sendable {
 
     private func compare(_ left: Value, _ right: Value) throws -> Int {
         var walk = ValueWalk()
-        // Only damaged state contains anything but such lists.
+        // An entry can be malformed only if the state is corrupt.
         guard self.isEntry(left), self.isEntry(right) else { return try Value.compare(left, right, walk: &walk) }
         for index in 0...self.descending.count {
             let order = try Value.compare(left.elements[index], right.elements[index], walk: &walk)
@@ -23,6 +25,6 @@ struct RecordOrder: Sendable {
 
     private func isEntry(_ value: Value) -> Bool { value.has(.list) && value.count == self.descending.count + 1 }
 
-    /// Returns the record of an entry.
+    /// Returns the record in an entry, without its sort keys.
     func record(of entry: Value) -> Value { self.isEntry(entry) ? entry.elements[self.descending.count] : entry }
 }

@@ -1,7 +1,7 @@
 internal import FluentSyntax
 
-/// A fast path for a reduce function that only emits its group key and one record built from the key, aggregates and
-/// window.
+/// A fast path for a reduce function that does nothing but emit one record under its group key, built from the key, the
+/// aggregates and the window bounds.
 ///
 /// Such records are written as JSON without running the virtual machine. Anything else, such as a sum that overflows,
 /// falls back to the virtual machine, which reports any errors.
@@ -98,7 +98,7 @@ extension RecordTemplate {
         case unwritable
     }
 
-    /// Appends the record of a group.
+    /// Appends the output record for one group.
     ///
     /// - Throws: An error if part of the record cannot be written. The caller must then discard the partial output.
     func append(
@@ -129,7 +129,7 @@ extension RecordTemplate {
         if value.has(.integer) { return NumberText.append(value.integer, to: &buffer) }
         if value.has(.string) { return ValueJSON.appendString(value.text, to: &buffer) }
         var json = ValueJSON()
-        // The values of a record are nested one level deep in its map.
+        // Field values are nested one level deep, inside the record's map.
         try json.append(value, to: &buffer, depth: 1)
     }
 

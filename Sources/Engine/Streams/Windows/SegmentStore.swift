@@ -60,7 +60,7 @@ struct SegmentStore: ~Copyable {
             + self.short.bytes + self.long.bytes + self.keys.usedBytes + self.states.table.bytes
     }
 
-    /// The number of additional bytes that the store will soon need in order to grow.
+    /// The additional memory, in bytes, that the store will need for its next resize.
     var growthBytes: Int {
         var growing = max(self.states.table.growthBytes, self.short.growthBytes, self.long.growthBytes)
         if self.free.isEmpty, self.segments.count == self.segments.capacity {

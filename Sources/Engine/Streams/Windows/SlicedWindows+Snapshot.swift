@@ -1,4 +1,4 @@
-/// Checkpointing and restoring slices.
+/// Support for checkpointing and restoring time slices.
 extension SlicedWindows {
     /// Returns the checkpoint pieces of all slices.
     ///
@@ -24,7 +24,7 @@ extension SlicedWindows {
         return pieces
     }
 
-    /// The sparseness threshold.
+    /// The threshold for rewriting mostly obsolete checkpoint data.
     ///
     /// A checkpoint's data is rewritten if the fraction of its keys that are still live falls below `1 / sparseness`.
     private static var sparseness: Int { 4 }
@@ -42,7 +42,8 @@ extension SlicedWindows {
         var position = self.slices.position(of: first)
         while position < self.slices.all.endIndex {
             let start = self.slices.all[position].start
-            // A slice must leave the rolling window with the same tables with which it entered.
+            // The rolling window must subtract exactly the tables that it added, so a slice's layers cannot be merged
+            // while it is in the window.
             let isFree = self.slices.all[position].layers.count > 1 && !(self.rolls && self.rolling.hasPassed(start))
             if isFree, self.slices[position].merge(limit: limit) {
                 self.mergesFrom = start
@@ -85,7 +86,8 @@ extension SlicedWindows {
         self.slices.insert(slice, at: self.slices.position(of: start))
     }
 
-    /// Returns the table for a slice's restored rows, or nil if none are expected or its windows have closed.
+    /// Returns the table for a slice's restored rows, or nil if no rows are expected or the slice's windows have
+    /// closed.
     mutating func restoringBox(_ start: Int64) -> SliceBox? {
         guard let position = self.slices.position(at: start) else { return nil }
         // Use mutating access so that the change is tracked.

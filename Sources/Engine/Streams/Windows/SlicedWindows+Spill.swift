@@ -4,8 +4,8 @@ package struct StateSpill: Sendable {
 
     /// The memory limit in bytes for one subtask's window tables.
     ///
-    /// The limit can be exceeded while a checkpoint is reading tables, because a quarter of it always remains available
-    /// for the other tables.
+    /// The limit can be exceeded while a checkpoint is reading tables, because the other tables are always allowed a
+    /// quarter of it.
     let bytesLimit: Int
 
     package init(_ store: any SpillStore, bytesLimit: Int) {
@@ -23,7 +23,7 @@ package struct StateSpills: Hashable, Sendable {
     package init() {}
 }
 
-/// Spills time slices to disk.
+/// Support for spilling time slices to disk.
 ///
 /// A window that is partly on disk is spilled completely before it fires. It is then merged and fired one partition at
 /// a time.
@@ -48,9 +48,9 @@ extension SlicedWindows {
         }
     }
 
-    /// The number of times that memory use is checked while `bytesLimit` bytes of input arrive.
+    /// The number of memory checks per `bytesLimit` bytes of input.
     ///
-    /// The input between two checks is smaller than the tables' headroom for growth.
+    /// The input that arrives between two checks fits within the tables' headroom for growth.
     static var checksPerLimit: Int { 32 }
 
     private mutating func spill(
@@ -185,7 +185,7 @@ extension SliceTable {
         unsafe box.table.merge(found, of: self, into: states, columns: columns)
     }
 
-    /// The number of additional bytes that the table will soon need in order to grow.
+    /// The additional memory, in bytes, that the table will need for its next resize.
     var growthBytes: Int { max(self.short.growthBytes, self.long.growthBytes) }
 }
 
@@ -195,7 +195,7 @@ extension SliceTable {
 final class MergeScratch {
     private var box: SliceBox?
 
-    /// Whether any key has needed the table.
+    /// Whether the scratch table has been used for any key.
     var areUsed = false
 
     /// The key count and byte size at which the scratch table is replaced with an empty one.

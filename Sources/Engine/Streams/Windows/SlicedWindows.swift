@@ -1,7 +1,8 @@
 internal import CoreTypes
 internal import WireFormat
 
-/// The state of tumbling and sliding windows: the tables of their slices, and which windows have fired.
+/// The state of tumbling and sliding windows, which consists of the per-slice tables and a record of which windows have
+/// fired.
 struct SlicedWindows: ~Copyable {
     let grid: SliceGrid
     let layout: WindowLayout
@@ -14,7 +15,7 @@ struct SlicedWindows: ~Copyable {
     var takenBytes = 0
     private let allowedLateness: Int64
 
-    /// The slices that a window still needs, oldest first.
+    /// The slices that are still needed by at least one window, oldest first.
     var slices: CountedSlices
 
     /// The number of keys written by each checkpoint.
@@ -24,7 +25,7 @@ struct SlicedWindows: ~Copyable {
 
     private var tableExpectation = TableExpectation()
 
-    /// The earliest start of a slice that may have mergeable layers, or nil if no slice has any.
+    /// The start time of the earliest slice that may have mergeable layers, or nil if there is none.
     var mergesFrom: Int64?
 
     /// The number of keys to be restored into each slice.
@@ -53,13 +54,13 @@ struct SlicedWindows: ~Copyable {
     let rolls: Bool
     let mergeScratch = MergeScratch()
 
-    /// The firing progress of each key group before a restart, as a window end time.
+    /// The end time of the last window that each key group had fired before a restart.
     ///
-    /// It is needed only if some groups were further ahead than others.
+    /// This is needed only if some key groups were further ahead than others.
     private var groupEnds: [Int64] = []
     private var hasRestored = false
 
-    /// The firing progress recorded in the state that is being restored, as a window end time.
+    /// The end time of the last fired window, according to the state that is being restored.
     private(set) var restoredEnd = WatermarkTracker.none
 
     private static let paneLayout = WindowLayout([.records])
@@ -82,7 +83,7 @@ struct SlicedWindows: ~Copyable {
         self.layout = windows.layout
         self.rolling = RollingWindow(windows.layout)
         self.rolls = grid.size > grid.slide && windows.takesAggregates
-        // A lateness larger than the range of valid times makes no difference.
+        // Clamp the lateness, because a value beyond the range of valid times has no further effect.
         self.allowedLateness = min(windows.allowedLateness, SliceGrid.timeLimit)
     }
 
@@ -193,7 +194,7 @@ struct SlicedWindows: ~Copyable {
         }
     }
 
-    /// Merges `count` rows from a snapshot, skipping keys for whose hash `wanted` returns false.
+    /// Merges `count` rows from a snapshot, skipping any key whose hash is rejected by `wanted`.
     mutating func merge(
         _ reader: inout StateReader,
         rows count: UInt32,
@@ -216,7 +217,7 @@ struct SlicedWindows: ~Copyable {
         return box
     }
 
-    /// Resets the rolling window if it has already passed a slice that is about to be added or changed.
+    /// Resets the rolling window if it has already advanced past a slice that is about to be added or changed.
     private mutating func resetRolling(passed start: Int64) {
         if self.rolls, self.rolling.hasPassed(start) { self.rolling.reset() }
     }
@@ -264,7 +265,7 @@ struct SlicedWindows: ~Copyable {
         var end: Int64
         if self.firedEnd == WatermarkTracker.none {
             guard let first = self.slices.first else {
-                // Records that arrive from now on are late, just as if the windows had contained data and fired.
+                // The empty windows count as fired, so any records that arrive for them from now on are late.
                 if limit != WatermarkTracker.end { self.firedEnd = limit }
                 return nil
             }
@@ -381,8 +382,8 @@ struct SlicedWindows: ~Copyable {
         return self.watermark == WatermarkTracker.end || self.grid.firstWindowEnd(holding: start) <= fired
     }
 
-    /// Returns the end times of the windows that contain `time`, have already fired for keys with the given hash, and
-    /// can still fire again.
+    /// Returns the end times of the windows containing `time` that have already fired but can still fire again, for
+    /// keys with the given hash.
     func firedEnds(holding time: Int64, hash: UInt64) -> [Int64] {
         let firedEnd = max(self.firedEnd, self.groupEnd(hash))
         guard firedEnd != WatermarkTracker.none else { return [] }
@@ -437,7 +438,7 @@ struct SlicedWindows: ~Copyable {
         self.groupEnds[group] = max(self.groupEnds[group], firedEnd)
     }
 
-    /// The key groups whose windows have fired beyond the common `firedEnd`.
+    /// The key groups that have already fired windows later than the common `firedEnd`.
     var furtherGroupEnds: [(group: Int, end: Int64)] {
         self.groupEnds.enumerated().filter { $0.element > self.firedEnd }.map { (group: $0.offset, end: $0.element) }
     }

@@ -3,7 +3,7 @@ internal import WireFormat
 
 /// The storage for per-key windows that no longer fit in memory.
 ///
-/// A key's windows are its state in a ``TieredStateStore``.
+/// Each key's windows are stored as that key's state in a ``TieredStateStore``.
 ///
 /// While a key is being processed, its windows are loaded into a ``KeyedWindows`` that contains no other keys.
 ///
@@ -12,8 +12,7 @@ internal import WireFormat
 /// | i64              | the due time of the key's first timer, or the maximum value if it has none |
 /// | each window      | ``WindowMetadata``; u32 length, states; oldest first                        |
 ///
-/// ## Call sequence
-/// Call `load` or `nextDue`, then `save` for the same key, before working on another key.
+/// ## Call sequence Call `load` or `nextDue`, then `save` for the same key, before working on another key.
 ///
 /// Isolation: the same as that of the owning stage.
 final class StoredWindows {
@@ -156,13 +155,13 @@ final class StoredWindows {
         if numbers.contains(where: { windows.store[$0].freshCount > 0 }) { self.noteChanged(key) }
     }
 
-    /// Returns the time at which a window must be checked again if no more records arrive.
+    /// Returns the time at which a window must next be checked, assuming that no more records arrive.
     private func dueTime(of segment: SegmentStore.Segment, _ windows: borrowing KeyedWindows) -> Int64 {
         switch windows.kind {
         case .session:
             let end = segment.end - 1
             if segment.isFired { return end + windows.allowedLateness }
-            // A window that late records have changed waits until the watermark advances.
+            // A window that late records have updated does not fire again until the watermark advances.
             return windows.watermark == WatermarkTracker.none ? end : max(end, windows.watermark + 1)
         case .global: return segment.isFired ? Self.never : Self.endOfInput
         case .count, .sliced: return Self.never
@@ -185,7 +184,7 @@ final class StoredWindows {
         windows.forgetAll()
     }
 
-    /// Loads the windows of the next key that has a window due.
+    /// Loads the windows of the next key for which a window is due.
     ///
     /// - Returns: The key, which is valid until the next call, or nil if no window is due.
     func nextDue(into windows: inout KeyedWindows) throws(EngineError) -> StateKey? {

@@ -21,7 +21,7 @@ struct WindowEmitter: ~Copyable {
     private(set) var rejectedCount = 0
     private var examples = RejectedExamples()
 
-    /// A buffer for the column results of one key of the rolling window.
+    /// A buffer for one key's aggregate results from the rolling window.
     private var results: [Value] = []
 
     /// The fast path for the reduce function, or nil if the virtual machine must run it.
@@ -50,7 +50,7 @@ struct WindowEmitter: ~Copyable {
         self.machine = machine
     }
 
-    /// The first groups for which the reduce function failed.
+    /// The first few groups for which the reduce function failed, kept as examples.
     var rejectedExamples: [RejectedRecord] { self.examples.records }
 
     /// Prepares to write a window's records in bulk, reading each key's results from the given locations.
@@ -61,7 +61,7 @@ struct WindowEmitter: ~Copyable {
         return self.lines.begin(window, numbers)
     }
 
-    /// Buffers the record of a key, which is appended to the output when ``endLines()`` is called.
+    /// Buffers the output record for one key, which is appended to the output when ``endLines()`` is called.
     ///
     /// - Returns: False, without writing anything, if the reduce function must be run instead.
     @inline(__always)

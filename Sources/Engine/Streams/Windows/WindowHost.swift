@@ -21,7 +21,7 @@ struct WindowHost: ~Copyable, MachineHost {
     let output = OutputBlock()
     let alerts = OutputBlock()
 
-    /// The results for the stage's edges, or nil if they are formatted into ``output``.
+    /// The output records for the stage's outgoing edges, or nil if results are formatted directly into ``output``.
     let emitted: EmittedRecords?
     private var keyBytes = ByteBuffer(capacity: 64)
     private let keepsKeys: Bool

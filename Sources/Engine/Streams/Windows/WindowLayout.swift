@@ -46,7 +46,7 @@ package struct WindowLayout: Sendable {
     let wordCount: Int
     let distinctCount: Int
 
-    /// Whether any state depends on the times of records.
+    /// Whether any aggregate depends on the event times of records.
     let needsTimes: Bool
 
     /// The layout that collects the raw values in arrival order, for a reduce function that iterates over them.
@@ -97,7 +97,7 @@ package struct WindowLayout: Sendable {
         self.needsTimes = needsTimes
     }
 
-    /// The order of the ranked column of a `top` stage, which has no other column, or nil for any other stage.
+    /// The ranking order of a `top` stage's single column, or nil for any other kind of stage.
     var recordOrder: RecordOrder? {
         guard case .leading(_, let descending) = self.columns.first?.aggregate.function else { return nil }
         return RecordOrder(descending: descending)

@@ -1,4 +1,4 @@
-/// Converts between the two representations of a global window.
+/// Conversions between the two representations of a global window.
 ///
 /// A global window is stored as a single slice, or as per-key windows if it fires early. Either representation can be
 /// restored from a checkpoint of the other, because the program's trigger may have changed.

@@ -81,7 +81,7 @@ extension WindowStage {
 
     /// Starts firing the windows that late records have changed.
     ///
-    /// It is called when the watermark advances.
+    /// This is called when the watermark advances.
     mutating func beginLateWalk() {
         let ends = self.gathered.takeChangedEnds()
         if !ends.isEmpty { self.walk = PaneWalk(target: .late, ends: ends) }

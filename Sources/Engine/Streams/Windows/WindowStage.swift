@@ -27,10 +27,10 @@ package struct WindowStage: ~Copyable {
     private var firing: Firing?
     private var hasAdvanced = false
 
-    /// The early firing counters for the keys of windows that have not had their on-time firing.
+    /// The per-key early-firing counters for windows that have not yet fired on time.
     var early = PaneTable()
 
-    /// The keys of fired windows that late records have changed.
+    /// The keys that late records have updated in windows that have already fired.
     var gathered = PaneTable()
 
     /// The early or late firing that is in progress.
@@ -61,7 +61,7 @@ package struct WindowStage: ~Copyable {
 
     private struct Firing {
         let window: FiredWindow
-        /// The states of the window's keys, or of one partition of them.
+        /// The aggregate states for the window's keys, or for one partition of them.
         var box: SliceBox?
         /// The current partition if the window is on disk.
         ///
@@ -96,7 +96,7 @@ package struct WindowStage: ~Copyable {
     /// The pending output of the reduce function.
     package var output: OutputBlock { self.emitter.machine.host.output }
 
-    /// The pending results for the stage's edges, or nil if the stage writes them to ``output``.
+    /// The pending output records for the stage's outgoing edges, or nil if the stage writes directly to ``output``.
     package var emitted: EmittedRecords? { self.emitter.machine.host.emitted }
 
     /// The pending alerts of the reduce function.
@@ -303,7 +303,7 @@ package struct WindowStage: ~Copyable {
         let hasMoved = watermark > self.watermark
         self.sliced.advance(to: watermark)
         self.keyed.advance(to: watermark)
-        // Windows that late records have changed wait until the watermark advances by any amount.
+        // Windows that late records have updated fire again as soon as the watermark advances by any amount.
         self.hasAdvanced = self.hasAdvanced || hasMoved || self.windows.trigger.firesOnEachLateRecord
         if hasMoved { self.beginLateWalk() }
     }

@@ -1,6 +1,6 @@
 /// Hints for builtins that are called in a context that does not allow them.
 extension Builtin {
-    /// The hint for a call in a job function.
+    /// The error hint for calling this builtin in a job function.
     var adviceInJob: String {
         if self.handler == .http { return Self.httpAdviceInJob }
         if self.handler == .environment {
@@ -17,7 +17,7 @@ extension Builtin {
             : "wait for the job at the top level and use its results there"
     }
 
-    /// The hint for a call in a transaction.
+    /// The error hint for calling this builtin in a transaction.
     package var adviceInTransaction: String {
         switch self {
         case .withLock: "remove the lock: a transaction is already isolated from concurrent changes"
@@ -30,7 +30,7 @@ extension Builtin {
         }
     }
 
-    /// The hint for a call in a request handler, an operation, a health check or a consumer.
+    /// The error hint for calling this builtin in a request handler, an operation, a health check or a consumer.
     var adviceInTask: String {
         switch self {
         case .withLock: "use distributed-transaction, or send the work to a singleton actor"
@@ -39,7 +39,7 @@ extension Builtin {
         }
     }
 
-    /// The hint for a call in an actor.
+    /// The error hint for calling this builtin in an actor.
     var adviceInActor: String {
         switch self {
         case .await:

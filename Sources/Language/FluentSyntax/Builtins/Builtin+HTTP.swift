@@ -1,4 +1,4 @@
-/// The options and hints of `http-get`, `http-post` and `http-request`.
+/// The options and error hints for `http-get`, `http-post` and `http-request`.
 extension Builtin {
     package static let httpOptionNames = ["headers", "query", "timeout", "max-bytes", "redirects", "decode"]
 

@@ -25,7 +25,8 @@ extension Builtin {
 
     package var hasEffects: Bool { !self.effects.isEmpty }
 
-    /// The kind of data structure that the first argument must be, or nil if the builtin does not access the store.
+    /// The required kind of distributed data structure for the first argument, or nil if the builtin does not access
+    /// the store.
     package var dataForm: DataForm? {
         if case .store(let form) = self.handler { return form }
         return self.handler == .mapLookup ? .map : nil
@@ -68,6 +69,7 @@ extension Builtin {
     /// Whether the builtin's name refers to a middleware function.
     package var isMiddleware: Bool { [.rateLimit, .requireToken, .logRequests, .cors].contains(self) }
 
-    /// Whether the builtin is newer than the last release, so that existing programs may already define its name.
+    /// Whether the builtin was added after the last release, in which case existing programs may already define the
+    /// same name.
     var isAddedAfterRelease: Bool { self.rawValue > Builtin.watchMap.rawValue }
 }

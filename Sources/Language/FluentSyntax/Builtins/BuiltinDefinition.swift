@@ -6,8 +6,9 @@ package struct BuiltinDefinition: Sendable {
         case pure
         /// The virtual machine performs the action itself, by emitting or throwing.
         case machine
-        /// The store evaluates the call if the first argument is a distributed map, and the virtual machine does
-        /// otherwise.
+        /// The store evaluates the call if the first argument is a distributed map.
+        ///
+        /// Otherwise the virtual machine evaluates it.
         case mapLookup
         case output
         case environment
@@ -22,7 +23,7 @@ package struct BuiltinDefinition: Sendable {
         case http
         /// The transactional store.
         ///
-        /// The first argument must be the given kind of data structure.
+        /// The first argument must be a data structure of the given kind.
         case store(DataForm)
         /// The compiler turns the call into instructions that open and commit a transaction.
         case transaction
@@ -36,7 +37,7 @@ package struct BuiltinDefinition: Sendable {
 
         package init(rawValue: UInt16) { self.rawValue = rawValue }
 
-        /// The result depends on more than the arguments.
+        /// The result depends on external state, not only on the arguments.
         package static let reads = Effects(rawValue: 1 << 0)
         /// The call changes state or prints.
         package static let writes = Effects(rawValue: 1 << 1)
@@ -52,29 +53,29 @@ package struct BuiltinDefinition: Sendable {
         package static let plannable = Effects(rawValue: 1 << 6)
         /// The program's actors must be running before the call.
         package static let startsActors = Effects(rawValue: 1 << 7)
-        /// A program that contains the call has state in the transactional store.
+        /// Any program that contains this call keeps state in the transactional store.
         package static let persists = Effects(rawValue: 1 << 8)
-        /// The call only records a definition, which takes effect when the program's actors start.
+        /// The call only registers a definition, which takes effect when the program's actors start.
         package static let defines = Effects(rawValue: 1 << 12)
     }
 
     /// The parts of a program in which a builtin may be called.
     package enum Context: Hashable, Sendable {
         case anywhere
-        /// In job functions that may emit.
+        /// Allowed only in job functions that may emit.
         case emitter
-        /// Only in the given kind of function, which belongs to a job, an actor or an invariant.
+        /// Allowed only in the given kind of function, which belongs to a job, an actor or an invariant.
         case only(LimitedPlace)
         case topLevel
-        /// At the top level and in tasks: request handlers, operations, health checks and consumers.
+        /// Allowed at the top level and in tasks: request handlers, operations, health checks and consumers.
         case topLevelOrTask
-        /// At the top level, in tasks and in transient actors, which are the contexts that can block.
+        /// Allowed at the top level, in tasks and in transient actors, which are the contexts that can block.
         case blocking
-        /// At the top level and in actors, but not in a transaction, which may be retried.
+        /// Allowed at the top level and in actors, but not in a transaction, which may be retried.
         case topLevelOrActor
-        /// At the top level, in actors and in transactions.
+        /// Allowed at the top level, in actors and in transactions.
         case transactional
-        /// Everywhere except in job functions.
+        /// Allowed everywhere except in job functions.
         case outsideJobs
     }
 

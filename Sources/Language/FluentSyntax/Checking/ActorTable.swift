@@ -1,6 +1,6 @@
 /// The actors that a program defines and the messages that they accept, collected before lowering.
 struct ActorTable {
-    /// The placement of each actor, or nil if its definition specifies an invalid one.
+    /// The placement of each actor, or nil if its definition specifies an invalid placement.
     private(set) var placements: [String: ActorPlacement?] = [:]
 
     /// The argument counts that receive clauses accept for each message name.
@@ -46,7 +46,7 @@ struct ActorTable {
         if let supervisor = value?.symbol ?? value?.word { self.parents[name, default: []].insert(supervisor) }
     }
 
-    /// Returns the problem with the supervision of an actor or supervisor, or nil if there is none.
+    /// Returns an error message if the supervision of the given actor or supervisor is invalid, and nil otherwise.
     func supervisionProblem(of name: String) -> String? {
         let above = (self.parents[name] ?? []).sorted()
         guard above.count < 2 else { return "\(name) has two supervisors, \(above[0]) and \(above[1])" }

@@ -19,7 +19,7 @@ enum CodeOwner: Hashable {
     case actor
     /// A `receive` clause of a transient actor, which may block.
     case transientActor
-    /// A request handler, a middleware function, an operation, a health check or a consumer.
+    /// A task, which is a request handler, a middleware function, an operation, a health check or a consumer.
     case task
     /// The expression for an actor's initial state, which is evaluated only for its value.
     case actorState
@@ -73,7 +73,7 @@ enum CodeOwner: Hashable {
         }
     }
 
-    /// Whether the code may be called with the records of a stream.
+    /// Whether the code may run while a stream record is being processed.
     var mayHaveRecord: Bool {
         switch self {
         case .streamMap, .valued, .function, .result: true

@@ -2,7 +2,7 @@ package import CoreTypes
 
 /// A validator for source and sink calls.
 ///
-/// The checker's caller supplies it, since the checker does not know the connectors.
+/// The caller of the checker supplies the implementation, because the checker has no knowledge of connectors.
 package protocol ConnectorChecking: Sendable {
     /// The connector names that programs may call in addition to those built into the language.
     var names: Set<String> { get }

@@ -8,7 +8,7 @@ enum ConnectorName: String, CaseIterable {
     case kafkaStream = "kafka-stream"
     case kafkaTopic = "kafka-topic"
     case httpSink = "http-sink"
-    /// The combination of several sources into one stream.
+    /// A union of several sources into one stream.
     case union
     /// A lookup table of a source's records, indexed by a field.
     case table

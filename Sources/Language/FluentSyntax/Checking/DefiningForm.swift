@@ -1,6 +1,6 @@
 /// A top-level form that defines a job, an actor or another named object: `(define-… name option…)`.
 ///
-/// Each form has a case and a row in this file, and a function that lowers it.
+/// Each form has an enum case and a table row in this file, as well as a function that lowers it.
 enum DefiningForm: String, CaseIterable {
     case mapReduce = "define-mapreduce"
     case streamingJob = "define-streaming-job"

@@ -28,7 +28,8 @@ struct FunctionUseCheck {
 
     /// Whether the code being visited is in a transaction, and so is retried on conflict.
     private var isInTransaction = false
-    /// The global variables whose values are valid only in this process, with a description of each value.
+    /// The global variables whose values are process-local and cannot be sent elsewhere, with a description of each
+    /// value.
     private var boundGlobals: [String: String] = [:]
     private var boundLocals: [Int: String] = [:]
     private var namesEventual = false
@@ -56,7 +57,7 @@ struct FunctionUseCheck {
         self.visit(value, .program, tail: .defines(name))
     }
 
-    /// The meaning of a lambda in tail position: the value of a definition, the result of a function, or neither.
+    /// The role of a lambda in tail position: the value of a definition, the result of a function, or neither.
     private enum Tail {
         case nothing
         case defines(String)
@@ -166,7 +167,8 @@ struct FunctionUseCheck {
     private func isNameOfMap(_ value: Expression) -> Bool {
         switch value.kind {
         case .variable: self.boundWord(value) == DataForm.map.noun
-        // The definition may follow the function that uses it. Anything other than a table or a map fails at run time.
+        // The global may be defined after the function that uses it. Anything other than a table or a map fails at run
+        // time.
         case .global: self.boundWord(value) ?? DataForm.map.noun == DataForm.map.noun
         default: false
         }
@@ -252,7 +254,7 @@ struct FunctionUseCheck {
         }
     }
 
-    /// Returns a description of `value` if it is known to be valid only in this process, such as a job handle.
+    /// Returns a description of `value` if it is known to be process-local, such as a job handle.
     private func boundWord(_ value: Expression) -> String? {
         switch value.kind {
         case .builtin(.submitJob, _): "a job handle"
@@ -360,7 +362,7 @@ struct FunctionUseCheck {
         return found
     }
 
-    /// Returns a map from each global to the functions whose bodies refer to it.
+    /// Returns the reverse call graph, which maps each global to the functions that refer to it.
     private func callers() -> [String: [String]] {
         var callers: [String: [String]] = [:]
         for use in self.uses {

@@ -6,7 +6,7 @@ struct GlobalTable {
         case value
         case job
         case actor
-        /// A name that is defined by an unknown form.
+        /// A name that is introduced by an unrecognised defining form.
         ///
         /// The form has already been reported as an error.
         case unavailable
@@ -20,14 +20,15 @@ struct GlobalTable {
     private(set) var globals: [String: Global] = [:]
     /// The names in order of definition.
     private(set) var names: [String] = []
-    /// The definitions of names that were already defined.
+    /// The duplicate definitions of names that were already defined.
     private(set) var redefinitions: [(name: String, range: SourceRange)] = []
     private(set) var actors = ActorTable()
     private(set) var healthChecks: Set<String> = []
     private(set) var definesServices = false
 
     init(_ forms: [SyntaxNode]) {
-        // A program's own definition of a form's name takes precedence, even if it appears after the first use.
+        // If the program defines a name that is also a built-in form, its own definition wins, even if it appears after
+        // the first use.
         let bound = Set(forms.lazy.compactMap(\.nameBoundByDefine))
         for form in forms { self.collect(form, bound: bound) }
     }

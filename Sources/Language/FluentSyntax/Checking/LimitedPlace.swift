@@ -1,4 +1,4 @@
-/// A kind of function to which some builtins are restricted.
+/// A kind of function that is the only place in which certain builtins may be called.
 package enum LimitedPlace: CaseIterable, Sendable {
     case window
     case state

@@ -1,4 +1,4 @@
-/// The forms that do not simply evaluate their arguments.
+/// The special forms, which control how their arguments are evaluated.
 ///
 /// Their names cannot be defined or bound.
 enum SpecialForm: String, CaseIterable {
@@ -34,7 +34,8 @@ enum SpecialForm: String, CaseIterable {
         SpecialForm(rawValue: name)?.usage ?? DefiningForm(rawValue: name)?.usage
     }
 
-    /// Returns the form that a keyword belongs to, such as `cond` for `else`, or nil for other words.
+    /// Returns the special form in which an auxiliary keyword is used, such as `cond` for `else`, or nil for other
+    /// words.
     static func form(containing word: String) -> String? {
         switch word {
         case "else": "cond"

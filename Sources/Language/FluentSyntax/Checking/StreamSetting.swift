@@ -8,7 +8,7 @@ package enum StreamSetting: String, CaseIterable, Sendable {
     case outOfOrderness = "bounded-out-of-orderness"
     case trigger
 
-    /// The maximum record count of a window or trigger.
+    /// The maximum record count that a count window or trigger may specify.
     package static let countLimit: Int64 = 1_000_000_000
 
     package var isWindow: Bool {

@@ -27,8 +27,8 @@ package enum Secret {
 
     /// Returns the given source line with the values of secrets masked.
     ///
-    /// Each character of a string literal that follows the name of a secret is replaced. `former` is the previous line,
-    /// which may end with such a name.
+    /// If a string literal follows a secret option name, each of its characters is masked. `former` is the previous
+    /// line, which may end with such a name.
     static func masking(_ line: [Unicode.Scalar], after former: [Unicode.Scalar]) -> [Unicode.Scalar] {
         var scanner = SecretScanner()
         _ = scanner.masked(former)
@@ -48,7 +48,7 @@ package enum Secret {
 
 /// A scanner that tokenises source lines for ``Secret/masking(_:after:)``.
 private struct SecretScanner {
-    /// Whether the previous word is the name of a secret.
+    /// Whether the previous word is a secret option name.
     private var isAfterSecretName = false
 
     mutating func masked(_ line: [Unicode.Scalar]) -> [Unicode.Scalar] {
@@ -72,7 +72,8 @@ private struct SecretScanner {
                 self.note(line[start..<place])
             case " ", "\t", ",", "'": place += 1
             default:
-                // A quoted string in a computed value is not the secret itself, but may be the name of a parameter.
+                // A string literal inside a computed value is not the secret itself. It may be a parameter name, for
+                // example.
                 self.isAfterSecretName = false
                 place += 1
             }

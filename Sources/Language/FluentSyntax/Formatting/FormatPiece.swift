@@ -10,7 +10,7 @@ struct FormatPiece {
     let content: Content
     let node: SyntaxNode
 
-    /// The width on a single line, or nil if the form spanned several lines or contains a comment.
+    /// The width of the form on a single line, or nil if it spans several lines in the source or contains a comment.
     let flatWidth: Int?
 
     /// Whether the form is an actor's `receive` clause.

@@ -5,7 +5,7 @@ struct FormatStyle {
         case body
         /// Alignment with the first argument.
         case arguments
-        /// An indent of one column, for the elements of data.
+        /// An indent of one column, for the elements of a data literal.
         case elements
     }
 
@@ -17,7 +17,7 @@ struct FormatStyle {
         case parameters
         /// A condition or pattern, followed by its body.
         case clause(hasPattern: Bool)
-        /// Names and values, either as bracketed pairs or alternating.
+        /// A binding list, written either as bracketed pairs or as alternating names and values.
         case bindings
     }
 

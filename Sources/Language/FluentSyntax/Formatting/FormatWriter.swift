@@ -173,7 +173,8 @@ struct FormatLayout {
         return column + 1 + width + reserve > FormatWriter.columnLimit
     }
 
-    /// Returns whether the first argument moves to a new line because it would start far to the right and not fit.
+    /// Returns whether the first argument should move to a new line, because it would otherwise start too far to the
+    /// right and overflow the line.
     private func breaksFirstArgument(_ piece: FormatPiece, column: Int) -> Bool {
         guard self.style.indentation == .arguments, self.index == 1 else { return false }
         guard self.breaksItself, let width = piece.flatWidth else { return false }

@@ -1,9 +1,9 @@
 /// A bundler that inlines the imports of a program to produce a single source text.
 ///
-/// The caller reads the files, and only command-line tools do so. A node checks the text that it receives and never
-/// opens an imported path.
+/// The caller is responsible for reading the files, which only command-line tools do. A cluster node checks the bundled
+/// text that it receives, and never opens an imported path.
 package struct ImportBundler {
-    /// A file of the program.
+    /// One source file of the program.
     package struct File: Sendable {
         package let source: SourceFile
         /// The path relative to the directory of the main file, or an absolute path; empty for the main file.
@@ -63,7 +63,7 @@ package struct ImportBundler {
     }
 
     private mutating func include(_ file: File, _ read: ReadResult) throws(Failure) {
-        // An unclosed bracket or string must not continue in the next file.
+        // An unclosed bracket or string must not spill over into the next file of the bundle.
         guard !read.hasErrors else { throw Failure(source: file.source, diagnostics: read.diagnostics) }
         self.included.insert(file.identity)
         self.chain.append(file)

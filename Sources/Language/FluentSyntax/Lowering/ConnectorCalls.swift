@@ -40,7 +40,7 @@ struct ConnectorCalls {
         return self.values[name] ?? value
     }
 
-    /// Records the source of a stream that does not specify the event time of its records.
+    /// Records a stream source for which the program does not specify an event time.
     mutating func noteUntimed(_ source: Expression) { self.untimedSources.append(source) }
 
     /// Returns the statically known connector calls that make up a source, each with its location for diagnostics.

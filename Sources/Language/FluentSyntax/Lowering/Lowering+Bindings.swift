@@ -14,7 +14,7 @@ extension Lowering {
         }
         let function = FunctionText(name: name, parameters: parameters[...], body: items[2...], range: range)
         let lambda = self.lowerFunction(function)
-        // The intended argument count is unknown, so a placeholder is returned.
+        // The intended argument count is unknown, so return a placeholder.
         guard !function.hasRest else { return Expression(.constant(.nil), range: range) }
         return Expression(.lambda(lambda), range: range)
     }

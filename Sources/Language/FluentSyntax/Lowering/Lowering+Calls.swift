@@ -161,7 +161,8 @@ extension Builtin {
 }
 
 extension Builtin.Signature {
-    /// The accepted argument count as text, such as `2 arguments`, `1 to 3 arguments` or `at least 1 argument`.
+    /// The accepted number of arguments, formatted for error messages, such as `2 arguments`, `1 to 3 arguments` or `at
+    /// least 1 argument`.
     var countText: String {
         guard let maximumCount = self.maximumCount else { return "at least \(Lowering.counted(self.minimumCount))" }
         if maximumCount == self.minimumCount {

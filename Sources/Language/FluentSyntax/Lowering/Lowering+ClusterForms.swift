@@ -1,4 +1,4 @@
-/// Cluster builtins that take options, and the form that defines a Raft node.
+/// The lowering of cluster builtins that take options, and of `define-raft-node`.
 extension Lowering {
     /// Lowers a call such as `(cluster:join "name" :seeds ["…"])`.
     ///
@@ -10,7 +10,7 @@ extension Lowering {
     ) -> Expression {
         let positionalCount = (builtin.signature.maximumCount ?? 1) - 1
         let given = items.dropFirst()
-        // A form that occupies a positional slot is an argument, even if it is a keyword.
+        // A form in a positional argument slot is treated as an argument, even if it is a keyword.
         let rest = given.dropFirst(positionalCount)
         let isMapGiven = rest.count == 1 && rest.first?.keywordName == nil
         guard given.count >= positionalCount, rest.isEmpty || isMapGiven || rest.first?.keywordName != nil else {

@@ -185,7 +185,7 @@ extension Lowering {
         return Expression(.constant(.symbol(word)), range: value.range)
     }
 
-    /// Reports a value that is known not to be a valid source or sink for `role`.
+    /// Reports a value that is statically known not to be a valid source or sink for `role`.
     mutating func checkConnector(
         _ value: Expression,
         isAllowed: (ConnectorName) -> Bool,

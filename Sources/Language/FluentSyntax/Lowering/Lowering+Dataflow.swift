@@ -1,8 +1,8 @@
 import CoreTypes
 
-/// The state of lowering one `define-dataflow`.
+/// The intermediate state while one `define-dataflow` form is being lowered.
 struct DataflowDraft {
-    /// A source or a flow.
+    /// A named source or flow that the dataflow has declared.
     struct Name {
         let text: String
         let range: SourceRange
@@ -14,7 +14,7 @@ struct DataflowDraft {
     var options: [JobForm.Option] = []
     var names: [Name] = []
 
-    /// All names that the form defines, including those of later clauses.
+    /// All names that the form defines, including those in clauses that have not been lowered yet.
     var allNames: Set<String> = []
     private var partCount = 0
 
@@ -120,7 +120,7 @@ extension Lowering {
         }
     }
 
-    /// Lowers and checks options that mean the same as in the other job forms.
+    /// Lowers and checks the options that dataflows share with the other job forms.
     mutating func lowerPartOptions(
         _ items: ArraySlice<SyntaxNode>,
         of form: String,
@@ -156,7 +156,7 @@ extension Lowering {
         return DataflowForm.isEndless(name, follows: follows)
     }
 
-    /// Checks the connectors, whose roles depend on whether the dataflow is a stream.
+    /// Checks the source and sink connectors, whose roles depend on whether the dataflow is a stream or a batch job.
     private mutating func checkEndpoints(_ draft: DataflowDraft) {
         let isStream = draft.form.isStream
         let joins = draft.form.flows.contains { flow in

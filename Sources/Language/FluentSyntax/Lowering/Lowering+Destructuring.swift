@@ -1,4 +1,4 @@
-/// Patterns in `let`, `for` and parameters, which are lowered to calls of `nth`, `drop` and `get`.
+/// Destructuring patterns in `let`, `for` and parameter lists, which are lowered to calls of `nth`, `drop` and `get`.
 extension Lowering {
     /// The state that is accumulated while the patterns of one form are bound.
     struct Destructuring {
@@ -71,7 +71,7 @@ extension Lowering {
             if key.keywordName == "keys", case .vector(let names) = target.kind, !names.contains(where: \.isPattern) {
                 parts += names.map { ($0, lookup(.keyword($0.symbol ?? ""))) }
             } else if ["as", "or"].contains(key.keywordName) {
-                // In Clojure these are options; reading them as fields would silently bind nil.
+                // In Clojure these keywords are destructuring options. Treating them as fields would silently bind nil.
                 self.diagnostics.error(
                     "malformed-form",
                     "a pattern has no option \(key.description)",
@@ -89,7 +89,7 @@ extension Lowering {
         return parts
     }
 
-    // MARK: The two shapes of bindings
+    // MARK: Binding syntax
 
     /// Returns whether bindings alternate between targets and values, instead of being `(target value)` pairs.
     ///

@@ -48,7 +48,8 @@ extension Lowering {
         _ draft: inout DataflowDraft
     ) -> DataflowForm.Head {
         let value = self.lower(node)
-        // The query is parsed when the job is planned. Here, a table counts as read if the text may contain its name.
+        // The query is not parsed until the job is planned, so assume that it reads any table whose name may appear in
+        // its text.
         let isPart: (Character) -> Bool = { $0.isLetter || $0.isNumber }
         let words = value.constant?.optionText.map { Set($0.lowercased().split { !isPart($0) }) }
         var tables: [String] = []
@@ -157,7 +158,7 @@ extension Lowering {
         )
     }
 
-    /// Lowers consecutive clauses of a processor, of which only the last can be a window.
+    /// Lowers a sequence of stream processor clauses, of which only the last may be a window.
     private mutating func lowerSegment(_ nodes: [SyntaxNode], _ draft: inout DataflowDraft) -> DataflowForm.Step? {
         guard let first = nodes.first, let last = nodes.last else { return nil }
         var clauses = nodes
@@ -171,7 +172,7 @@ extension Lowering {
         return .records(form, draft.addPart(options, at: SourceRange(start: first.range.start, end: last.range.end)))
     }
 
-    /// Lowers a step that a processor does not have.
+    /// Lowers a step that exists only in dataflows, and not in stream processors.
     private mutating func lowerTableStep(
         _ node: SyntaxNode,
         usage: String,
@@ -225,7 +226,7 @@ extension Lowering {
         self.diagnostics.error("option-value", message, help: "use an integer that is not negative", at: value.range)
     }
 
-    /// Lowers sort keys, and returns whether each is descending.
+    /// Lowers sort keys, and returns a flag for each that indicates descending order.
     private mutating func lowerOrder(
         _ nodes: [SyntaxNode],
         of form: String,

@@ -65,7 +65,7 @@ extension Lowering {
 
     // MARK: Job functions
 
-    /// Reports a value that is known not to be a function of the given shape.
+    /// Reports a value that is statically known not to be a function with the required signature.
     mutating func checkJobFunction(_ label: String, _ value: Expression, _ shape: FunctionShape) {
         switch value.kind {
         case .constant(.builtin(let builtin)):

@@ -124,7 +124,7 @@ extension Lowering {
 
     /// Lowers the options and the function of a join.
     ///
-    /// Returns whether there is a function, or nil after an error.
+    /// Returns whether the join has a function, or nil after an error.
     private mutating func lowerJoinRest(
         _ items: ArraySlice<SyntaxNode>,
         of clause: SyntaxNode,

@@ -49,7 +49,8 @@ extension Lowering {
     }
 
     private mutating func lowerUnknownCall(_ word: String, _ items: [SyntaxNode], range: SourceRange) -> Expression {
-        // Do not lower the contents of an unknown binding form, because the names that it binds would be undefined.
+        // Do not lower the contents of an unknown binding form, because the names that it binds would be reported as
+        // undefined.
         let definesNames = word.hasPrefix("define-") || Self.bindingFormsElsewhere.contains(word)
         if definesNames { self.noteUses(in: items.dropFirst()) }
         let unknown = self.failUnknown(word, at: items[0].range)

@@ -12,7 +12,8 @@ extension Lowering {
 
         /// A name that refers to both a message and a function.
         ///
-        /// The form is a message if it is sent to an actor, and a function call if it is sent as a reply.
+        /// The form is treated as a message if the target is an actor, and as a function call if the target is a reply
+        /// address.
         case either(String)
     }
 
@@ -98,8 +99,8 @@ extension Lowering {
         if let builtin = Builtin(name: name), self.isMessageName(builtin) { return nil }
         return Builtin(name: name).map { builtin in
             let signature = builtin.signature
-            // These builtins gained an optional argument. For backward compatibility, a form that passes it is a
-            // message.
+            // These builtins gained an optional argument in a later release. For backward compatibility, a form that
+            // passes that argument is still treated as a message.
             if [.round, .sort, .sortBy, .setTimer].contains(builtin) { return count == signature.minimumCount }
             return !builtin.optionNames.isEmpty || builtin.takesZone
                 || count >= signature.minimumCount && count <= signature.maximumCount ?? count
@@ -126,7 +127,8 @@ extension Lowering {
     private mutating func checkMessage(_ name: String, _ count: Int, asks: Bool, at range: SourceRange) {
         let messages = self.globals.actors.messages
         guard let counts = messages[name] else {
-            // A program for an earlier release has no services, and may legitimately send a message called `response`.
+            // A program written for an earlier release cannot use services, and may legitimately send a message called
+            // `response`.
             if let builtin = Builtin(name: name), builtin.isAddedAfterRelease,
                 builtin.handler == .http || builtin.handler == .pure || self.globals.definesServices
             {
@@ -244,8 +246,8 @@ extension Lowering {
         }
     }
 
-    /// Reports a clause such as `(get …)`, whose pattern looks like a message name but is a variable that matches any
-    /// message.
+    /// Reports a clause such as `(get …)`, whose pattern looks like a message name but is actually a variable, and so
+    /// would match any message.
     ///
     /// Returns whether an error was reported.
     mutating func refusesName(_ parts: [SyntaxNode]) -> Bool {

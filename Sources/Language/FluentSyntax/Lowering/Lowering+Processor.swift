@@ -35,7 +35,7 @@ extension Lowering {
     /// - Parameters:
     ///   - clauses: The forms between and after the options.
     ///   - items: The whole form.
-    ///   - options: Receives an option for each function, field and number.
+    ///   - options: The output list, to which an option is added for each function, field and number.
     /// - Returns: The processor, or nil after an error.
     mutating func lowerClauses(
         _ clauses: [SyntaxNode],
@@ -174,7 +174,7 @@ extension Lowering {
         return self.lowerGrouping(group, after: clauses, reserved: ProcessorForm.windowFields, &options)
     }
 
-    /// Lowers the elements of `(group-by KEY (aggregate …))`, whose results cannot use the `reserved` field names.
+    /// Lowers the elements of `(group-by KEY (aggregate …))`, whose output fields must not use the names in `reserved`.
     mutating func lowerGrouping(
         _ group: [SyntaxNode],
         after clauses: (steps: [ProcessorForm.Step], stages: [ProcessorForm.Stage]),

@@ -70,7 +70,7 @@ extension Lowering {
         options.append(JobForm.Option(name: ProcessorForm.stepOption(index), value: value))
     }
 
-    /// Reports the values in `:sides {:name SINK}` that are known not to be sinks.
+    /// Reports any value in `:sides {:name SINK}` that is statically known not to be a sink.
     mutating func checkSides(_ value: Expression) {
         guard case .map(let entries) = value.kind else { return }
         for entry in entries {

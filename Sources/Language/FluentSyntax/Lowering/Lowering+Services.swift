@@ -281,7 +281,7 @@ extension Lowering {
             )
         }
         let success = Expression(.sequence([release(true), Expression(.variable(result), range: range)]), range: range)
-        // The cleanup has no effect after a success, because a permit is released only once.
+        // After a success, the cleanup is a no-op, because a permit is released only once.
         let attempt = Expression.Kind.attempt(
             body: Expression(.let([Binding(result, body)], body: success), range: range),
             handler: nil,

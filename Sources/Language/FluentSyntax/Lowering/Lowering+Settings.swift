@@ -46,7 +46,7 @@ extension Lowering {
         }
     }
 
-    /// Reports a value that is known not to be an allowed setting.
+    /// Reports a value that is statically known not to be one of the allowed settings.
     mutating func checkSetting(
         _ label: String,
         _ value: Expression,
@@ -76,7 +76,7 @@ extension Lowering {
 }
 
 extension ClosedRange<Int> {
-    /// The range as text, such as `no arguments`, `1 argument` or `1 to 2 arguments`.
+    /// The range formatted as an argument count, such as `no arguments`, `1 argument` or `1 to 2 arguments`.
     fileprivate var argumentText: String {
         let count = self.upperBound == 0 ? "no" : "\(self.upperBound)"
         let from = self.lowerBound == self.upperBound ? "" : "\(self.lowerBound) to "

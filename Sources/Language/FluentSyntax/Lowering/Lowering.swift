@@ -18,11 +18,11 @@ struct Lowering {
     var refusedNames: Set<String> = []
     /// The `let` variables whose initialisers are being lowered.
     ///
-    /// They are not yet in scope.
+    /// These variables are not yet in scope.
     var namesBeingBound: [String] = []
     /// Whether a function with keyed state is being lowered.
     var isStateful = false
-    /// Whether a part of an actor's definition is being lowered.
+    /// Whether the code being lowered is inside an actor definition.
     var isInActor = false
     /// The variable that `state` refers to in the clauses of a `receive`.
     var actorState: Variable?

@@ -137,7 +137,9 @@ extension Reader {
 
     // MARK: Encoding
 
-    /// The threshold for binary files: a file is treated as binary if more than one byte in this many is zero.
+    /// The threshold for detecting binary files.
+    ///
+    /// A file is treated as binary if more than `1 / zeroShare` of its bytes are zero.
     private static let zeroShare = 16
 
     /// Reports a single error if the file appears to be binary, instead of one error per zero byte.

@@ -40,12 +40,12 @@ package struct Reader {
     private var comments: [SourceRange] = []
     private var frames = [Frame(opening: .program, start: 0)]
     private var openCounts = [Int](repeating: 0, count: Opening.allCases.count)
-    /// The number of unmatched closing brackets to ignore, because they result from a mismatch that was already
-    /// reported.
+    /// The number of unmatched closing brackets to ignore, because they are follow-on errors from a mismatch that was
+    /// already reported.
     private var excusedCloserCount = 0
     private var exceededNesting = false
     private var isInUnterminatedText = false
-    /// The first indication of a missing closing bracket in the current top-level form.
+    /// The first sign of a missing closing bracket in the current top-level form.
     private var suspicion: Suspicion?
     /// The start of the line that ``column(of:)`` last examined.
     ///
@@ -120,7 +120,7 @@ package struct Reader {
         }
         guard top.opening != opening else { return self.finishFrame(end: closer.end) }
         self.reportMismatch(top, opening, at: closer)
-        // If no enclosing bracket matches, assume that it was meant to close the innermost one.
+        // If no open bracket matches this closing bracket, assume that it was meant to close the innermost one.
         guard self.openCounts[opening.rawValue] > 0 else { return self.finishFrame(end: closer.end) }
         while let top = self.frames.last, top.opening != opening {
             if top.opening != .quote { self.excusedCloserCount += 1 }
@@ -245,7 +245,7 @@ package struct Reader {
         )
     }
 
-    /// Reports the bracket that the indentation suggests is unclosed.
+    /// Reports the bracket that appears to be unclosed, judging by the indentation.
     private mutating func reportUnclosed(_ suspicion: Suspicion, _ innermost: Frame) {
         let bracket = suspicion.opening.text
         let isOpen = self.frames.contains { $0.start == suspicion.start && $0.opening != .program }
@@ -335,7 +335,7 @@ extension Reader {
         var isLeftOut = false
     }
 
-    /// A bracket that is probably unclosed, because a form inside it starts a line and is not indented further.
+    /// A bracket that is probably unclosed, because a form inside it starts a new line without being indented further.
     private struct Suspicion {
         let opening: Opening
         let start: Int

@@ -16,9 +16,10 @@ package struct RecordValue: Sendable {
         RecordValue(function: RecordFunction(.field(name), range: range), name: name)
     }
 
-    /// Returns the record itself.
+    /// Returns a value that represents the whole record.
     package static func whole(at range: SourceRange) -> RecordValue {
-        // Closures are identified by their range, and no written function has an empty one.
+        // Closures are identified by their source range, and an empty range cannot collide with a user-written
+        // function.
         let place = SourceRange(start: range.start, end: range.start)
         let record = Variable(id: 0, name: "record")
         let body = Expression(.variable(record), range: place)
@@ -28,7 +29,7 @@ package struct RecordValue: Sendable {
     }
 }
 
-/// Consecutive per-record steps of a batch dataflow, which are compiled to one function.
+/// A sequence of per-record steps in a batch dataflow, which is compiled into a single function.
 package struct RecordChain: Sendable {
     var steps: [ProcessingStep] = []
 
@@ -36,7 +37,7 @@ package struct RecordChain: Sendable {
 
     package var count: Int { self.steps.count }
 
-    /// The kind of each step, for plans.
+    /// A label for each step, for display in plans.
     package var labels: [String] {
         self.steps.map { step in
             switch step {
@@ -51,9 +52,9 @@ package struct RecordChain: Sendable {
 
     package mutating func append(_ other: RecordChain) { self.steps += other.steps }
 
-    /// Returns a function that applies the steps to a record, and emits the given values of each result.
+    /// Returns a function that applies the steps to a record, and emits the given values for each resulting record.
     ///
-    /// One value is emitted directly, and several as a list.
+    /// A single value is emitted directly, and multiple values are emitted as a list.
     package func function(
         emitting values: [RecordValue],
         parameters: [String: String],
@@ -67,7 +68,8 @@ package struct RecordChain: Sendable {
 }
 
 extension DataflowDefinition.Source {
-    /// Returns the way in which records are decoded for a function, and the function over the decoded fields.
+    /// Returns the decode step for the given function's input, together with a variant of the function that takes the
+    /// decoded fields.
     package func decoding(for function: Closure) -> (decode: DecodeStep, map: MapFunction) {
         let format = self.settings.format
         let map = MapPlan(function, format: format, kernelsEnabled: false).function
@@ -76,7 +78,7 @@ extension DataflowDefinition.Source {
 }
 
 extension DataflowDefinition.Segment {
-    /// A step, or a side output together with the filter of its records.
+    /// One element of the chain: either a step, or a side output together with its record filter.
     package struct Link: Sendable {
         package let chain: RecordChain
         package let side: SideOutput?
@@ -132,9 +134,9 @@ extension DataflowDefinition.Join {
     package var leftKeys: [RecordValue] { self.leftKey.values }
     package var rightKeys: [RecordValue] { self.rightKey.values }
 
-    /// Returns the function of the left and the right record, of which a missing one is nil.
+    /// Returns the function that combines a left and a right record, passing nil for a missing side.
     ///
-    /// By default the records are merged, and the fields of the left one take precedence.
+    /// By default, the two records are merged, with the left record's fields taking precedence.
     package func combiner(parameters: [String: String]) -> Closure {
         guard let function = self.function else { return self.merging }
         return Inliner.inlined(function, role: "join", in: Inliner.Context(parameters: parameters)).closure
@@ -158,7 +160,7 @@ extension DataflowDefinition.Join {
 }
 
 extension DataflowDefinition {
-    /// The sinks of the flows and of their side outputs.
+    /// The connector calls for all sinks, including those of side outputs.
     package var sinkCalls: [ConnectorCall] {
         let sides = self.flows.flatMap(\.steps).flatMap { step -> [SideOutput] in
             if case .records(let segment) = step.operation { segment.settings.sides } else { [] }

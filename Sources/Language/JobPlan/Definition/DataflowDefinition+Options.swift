@@ -5,7 +5,7 @@ extension DataflowDefinition {
     ///
     /// - Parameters:
     ///   - form: The form, which provides the structure and the source ranges.
-    ///   - values: The value of each option, by its name.
+    ///   - values: The value of each option, keyed by name.
     ///   - range: The source range of the whole form.
     /// - Throws: An error that contains all problems found.
     package init(form: JobForm, values: [String: Constant], range: SourceRange) throws(JobDefinitionError) {
@@ -33,7 +33,7 @@ extension DataflowDefinition {
 }
 
 extension JobOptionReader {
-    /// Calls `body` with a reader that sees one part of a dataflow as if it were a processor.
+    /// Calls `body` with an option reader that presents one part of a dataflow as if it were a stream processor.
     fileprivate mutating func reading<Result>(
         _ part: DataflowForm.Part,
         as processor: ProcessorForm? = nil,
@@ -48,7 +48,8 @@ extension JobOptionReader {
         }
         let form = JobForm(kind: .streamProcessor, name: self.form.name, options: options, processor: processor)
         var reader = JobOptionReader(form: form, values: values, range: part.range)
-        // An omitted function is not among the options, so nil is always a mistake, such as an unset parameter.
+        // An omitted function does not appear among the options, so a nil value is always a mistake, such as an unset
+        // parameter.
         for option in options where ProcessorForm.isFunction(option.name) && values[option.name] == .nil {
             reader.report("option-type", "expected a field or a function, got nil", option: option.name)
         }

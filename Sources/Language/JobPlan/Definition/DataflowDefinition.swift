@@ -5,16 +5,18 @@ package struct DataflowDefinition: Sendable {
     package struct Source: Sendable {
         package let name: String
 
-        /// The connector, which can be a union of connectors in a stream.
+        /// The connector call.
+        ///
+        /// In a stream, this may be a union of several connectors.
         package let call: ConnectorCall
 
-        /// The record format, and the options that concern event time.
+        /// The record format and the event-time options.
         package let settings: StreamDefinition.Settings
         package let range: SourceRange
     }
 
     package struct Sink: Sendable {
-        /// The name of the source or flow that is written.
+        /// The name of the source or flow whose records the sink writes.
         ///
         /// Several sinks can write the same flow.
         package let input: String
@@ -45,7 +47,7 @@ package struct DataflowDefinition: Sendable {
         let leftKey: RecordGroup
         let rightKey: RecordGroup
 
-        /// The function of the left and the right record, or nil if the records are merged.
+        /// The function that combines a left and a right record, or nil if the two are simply merged.
         package let function: Closure?
 
         /// The milliseconds by which a right record may follow a left one, or nil if the join has no `:to`.
@@ -56,10 +58,10 @@ package struct DataflowDefinition: Sendable {
     package struct Query: Sendable {
         package let text: String
 
-        /// The earlier flows that end in `columns` and that the query may read.
+        /// The earlier flows that the query may read as tables, which are those that end in `columns`.
         package let tables: [String]
 
-        /// The source range of the text.
+        /// The source range of the query text.
         package let range: SourceRange
     }
 
@@ -69,14 +71,16 @@ package struct DataflowDefinition: Sendable {
     }
 
     package enum Operation: Sendable {
-        /// Consecutive clauses of a processor, up to and including a window.
+        /// A sequence of stream processor clauses, of which only the last may be a window.
         case records(Segment)
-        /// A `group-by` without a window. The segment has only a group and aggregates.
+        /// A `group-by` without a window.
+        ///
+        /// The segment contains only a group key and aggregates.
         case group(Segment)
         case sort([SortKey])
         case top(Top)
         case limit(Int)
-        /// One record for each key, or for each distinct record if there is no key.
+        /// A deduplication step that keeps one record per key or, if there is no key, one copy of each distinct record.
         case distinct(Key?)
         case columns([Column])
     }
@@ -86,11 +90,12 @@ package struct DataflowDefinition: Sendable {
         let processing: StreamProcessing
         package let window: WindowSpecification?
 
-        /// The side outputs of the steps, and the trigger, allowed lateness and late sink of the window.
+        /// The segment's settings: the side outputs of its steps, and its window's trigger, allowed lateness and late
+        /// sink.
         package let settings: StreamDefinition.Settings
     }
 
-    /// The fields or functions that divide records into groups.
+    /// The fields or functions that records are grouped by.
     package struct Key: Sendable {
         let group: RecordGroup
     }
@@ -100,7 +105,7 @@ package struct DataflowDefinition: Sendable {
         package let isDescending: Bool
     }
 
-    /// The first records in an order, of all records or of each group.
+    /// A top-N step, which keeps the first records in a sort order, either overall or per group.
     package struct Top: Sendable {
         package let count: Int
         package let order: [SortKey]
@@ -122,14 +127,14 @@ package struct DataflowDefinition: Sendable {
 
     /// The flows in program order.
     ///
-    /// Each reads only sources and earlier flows, and each is read by a flow or a sink.
+    /// Each flow reads only from sources and earlier flows, and is consumed by another flow or a sink.
     package let flows: [Flow]
     package let sinks: [Sink]
 
-    /// The options of the whole job: `onError`, `memoryBytes`, `alerts` and `late`.
+    /// The job-wide options: `onError`, `memoryBytes`, `alerts` and `late`.
     package let settings: StreamDefinition.Settings
 
-    /// Whether the dataflow needs event time or has a source that does not end.
+    /// Whether the dataflow is a stream, because it needs event time or has an unbounded source.
     ///
     /// Otherwise it is a batch job.
     package let isStream: Bool
@@ -140,7 +145,7 @@ package struct DataflowDefinition: Sendable {
 }
 
 extension DataflowDefinition.Head {
-    /// The names of the sources and flows that are read.
+    /// The names of the sources and flows that this input reads from.
     package var inputs: [String] {
         switch self {
         case .name(let name): [name]

@@ -5,7 +5,7 @@ extension JobDefinition {
     ///
     /// - Parameters:
     ///   - form: The form, which provides the written options and their source ranges.
-    ///   - values: The value of each option, by its name without the colon.
+    ///   - values: The value of each option, keyed by name without the colon.
     ///   - range: The source range of the whole form.
     /// - Throws: An error that contains all problems found.
     package init(

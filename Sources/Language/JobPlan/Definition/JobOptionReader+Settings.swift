@@ -38,7 +38,7 @@ extension JobOptionReader {
         return nil
     }
 
-    /// Returns the builtin that a closure merely wraps, such as `sum` for `(lambda (values) (sum values))`.
+    /// Returns the builtin that a closure simply wraps, such as `sum` for `(lambda (values) (sum values))`.
     private static func wrappedBuiltin(_ closure: Closure) -> Constant? {
         guard
             case .builtin(let builtin, let arguments) = closure.lambda.body.kind,

@@ -16,7 +16,7 @@ extension JobOptionReader {
         sink.isStoreSink ? .stored : self.format(of: sink, fallback: nil)
     }
 
-    /// Reports an error if a store sink, such as a map or queue, is used for an option that writes JSON records.
+    /// Reports an error if a store sink, such as a map or queue, is given for an option whose output is JSON records.
     mutating func refuseStore(_ sink: ConnectorCall?, option: String) {
         guard let sink, sink.isStoreSink else { return }
         self.report(

@@ -1,7 +1,7 @@
 import CoreTypes
 package import FluentSyntax
 
-/// The plans of a batch job in human-readable and machine-readable form.
+/// The execution plans of a batch job, in human-readable and machine-readable form.
 ///
 /// Secrets are omitted, and locations appear as `line:column`.
 package struct PlanExplanation: Sendable {

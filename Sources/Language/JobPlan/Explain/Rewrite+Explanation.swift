@@ -3,7 +3,7 @@ import FluentSyntax
 import WireFormat
 
 extension Rewrite {
-    /// Returns a line that shows whether the rewrite was applied, the reason and the source location.
+    /// Returns a line of text that states whether the rewrite was applied, why, and at which source location.
     func line(in source: SourceFile) -> String {
         let place = self.range.map { " at \(source.shortPosition(of: $0.start))" }
         return "\(self.isApplied ? "+" : "-") \(self.name.rawValue): \(self.reason)\(place ?? "")"

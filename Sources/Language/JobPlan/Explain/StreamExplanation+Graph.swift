@@ -2,14 +2,14 @@ import CoreTypes
 import FluentSyntax
 import WireFormat
 
-/// One source, stage or sink in the explanation of a dataflow.
+/// A source, stage or sink, as shown in a dataflow's plan explanation.
 struct ExplainedOperator {
     let name: String
 
-    /// The steps of the operator itself.
+    /// The processing steps that the operator itself performs.
     let steps: [StreamStep]
 
-    /// The name of the producer and the map function of each port.
+    /// The operator's inputs, each given as the upstream operator's name and the map function on that edge.
     let inputs: [(producer: String, map: String)]
 
     var lines: [String] {
@@ -29,9 +29,7 @@ struct ExplainedOperator {
 }
 
 extension StreamExplanation {
-    /// Returns the sources, stages and sinks of a dataflow.
-    ///
-    /// Each comes after the operators that it reads.
+    /// Returns the sources, stages and sinks of a dataflow in topological order.
     func operators(of graph: StreamGraph) -> [ExplainedOperator] {
         let printer = ExpressionPrinter()
         let definition = self.plan.definition

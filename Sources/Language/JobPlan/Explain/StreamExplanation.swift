@@ -85,9 +85,9 @@ package struct StreamExplanation: Sendable {
         return (lines + ["}"]).joined(separator: "\n") + "\n"
     }
 
-    /// The steps with unique ids.
+    /// The steps, each paired with a unique ID.
     ///
-    /// For example, the second map is `map-2`.
+    /// For example, the second map step has the ID `map-2`.
     private var numberedSteps: [(id: String, step: StreamStep)] {
         var counts: [String: Int] = [:]
         return self.plan.steps.map { step in
@@ -103,7 +103,7 @@ package struct StreamExplanation: Sendable {
     }
 }
 
-/// One step in the explanation of a stream.
+/// One step in a stream's plan explanation.
 struct StreamStep {
     let name: String
     let summary: String
@@ -287,7 +287,7 @@ extension WindowAggregate {
 }
 
 extension WindowAggregate.Function {
-    /// The name of the function as written in a processor.
+    /// The function's name as it is written in a stream processor.
     var name: String {
         switch self {
         case .count: "count"

@@ -66,7 +66,7 @@ package struct ProjectedField: Hashable, Sendable {
     }
 }
 
-/// Whether the input must be split into lines before it is passed to the map function.
+/// The choice of whether the input is split into lines before it is passed to the map function.
 package enum LineCutting: Hashable, Sendable {
     /// Each line is one record.
     case perLine

@@ -32,9 +32,9 @@ package struct MemoryPlan: Hashable, Sendable {
     /// The total budget of the reduce tables.
     package let reduceBytes: Int64
 
-    /// An upper limit on each table, regardless of its share.
+    /// An upper limit on the size of each table, regardless of its share of the memory budget.
     ///
-    /// If nil, only the share applies.
+    /// If nil, only that share applies.
     package let tableLimitBytes: Int64?
 
     /// Returns the maximum memory use of a stage: its tables plus its share of the exchange and I/O buffers.

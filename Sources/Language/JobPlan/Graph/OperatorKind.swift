@@ -16,7 +16,7 @@ package enum OperatorKind: Sendable {
     case format(RecordFormat, isSorted: Bool)
     case sink(ConnectorCall)
 
-    /// The kind's name in plans and operator ids.
+    /// The name of this operator kind, as used in plans and operator IDs.
     package var name: String {
         switch self {
         case .source: "source"

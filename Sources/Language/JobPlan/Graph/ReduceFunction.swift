@@ -37,8 +37,8 @@ package struct AggregateCall: Sendable {
     /// A function that is applied to each value before aggregation, or nil to use the value itself.
     ///
     /// The function has one parameter and no side effects. If the function or the aggregate fails, the error is stored
-    /// as the partial state. The reduce for that key then fails with the same error as it would without partial
-    /// aggregation.
+    /// as the partial state. The reduce function then fails for that key with the same error as it would without
+    /// partial aggregation.
     package let input: Closure?
 
     /// The source range of the call, at which its errors are reported.

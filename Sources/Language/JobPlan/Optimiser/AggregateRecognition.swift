@@ -4,9 +4,10 @@ import FluentSyntax
 /// aggregates.
 ///
 /// An aggregate that could fail qualifies only if it is evaluated unconditionally. Otherwise, precomputing it could
-/// fail for keys whose reduce never evaluates it.
+/// fail for keys for which the reduce function never evaluates it.
 struct AggregateRecognition {
-    /// Rewrites the reduce function to take the results of its aggregates, or returns the first reason why it cannot.
+    /// Rewrites the reduce function to take the results of its aggregates, or returns the first reason why that is not
+    /// possible.
     static func recognised(_ reduce: Closure) -> Result<AggregateReduce, RewriteObstacle> {
         let lambda = reduce.lambda
         var recognition = AggregateRecognition(values: lambda.parameters[1], nextID: lambda.largestVariableID + 1)

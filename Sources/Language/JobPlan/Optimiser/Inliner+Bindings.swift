@@ -57,7 +57,7 @@ extension Inliner {
 extension Expression {
     /// Rewrites `(let ((xs E)) (for (x xs) …))` to `(for (x E) …)`.
     ///
-    /// There must be no other use of `xs`.
+    /// This requires that `xs` is not used anywhere else.
     fileprivate func replacingSequence(_ binding: Binding) -> Expression? {
         guard case .forEach(let element, let sequence, let body, let isNested) = self.kind,
             case .variable(binding.variable) = sequence.kind

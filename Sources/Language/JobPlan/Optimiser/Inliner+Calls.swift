@@ -16,7 +16,7 @@ extension Inliner {
 
     /// Rewrites `(for-each f xs)` to `(for (x xs) (f x))` if its value is unused and `xs` is known to be a sequence.
     ///
-    /// If `xs` were not a sequence, the rewrite would change the operation that the type error names.
+    /// If `xs` were not a sequence, the rewrite would change which operation the type error reports.
     mutating func visitLoop(_ arguments: [Expression], at range: SourceRange) -> Expression {
         let sequence = self.visit(arguments[1])
         guard self.isSequence(sequence), let callee = self.callee(arguments[0], argumentCount: 1, at: range) else {

@@ -4,7 +4,7 @@ extension Inliner {
     /// Inlines known values and functions into an expression.
     ///
     /// - Parameters:
-    ///   - expression: An expression whose variables belong to the result tree.
+    ///   - expression: An expression whose variables are already those of the rewritten function.
     ///   - isUsed: Whether the value of the expression is used.
     /// - Returns: An expression with the same side effects in the same order, and the same value if that is used.
     mutating func visit(_ expression: Expression, isUsed: Bool = true) -> Expression {

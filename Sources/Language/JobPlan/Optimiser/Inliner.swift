@@ -26,7 +26,7 @@ struct Inliner {
         case closure(Closure)
     }
 
-    /// The information about a function that is known from its role in the job.
+    /// The facts about a function that are implied by its role in the job.
     struct Context {
         /// The parameters that are known to be sequences.
         var sequences: Set<Variable> = []

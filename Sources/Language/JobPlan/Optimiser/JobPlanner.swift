@@ -80,7 +80,7 @@ struct Optimiser {
 
     /// Returns the rewrite record that describes operator fusion.
     ///
-    /// The operators before the shuffle run as one pass, and those after it as another.
+    /// The operators before the shuffle are fused into one pass, and those after it into another.
     private static func fusion(of operators: [OperatorKind]) -> Rewrite {
         let chains = operators.split { if case .shuffle = $0 { true } else { false } }
         let text = chains.map { $0.map(\.name).joined(separator: " → ") }.joined(separator: ", and ")

@@ -2,7 +2,7 @@ import FluentSyntax
 
 /// A pass that determines whether line splitting can be skipped.
 ///
-/// It can if the map function is a single loop over `(split record SEPARATOR)`.
+/// That is possible if the map function is a single loop over `(split record SEPARATOR)`.
 struct LineElision {
     let lines: LineCutting
     let rewrite: Rewrite

@@ -60,7 +60,7 @@ extension MapFunction {
 }
 
 extension CombineFunction {
-    /// Converts a job's validated combiner, and fails if the job has none.
+    /// Creates the combine function from a job's validated `:combiner`, or returns nil if the job has none.
     init?(_ combiner: Constant?) {
         switch combiner {
         case .some(.builtin(let builtin)): self = .builtin(builtin)

@@ -70,7 +70,8 @@ struct ReducePlan {
 }
 
 extension CombineFunction {
-    /// Returns whether this combiner is redundant with the given aggregates, as a `sum` combiner is before a `sum`.
+    /// Returns whether the given aggregates make this combiner redundant, for example a `sum` combiner followed by a
+    /// `sum` aggregate.
     fileprivate func isSame(as aggregates: [AggregateCall]) -> Bool {
         guard case .builtin(let builtin) = self, let kind = AggregateKind(builtin) else { return false }
         return !aggregates.isEmpty && aggregates.allSatisfy { $0.kind == kind && $0.input == nil }

@@ -1,15 +1,15 @@
 import FluentSyntax
 
-/// The check of a `define-dataflow`, which follows the shape of each source's records through the flows.
+/// Field checking for a `define-dataflow`, which propagates each source's record shape through the flows.
 extension FieldCheck {
-    /// What is known about the records of a source or flow.
+    /// The statically known information about the records of a source or flow.
     private struct Records {
         var shape = FieldShape.unknown
 
-        /// The resources from which the shape was sampled.
+        /// The input files or other resources that were sampled to infer the shape.
         var resources: [String] = []
 
-        /// Returns the description of records that have the fields of these records, of the others, or of both.
+        /// Returns a merged description that covers records with fields from either input or from both.
         func merged(with other: Records) -> Records {
             guard case .fields = self.shape, case .fields = other.shape else {
                 return Records(shape: .common([self.shape, other.shape]))
@@ -45,7 +45,7 @@ extension FieldCheck {
         }
     }
 
-    /// Makes the options of one clause visible under the names that they have in a processor.
+    /// Brings one clause's options into scope, under the names that they would have in a stream processor.
     private mutating func enter(_ part: DataflowForm.Part, of job: JobForm) {
         let options = job.options.compactMap { option in
             part.localName(of: option.name).map { JobForm.Option(name: $0, value: option.value) }
@@ -63,7 +63,7 @@ extension FieldCheck {
         return Records(shape: FieldShape(ofRecordsFrom: source, format: format, isStream: true, self.known.definitions))
     }
 
-    /// Checks the field or function in an option, and returns the shape of its value.
+    /// Checks the field or function that the named option specifies, and returns the shape of its result.
     private mutating func shape(ofOption name: String, in records: Records) -> FieldShape {
         self.resources = records.resources
         return self.shape(of: self.option(name), calledWith: records.shape)
@@ -135,10 +135,10 @@ extension FieldCheck {
         return records
     }
 
-    /// Returns the description of the results of a `group-by`.
+    /// Returns a description of the records that a `group-by` produces.
     private mutating func groups(_ form: ProcessorForm, of input: FieldShape) -> Records {
         let keys = (0..<form.keyCount).map { self.option(ProcessorForm.keyOption($0)) }
-        // Every constant other than a keyword is named as a function is.
+        // A constant key other than a keyword gets the same output field name as a function key.
         let values = keys.map { key in self.lambda(key) == nil ? key.flatMap(self.known.value) : Constant.nil }
         var fields: [String: FieldShape] = [:]
         for (key, name) in zip(keys, ProcessorForm.keyNames(values)) {

@@ -121,12 +121,12 @@ extension FieldShape {
     private static func record(ofCSV options: [JobForm.Option]) -> FieldShape {
         let others = options.filter { !["format", "header", "separator", "recursive", "folders"].contains($0.name) }
             .map(\.name)
-        // Typed fields can have any shape.
+        // With `:types`, fields can have any shape.
         if others.contains("types") { return .unknown }
         switch options.first(where: { $0.name == "header" })?.value.constant {
         case .some(.boolean(true)): return .row
         case nil where !options.contains { $0.name == "header" }, .some(.boolean(false)), .some(.nil):
-            // Other options may name the fields.
+            // Other options may assign names to the fields.
             return others.isEmpty ? .texts : .unknown
         default: return .unknown
         }

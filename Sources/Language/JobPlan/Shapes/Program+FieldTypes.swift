@@ -24,12 +24,14 @@ extension Program {
 
 /// A checker that validates a job's functions against the known shape of its records.
 struct FieldCheck {
-    /// The job, or the clause of a dataflow that is being checked.
+    /// The job or dataflow clause that is being checked.
     var job: JobForm
     let known: KnownValues
     let sampler: (any RecordSampling)?
 
-    /// The resources whose first records were sampled, or none if a step has determined the fields.
+    /// The resources whose first records were sampled.
+    ///
+    /// This is empty if the fields are determined by a processing step instead.
     var resources: [String] = []
     var shapes: [Variable: FieldShape] = [:]
     private var emitted: [FieldShape] = []
@@ -345,7 +347,7 @@ struct FieldCheck {
         )
     }
 
-    /// Warns if the given key is a field name, which cannot index a list, and returns whether it is.
+    /// Warns and returns true if the given key is a field name, which cannot be used to index a list.
     private mutating func checkName(_ key: Expression) -> Bool {
         guard let constant = key.constant, case .some(.field) = ElementKey(constant) else { return false }
         self.reportName(ExpressionPrinter().text(key), at: key.range)

@@ -3,7 +3,7 @@ internal import FluentSyntax
 /// A window that is aligned to the wall clock of a time zone.
 package struct ClockWindow: Hashable, Sendable {
     package enum Length: Hashable, Sendable {
-        /// Wall-clock milliseconds.
+        /// A length in wall-clock milliseconds.
         ///
         /// 24 hours means one calendar day, whatever its actual length.
         case span(Int64)
@@ -50,7 +50,7 @@ extension WindowSpecification {
     /// The timestamp of Monday, 5 January 1970, which is the origin for windows measured in weeks.
     private static let firstMonday: Int64 = 4 * 86_400_000
 
-    /// Creates the specification of a `sliding-window` with a time zone, and fails if the call has no time zone.
+    /// Creates the specification of a `sliding-window` with a time zone, or returns nil if the call has no time zone.
     init?(slidingByClock call: ConnectorCall) {
         let spans = call.arguments.compactMap { TimeSpan.milliseconds(of: $0) }
         guard let zone = call.option("zone")?.optionText, spans.count == 2 else { return nil }

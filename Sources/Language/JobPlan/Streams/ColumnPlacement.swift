@@ -3,7 +3,7 @@ import FluentSyntax
 /// A pass that rewrites a stream's map function to emit only the aggregates' inputs (columns) instead of the whole
 /// value.
 ///
-/// Code that is moved into the map also runs for late records that never reach a window, so it is moved only if it
+/// Code that is moved into the map also runs for late records that never reach a window, so code is moved only if it
 /// cannot fail.
 struct ColumnPlacement {
     struct Columns {

@@ -7,9 +7,9 @@ struct EmissionRewriting {
     /// A nil element denotes the value itself.
     private let columns: [Closure?]
 
-    /// The functions whose results are not shuffled.
+    /// The functions that are only checked, and whose results are not shuffled.
     ///
-    /// Like the column functions, they must be unable to fail.
+    /// Like the column functions, they must be guaranteed not to fail.
     private let checked: [Closure]
     private let map: WholeMap
     private let types: [Variable: StaticType]
@@ -130,7 +130,7 @@ struct EmissionRewriting {
         return prelude.isEmpty ? emission : Expression(.let(prelude, body: emission), range: range)
     }
 
-    /// An emitted value in the form in which the column functions read it.
+    /// An emitted value, represented in a form that the column functions can read.
     private enum Parts {
         /// An expression that may be evaluated any number of times.
         case whole(Expression)

@@ -19,7 +19,7 @@ struct RecordMapping {
     let columns: [RecordFunction]?
     let range: SourceRange
 
-    /// The sort keys that are emitted in a list before the record, if ``columns`` is nil.
+    /// The sort keys, which are emitted together with the record as one list if ``columns`` is nil.
     var sortKeys: [RecordFunction] = []
 
     /// The map function, which takes a record and emits the results.
@@ -28,8 +28,8 @@ struct RecordMapping {
         return builder.map()
     }
 
-    /// A diagnostic variant of the map function, which returns the number of steps that a record passes instead of
-    /// emitting.
+    /// A diagnostic variant of the map function, which emits nothing and instead returns how many steps the record
+    /// passed.
     var trace: Closure {
         var builder = MapBuilder(self, isTrace: true)
         return builder.map()
@@ -164,7 +164,7 @@ private struct MapBuilder {
         }
         let result = Expression(kind, range: function.range)
         guard self.isTrace, step == .flatMap else { return result }
-        // Use the element that passes the most steps. An empty list stops at this step.
+        // Report the element that passes the most steps. If the list is empty, the record is dropped at this step.
         let all = Expression(
             .builtin(.cons, arguments: [self.dropped(before: steps, at: function.range), result]),
             range: function.range

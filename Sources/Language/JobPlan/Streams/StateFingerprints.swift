@@ -9,9 +9,9 @@ struct StateFingerprints {
 
     private let parameters: [String: String]
 
-    /// The canonical texts of each dependency, by name.
+    /// The canonical source texts of each dependency, keyed by name.
     ///
-    /// Several functions may capture different values under one name.
+    /// There may be several, because different functions can capture different values under the same name.
     private var texts: [String: Set<String>] = [:]
     private var seen: Set<Closure> = []
     private var pending: [(closure: Closure, outer: [String: Constant])] = []
@@ -192,7 +192,7 @@ extension Closure {
             case .builtin(let builtin, _): return builtin == .emit
             case .global(let name): called = self.globals[name]
             case .variable(let variable): called = captured[variable]
-            // A local function may emit.
+            // A call to a local function may emit.
             case .call(let function, _):
                 guard case .variable = function.kind else { return false }
                 return true

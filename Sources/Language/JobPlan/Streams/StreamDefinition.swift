@@ -12,8 +12,8 @@ package struct StreamDefinition: Sendable {
 
     /// The map function, which takes either a record or a key and a record.
     ///
-    /// It emits a key and ``columnCount`` values. One value is emitted directly, several values as a list, and no
-    /// values as nil.
+    /// It emits a key and ``columnCount`` values. A single value is emitted directly, and multiple values as a list. If
+    /// there are no values, nil is emitted.
     package let map: Closure
     package let columnCount: Int
 
@@ -59,7 +59,7 @@ package struct StreamDefinition: Sendable {
 
     /// The graph of a `define-dataflow`, or nil for the other forms.
     ///
-    /// If it is set, ``stages`` and ``window`` are empty, and ``map`` is that of the first source.
+    /// If it is set, ``stages`` and ``window`` are empty, and ``map`` is the first source's map function.
     package let dataflow: StreamGraph?
 
     /// The name of the window operator in checkpoints.
@@ -223,7 +223,7 @@ package struct WindowAggregate: Hashable, Sendable {
         case collect
         /// The N largest values, in descending order.
         case top(Int)
-        /// The first N records in an order, in which ties are broken by the records themselves.
+        /// The top N records in a sort order, with ties broken by comparing the records themselves.
         ///
         /// Each input is a list of the sort keys followed by the record.
         case leading(Int, descending: [Bool])

@@ -59,7 +59,9 @@ extension JobOptionReader {
         self.processing(of: form, reserved: ProcessorForm.windowFields)?.functions
     }
 
-    /// Evaluates the clauses of a processor, whose keys cannot use the `reserved` field names.
+    /// Evaluates the clauses of a stream processor.
+    ///
+    /// Its keys must not use the field names in `reserved`.
     mutating func processing(of form: ProcessorForm, reserved: [String]) -> StreamProcessing? {
         let problemCount = self.problems.count
         let steps = form.steps.indices.compactMap { self.step(form.steps[$0], at: $0) }

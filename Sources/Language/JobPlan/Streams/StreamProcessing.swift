@@ -52,13 +52,13 @@ struct StreamProcessing {
     struct Aggregate {
         let name: String
         let function: WindowAggregate.Function
-        /// The input, or nil if the aggregate only counts records.
+        /// The aggregate's input, or nil if it only counts records.
         let input: RecordFunction?
         let range: SourceRange
 
         /// The column that is shuffled for this aggregate.
         ///
-        /// A function passed to `count` is a predicate, and yields nil for the records that it rejects.
+        /// A function passed to `count` is a predicate, and the column is nil for the records that it rejects.
         fileprivate var column: RecordFunction? {
             guard self.function == .count, let input = self.input, case .closure(let closure) = input.kind else {
                 return self.input
@@ -88,7 +88,7 @@ struct StreamProcessing {
         /// The number of steps that precede the stage.
         let stepCount: Int
         let group: RecordGroup
-        /// The sides, if the stage is a join.
+        /// The two sides of the join, or nil if the stage is not a join.
         let sides: JoinSides?
         let operatorID: String?
         let range: SourceRange
@@ -255,7 +255,8 @@ extension Expression {
         return Expression(.builtin(.get, arguments: [record, field]), range: range)
     }
 
-    /// Builds the value that a map function emits: a single value, a list of several, or nil for none.
+    /// Builds the expression that a map function emits: a single value as is, several values as a list, or nil for
+    /// none.
     static func columns(_ values: [Expression], at range: SourceRange) -> Expression {
         switch values.count {
         case 0: Expression(.constant(.nil), range: range)

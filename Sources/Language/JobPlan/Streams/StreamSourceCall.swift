@@ -16,7 +16,7 @@ extension StreamDefinition {
     /// The sources of the stream, in program order.
     package var sources: [StreamSourceCall] { StreamSourceCall.parts(of: self.input) }
 
-    /// Returns the format and the event time options of the element of ``sources`` at the given position.
+    /// Returns the format and event-time options for the source at the given index in ``sources``.
     package func settings(ofPart part: Int) -> Settings {
         self.dataflow?.sources.first { $0.parts.contains(part) }?.settings ?? self.settings
     }

@@ -3,7 +3,7 @@ package import FluentSyntax
 /// A stage of a stream between the source and the window or sink.
 package struct StreamStage: Sendable {
     package enum Operation: Sendable {
-        /// Passes every record on.
+        /// Forwards every record unchanged.
         case pass
         /// Drops a record if an earlier record had the same key and their event times differ by less than `within`
         /// milliseconds.
@@ -79,9 +79,9 @@ package struct StreamStage: Sendable {
 package enum NilKeyPolicy: Sendable {
     /// The default, which behaves like ``match`` but also counts and reports the records.
     case report
-    /// Nil is a key like any other.
+    /// Nil is treated like any other key.
     case match
-    /// The record is passed on without comparison.
+    /// The record is forwarded without being matched against other records.
     ///
     /// A join calls its function with nil for the other side.
     case pass

@@ -1,7 +1,7 @@
 import FluentSyntax
 
 extension Expression {
-    /// The variables from which the expression unconditionally reads a field.
+    /// The variables whose fields the expression reads unconditionally.
     var fieldOwners: Set<Variable> {
         var owners: Set<Variable> = []
         if case .builtin(.get, let arguments) = self.kind, case .variable(let owner) = arguments[0].kind,

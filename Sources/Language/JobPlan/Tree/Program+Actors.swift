@@ -7,7 +7,9 @@ extension Program {
 
     package var definesRaftNode: Bool { self.forms.contains { $0.containsAny { $0.builtin == .raftNode } } }
 
-    /// Whether the program has handlers for map or cluster events, which a later run does not replay.
+    /// Whether the program has handlers for map or cluster events.
+    ///
+    /// These events are not replayed in a later run.
     package var hasEventHandlers: Bool {
         let builtins: [Builtin?] = [.watchMap, .clusterOnNodeJoin, .clusterOnNodeLeave]
         return self.forms.contains { $0.containsAny { builtins.contains($0.builtin) } }
@@ -24,7 +26,7 @@ extension Program {
     /// Actors start as late as possible, so that they see all preceding definitions and run in the cluster that the
     /// program has joined.
     package var needActors: [Bool] {
-        // Whether calling an earlier definition may access actors.
+        // Whether any function defined so far may access actors when it is called.
         var hasReachingFunction = false
         let hasActorSink = self.forms.contains(where: \.mayWriteToActors)
         return self.forms.map { form in

@@ -44,7 +44,7 @@ private struct ParameterSearch {
         expression.forEachChild { self.visit($0) }
     }
 
-    /// Notes each `$name` in the query of a dataflow.
+    /// Records each `$name` parameter that appears in a dataflow's SQL query.
     private mutating func visit(query: Expression) {
         guard let text = query.constant?.optionText else { return self.note(nil) }
         for rest in text.split(separator: "$", omittingEmptySubsequences: false).dropFirst() {

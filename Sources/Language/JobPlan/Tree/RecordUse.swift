@@ -1,6 +1,6 @@
 import FluentSyntax
 
-/// The statically inferred way in which a map function accesses its records.
+/// A map function's statically inferred access pattern for its records.
 ///
 /// This determines whether a line that contains an array is treated as one list or as several records.
 package enum RecordUse: Sendable {
@@ -8,7 +8,7 @@ package enum RecordUse: Sendable {
     case fields
     /// The function iterates over the record or accesses its elements.
     case elements
-    /// Neither use was detected.
+    /// Neither access pattern was detected.
     case unknown
 
     package init(_ map: WholeMap) {

@@ -18,7 +18,7 @@ struct StaticTyping {
 
     /// The variables from which a field has already been read, so that reading another cannot fail.
     ///
-    /// They are maps, sets or nil, or lists if the first read had a default.
+    /// Such a variable holds a map, a set or nil. It may also hold a list if the first read had a default.
     var collections: Set<Variable> = []
 
     /// Returns the type of an expression, or nil if evaluating it might fail, have side effects or not terminate.

@@ -15,8 +15,9 @@ struct CSVColumnTypes {
     /// The maximum number of columns in a suggested `:types` map.
     private static let suggestionLimit = 100
 
-    /// Assigns each column the type that the program declares, or else its type in `schema`, which also supplies the
-    /// number styles.
+    /// Assigns each column its declared type, falling back to the type in `schema`.
+    ///
+    /// The number formats also come from `schema`.
     init(_ dialect: CSVDialect, names: [String], wanted: [CSVColumn]?, schema: TableSchema?, separator: UInt8) {
         if case .named(let named) = dialect.types {
             var types = names.map { _ in CSVCellType.string }
@@ -89,13 +90,15 @@ struct CSVColumnTypes {
         )
     }
 
-    /// Parses a long number, or a fractional number in a column that was inferred to be integer because the input could
-    /// not be scanned in advance.
+    /// Parses a number that the fast path cannot handle.
+    ///
+    /// This is either a long number, or a fraction in a column that was inferred as integer because the input could not
+    /// be scanned in advance.
     private func number(_ cell: Bytes, _ cellClass: CellClass, column: Int) -> Value? {
         guard cellClass.loss == .nothing else { return nil }
         var style = self.styles[column]
         if style == .plain, self.types[column] == .integer, self.separator == UInt8(ascii: ";") {
-            // Such files often use decimal commas, so only a cell whose style is unambiguous is safe.
+            // Such files often use decimal commas, so accept a cell only if its number format is unambiguous.
             guard !cellClass.hasAmbiguousPoint else { return nil }
             style = cellClass.requiredStyle ?? style
         }
@@ -109,7 +112,7 @@ struct CSVColumnTypes {
 
     // MARK: Warnings
 
-    /// Warns about the columns that the program reads and whose types are uncertain.
+    /// Warns about each column that the program reads and whose inferred type is uncertain.
     func reportDoubts(of schema: TableSchema, to warnings: DataWarnings) {
         for (index, name) in self.names.enumerated() {
             guard let column = schema.columns[name], self.isWanted(name) else { continue }
@@ -157,8 +160,7 @@ struct CSVColumnTypes {
         }
     }
 
-    /// Advice that lists the `:decimal` settings under which the other columns stay numeric, or nil if there is no such
-    /// setting.
+    /// A hint that lists the `:decimal` settings that would keep the other columns numeric, or nil if there are none.
     private var decimalAdvice: String? {
         let floats = self.names.indices.filter { self.types[$0] == .float && self.isWanted(self.names[$0]) }
         let used = Set(floats.map { self.styles[$0] })
@@ -166,8 +168,8 @@ struct CSVColumnTypes {
         return marks.isEmpty ? nil : "set " + marks.map { ":decimal \"\($0)\"" }.joined(separator: " or ")
     }
 
-    /// Returns the numeric types of the columns that are read as text only because a few of their cells are not
-    /// numbers.
+    /// Returns the mostly numeric columns, which are read as text only because of a few non-numeric cells, with their
+    /// numeric types.
     private static func mostlyNumeric(_ schema: TableSchema) -> [String: CSVCellType] {
         schema.columns.compactMapValues { column in
             if case .outliers(_, .nothing, _, _, let type) = column.doubt { type } else { nil }
@@ -195,7 +197,7 @@ struct CSVColumnTypes {
 }
 
 extension CSVCellType {
-    /// Parses a cell of a column for which the program declares this type.
+    /// Parses a cell in a column that is declared to have this type.
     func value(of text: Bytes, _ style: CSVNumberStyle) -> Value? {
         switch self {
         case .string: Value(.string, text: text)

@@ -25,7 +25,7 @@ package enum CSVError: Error, Hashable, Sendable {
     case bareCarriageReturn(offset: Int64)
     /// The header does not fit in the first block of a resource that is divided into splits.
     case headerTooLong(limitBytes: Int)
-    /// A cell does not have the type of its column, which may have been inferred from earlier records.
+    /// A cell does not match its column's type, which may have been inferred from earlier records.
     case cell(String, column: String, type: CSVCellType, isInferred: Bool, advice: String)
     /// Types cannot be inferred for messages, because they arrive one at a time.
     case inferredMessage

@@ -14,7 +14,7 @@ package struct CSVColumn: Sendable {
     }
 }
 
-/// The names of a resource's columns.
+/// The column names of a CSV file.
 ///
 /// They are taken from the header, with surrounding whitespace, including non-breaking spaces, removed. An unnamed
 /// column is named after its position, as in `column5`, and a duplicate name is numbered, as in `name_2`.

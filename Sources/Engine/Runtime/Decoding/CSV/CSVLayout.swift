@@ -21,15 +21,16 @@ package struct CSVLayout: Hashable, Sendable {
     /// The 1-based number of the line that probably holds the column names, if the first line does not seem to.
     package private(set) var likelyHeaderLine: Int?
 
-    /// An alternative separator that fits the first records as well as the detected one does, if there is any.
+    /// Another separator that would parse the first records equally well, if there is one.
     package private(set) var otherSeparator: UInt8?
 
-    /// The position of the first record in which an unbalanced quote seems to have absorbed subsequent records.
+    /// The position of the first record in which an unbalanced quote seems to have merged subsequent records into one
+    /// field.
     package private(set) var swallowingRecord: Int?
 
     private static let separators = Array(",;\t|".utf8)
 
-    /// Creates the layout that the program specifies, for a resource that is a single message.
+    /// Creates a layout directly from the program's options, without detection, for parsing a single message.
     init(_ dialect: CSVDialect) {
         self.syntax = CSVSyntax(dialect)
         self.decideOnQuotes(dialect)
@@ -83,7 +84,7 @@ package struct CSVLayout: Hashable, Sendable {
 
     /// Returns whether every separator is followed by a space.
     ///
-    /// It is not sufficient that the values of a single column start with spaces.
+    /// Leading spaces in only one column do not count.
     private func findsSpaces(in head: Bytes, _ survey: CSVSurvey) -> Bool {
         let records = survey.records.filter { $0.start >= self.start && $0.fieldCount > 1 }
         guard self.syntax.separator != UInt8(ascii: " "), records.count > 1 else { return false }
@@ -123,7 +124,7 @@ package struct CSVLayout: Hashable, Sendable {
         }
     }
 
-    /// Reads Excel's `sep=;` line above the table, and returns whether there was one.
+    /// Parses the `sep=;` line that Excel writes before the table, and returns whether it was present.
     private mutating func readSeparatorLine(in head: Bytes, _ dialect: CSVDialect) -> Bool {
         let line = head.slice(self.start, self.lineEnd(in: head, from: self.start))
         let text = line.withoutLineEnd(self.syntax.lineEnd)
@@ -148,7 +149,9 @@ package struct CSVLayout: Hashable, Sendable {
 
     // MARK: Detecting unspecified options
 
-    /// Chooses a separator other than the comma if commas do not produce a table and another separator does.
+    /// Detects the field separator.
+    ///
+    /// A separator other than the comma is chosen only if it yields a consistent table and the comma does not.
     private mutating func findSeparator(
         in head: Bytes,
         _ commas: CSVSurvey,
@@ -178,7 +181,7 @@ package struct CSVLayout: Hashable, Sendable {
         return best.survey
     }
 
-    /// Treats the backslash as an escape character if the table can be parsed with it but not without it.
+    /// Treats the backslash as an escape character if the table parses correctly only that way.
     private mutating func findEscape(in head: Bytes, isWhole: Bool) {
         let escape = UInt8(ascii: "\\")
         guard head.contains(escape), self.survey(head, isWhole: isWhole, limit: .max).hasFault else { return }
@@ -187,7 +190,7 @@ package struct CSVLayout: Hashable, Sendable {
         if !other.survey(head, isWhole: isWhole, limit: .max).hasFault { self.syntax = other.syntax }
     }
 
-    /// Finds the header below title lines, which have a different number of fields from the table.
+    /// Finds the header row after any title lines, which are recognised by their different field count.
     ///
     /// A line is accepted as the header if it has all required columns or, if none are required, if the title lines
     /// contain no separator.

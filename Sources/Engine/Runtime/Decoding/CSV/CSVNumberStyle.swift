@@ -78,7 +78,7 @@ package enum CSVNumberStyle: Hashable, Sendable {
         }
     }
 
-    /// The maximum length of a number with thousands separators.
+    /// The maximum length in bytes of a number that contains thousands separators.
     private static let textBytesLimit = 256
 
     private func writePlainDigits(of text: Bytes, to scratch: UnsafeMutableBufferPointer<UInt8>) -> Int? {
@@ -103,7 +103,7 @@ package enum CSVNumberStyle: Hashable, Sendable {
             guard let found = self.groupMark(in: text, at: index) else { return nil }
             let isFirst = mark == nil
             guard isFirst ? (1...3).contains(digitCount) : digitCount == 3 else { return nil }
-            // A number with several groups never starts with a zero.
+            // A number with thousands separators never starts with a zero.
             guard !isFirst || text[index - digitCount] != UInt8(ascii: "0") else { return nil }
             if let mark, !Bytes.areEqual(mark, found) { return nil }
             mark = found

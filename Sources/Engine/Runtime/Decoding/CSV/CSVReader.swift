@@ -5,10 +5,9 @@ package import JobPlan
 /// Unless the dialect gives them types, fields are strings, which point into the block whenever possible. Records are
 /// maps if the dialect has a header, and lists otherwise. The keys of maps are valid until the next resource starts.
 ///
-/// ## Order of calls
-/// For each resource, call `beginResource`. Then call `begin` with each block in turn, followed by `next` until it
-/// returns ``CSVStep/exhausted``. Then call `finishResource` until it returns the same. A record is valid until the
-/// next call.
+/// ## Order of calls For each resource, call `beginResource`. Then call `begin` with each block in turn, followed by
+/// `next` until it returns ``CSVStep/exhausted``. Then call `finishResource` until it also returns that value. A record
+/// is valid until the next call.
 @safe
 package struct CSVReader: ~Copyable {
     /// The maximum size of one record in bytes.
@@ -134,7 +133,7 @@ package struct CSVReader: ~Copyable {
         self.scanner.beginRecord()
         self.scan = CSVRecordScan(self.layout.syntax)
         self.index = self.layout.start
-        // Take no records from a head block, even if its header cannot be read.
+        // Do not return records from a block that is supplied only for its header, even if the header cannot be read.
         defer { if isHead { self.index = self.block.count } }
         self.table.begin(self.layout, of: block, isMessage: self.isMessage, self.context)
         if isHead, self.dialect.hasHeader { try self.readHeader() }
@@ -257,14 +256,14 @@ package struct CSVReader: ~Copyable {
         self.scanner.beginRecord()
     }
 
-    /// Classifies the record that was found.
+    /// Classifies the record that was just scanned.
     ///
     /// Returns ``CSVStep/exhausted`` for an empty line, a comment or the header.
     @inline(__always)
     private mutating func step() throws(CSVError) -> CSVStep {
         self.record = self.record.withoutLineEnd(self.layout.syntax.lineEnd)
         self.fields.endLast(at: self.record.count)
-        // A line with only separators has only empty fields. Spreadsheets write such lines for deleted rows.
+        // A line that consists only of separators contains no data. Spreadsheets write such lines for deleted rows.
         let hasContent = self.record.count >= self.fields.count
         if self.fields.count == self.table.fieldCount, self.scanner.fault == nil, hasContent,
             !self.header.mayMatch(self.record)

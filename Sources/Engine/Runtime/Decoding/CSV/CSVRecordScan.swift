@@ -13,7 +13,7 @@ struct CSVRecordScan {
     private let hasQuotes: Bool
     private let distrustsQuotes: Bool
 
-    /// The offset of the 64-byte window that ``stops`` describes.
+    /// The offset of the 64-byte window that the ``stops`` mask covers.
     private var window = 0
     /// A bit mask of the separators, line terminators and quotes after ``next``.
     private var stops: UInt64 = 0
@@ -52,8 +52,8 @@ struct CSVRecordScan {
             self.stops &= self.stops &- 1
             let byte = block[stop]
             if byte == CSVDialect.quote {
-                // A quote that might be preceded only by spaces needs the slow path. After anything else, it is an
-                // ordinary character.
+                // If the quote might be preceded only by spaces, use the slow path. After any other character, a quote
+                // is literal text.
                 guard stop == fieldStart, self.hasQuotes else {
                     if block[fieldStart] == UInt8(ascii: " ") { return nil }
                     continue
@@ -126,7 +126,7 @@ struct CSVRecordScan {
 
     @inline(__always)
     private func spansLines(_ block: Bytes, from quote: Int, to end: Int) -> Bool {
-        // Usually the closing quote is the next stop.
+        // Usually the closing quote is the next bit in the `stops` mask.
         if self.stops != 0, self.window &+ self.stops.trailingZeroBitCount == end { return false }
         return unsafe weir_find_byte(block.start + quote, self.lineEnd, end &- quote) < end &- quote
     }

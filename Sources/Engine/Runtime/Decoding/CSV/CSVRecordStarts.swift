@@ -40,7 +40,7 @@ package struct CSVRecordStarts {
     ///
     /// `edge` is the offset at which the resource was split.
     ///
-    /// Returns the first offset at or after the edge at which a record starts, or nil if the block ends first.
+    /// Returns the first offset at or after `edge` at which a record starts, or nil if the block ends first.
     package mutating func scan(_ block: Bytes, at offset: Int64, edge: Int64) -> Int64? {
         var index = 0
         while index < block.count {
@@ -50,7 +50,7 @@ package struct CSVRecordStarts {
                     self.state = .comment
                     continue
                 }
-                // Line terminators before the edge matter only if a comment may start after them.
+                // Line terminators before the split boundary matter only if a comment may start after them.
                 let target = self.syntax.comment == 0 ? edge - 1 - offset : 0
                 let next = self.stop(in: block, from: index, target: Int(clamping: target))
                 self.isAtStart = false
@@ -122,7 +122,7 @@ package struct CSVRecordStarts {
         return index
     }
 
-    /// Returns the last byte in the range that is not a space, or the previous such byte if there is none.
+    /// Returns the last non-space byte in the range, or the most recent non-space byte before it if the range has none.
     private func lastByte(of block: Bytes, from start: Int, to end: Int) -> UInt8 {
         let isBlankSeparator = self.syntax.separator == UInt8(ascii: " ")
         var index = end

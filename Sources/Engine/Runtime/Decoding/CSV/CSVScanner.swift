@@ -61,7 +61,7 @@ package struct CSVScanner {
 
     /// Scans a block from index `start`.
     ///
-    /// `position` is the position of the block's index 0 within the record.
+    /// `position` is the offset of the block's first byte relative to the start of the record.
     ///
     /// Returns the index after the record's line terminator, or nil if the block ends first.
     package mutating func scan(_ block: Bytes, from start: Int, position: Int, into fields: inout CSVFieldList) -> Int?

@@ -44,9 +44,9 @@ struct CSVSurvey {
 
     /// The index of the table's first record.
     ///
-    /// The table is the trailing run of records with equal field counts.
+    /// The table is taken to be the final sequence of records that all have the same field count.
     ///
-    /// The value is nil if that run has only one record, or if its records have only one field.
+    /// The value is nil if that sequence has only one record, or if its records have only one field.
     var firstOfTable: Int? {
         guard let last = self.records.last, last.fieldCount > 1 else { return nil }
         let other = self.records.lastIndex { $0.fieldCount != last.fieldCount }

@@ -76,8 +76,9 @@ package struct RepeatedHeader {
 }
 
 extension CSVSyntax {
-    /// Returns whether a record has several lines that would each be a complete record if quotes were ordinary
-    /// characters.
+    /// Returns whether a multi-line record looks like several records merged by a stray quote.
+    ///
+    /// That is the case if each of its lines would be a complete record when quotes are treated as ordinary characters.
     package func swallowsLines(_ record: Bytes, fieldCount: Int) -> Bool {
         let text = record.withoutLineEnd(self.lineEnd)
         guard fieldCount > 1, unsafe weir_find_byte(text.start, self.lineEnd, text.count) < text.count else {
@@ -94,7 +95,7 @@ extension CSVSyntax {
     }
 }
 
-/// A detector for the line of totals at the end of many spreadsheet exports.
+/// A detector for the totals row at the end of many spreadsheet exports.
 package struct TotalLine {
     /// The last line read so far, if it looks like a totals row.
     package private(set) var text: String?

@@ -16,7 +16,8 @@ package struct CSVSyntax: Hashable, Sendable {
     /// Whether a quote can enclose a field.
     package var hasQuotes = true
 
-    /// Whether every quoted field is checked for embedded lines that look like records.
+    /// Whether each quoted field is checked for embedded lines that look like separate records, which indicates a stray
+    /// quote.
     ///
     /// This is useful for tab-separated and pipe-separated files, which often do not use quoting.
     package var distrustsQuotes = false

@@ -47,7 +47,7 @@ struct CSVTable: ~Copyable {
 
     var hasNames: Bool { !self.keys.isEmpty }
 
-    /// Starts a resource, given its first block.
+    /// Starts reading a resource from its first block.
     ///
     /// If `isMessage` is set, the resource is a single message, which is too small to sample.
     mutating func begin(_ layout: CSVLayout, of block: Bytes, isMessage: Bool, _ context: CSVContext) {
@@ -117,7 +117,7 @@ struct CSVTable: ~Copyable {
         self.places = (self.wanted ?? []).map { header.column(of: $0.name) ?? -1 }
         self.text.removeAll()
         for name in header.names { self.text.append(utf8: name) }
-        // The addresses are stable only now that the buffer has stopped growing.
+        // Take the addresses only now, because the buffer could move while it was growing.
         var start = 0
         for name in header.names {
             self.keys.append(Value(.string, text: self.text.slice(start, start + name.utf8.count)))
@@ -139,7 +139,7 @@ struct CSVTable: ~Copyable {
             self.fieldCount = fields.count
             return .record
         }
-        // Old editors end a file with a control character.
+        // Some old editors append a control character as an end-of-file marker.
         if fields.count == 1, record.isBlank { return .nothing }
         if fields.count < self.fieldCount, self.dialect.allowsShortRows { return .record }
         var used = fields.count

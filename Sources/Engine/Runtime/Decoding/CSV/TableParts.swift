@@ -18,9 +18,9 @@ package struct TableParts: Sendable {
         self.required = required
     }
 
-    /// Returns the given splits, removing the end offset from any split that covers a whole resource.
+    /// Returns the given splits, removing the end offset from any split that covers an entire file.
     ///
-    /// This is needed because the content of a compressed file can be longer than the file itself.
+    /// This is needed because the decompressed content of a file can be longer than the file itself.
     package static func withWholeTables(_ splits: [Split]) -> [Split] {
         var counts: [String: Int] = [:]
         for split in splits { counts[split.resource, default: 0] += 1 }
@@ -36,7 +36,7 @@ package struct TableParts: Sendable {
         }
     }
 
-    /// The syntax of a resource, and the offset of its first record after the header.
+    /// The CSV syntax of a file, and the offset of its first record after the header.
     package struct Beginning: Sendable {
         package let syntax: CSVSyntax
 

@@ -1,7 +1,7 @@
 import FluentSyntax
 
 extension DataflowLowering {
-    /// Applies one step of a flow to its branches.
+    /// Applies one step of a flow to each of the flow's branches.
     mutating func add(_ step: DataflowDefinition.Step, of flow: String, to branches: inout [Branch]) {
         let operation: DataflowQuery.Operation
         switch step.operation {

@@ -1,7 +1,8 @@
 import FluentSyntax
 
 extension StreamDefinition {
-    /// Lowers a `define-dataflow` to a stream, whose sources form a union and whose sinks are side outputs.
+    /// Lowers a `define-dataflow` to a stream definition, turning its sources into a union and its sinks into side
+    /// outputs.
     ///
     /// `planner` provides the external stages for joins, queries and the other steps that query operators compute.
     ///
@@ -37,14 +38,14 @@ extension StreamDefinition {
     }
 }
 
-/// A builder of the ``StreamGraph`` of a `define-dataflow`.
+/// A builder that creates the ``StreamGraph`` for a `define-dataflow`.
 struct DataflowLowering {
-    /// The records of one producer, with the steps that are not yet part of an edge.
+    /// The output of one source or stage, together with the pending steps that have not yet been assigned to an edge.
     struct Branch {
         let producer: StreamGraph.Producer
         var steps: [ProcessingStep] = []
 
-        /// The functions that computed the records, up to the producer.
+        /// The upstream functions that computed these records.
         var functions: [Closure] = []
 
         /// Whether the event time of each record is the last millisecond of its window.
@@ -165,7 +166,7 @@ struct DataflowLowering {
         self.flows[name] = readers.count { $0 == name } > 1 ? self.shared(branches, in: name, at: range) : branches
     }
 
-    /// Returns branches that several consumers can read, so that no record is decoded twice and no step is applied
+    /// Returns branches that several consumers can share, so that no record is decoded twice and no step is applied
     /// twice.
     mutating func shared(_ branches: [Branch], in flow: String, at range: SourceRange) -> [Branch] {
         guard branches.contains(where: { !$0.steps.isEmpty || $0.isSource }) else { return branches }
@@ -179,7 +180,7 @@ struct DataflowLowering {
 
     // MARK: Stages and edges
 
-    /// The key and the values that the edges into a stage emit.
+    /// The key and values that a stage's input edges emit.
     struct Emission {
         var group = RecordGroup.none
         var columns: [RecordFunction]?
@@ -189,7 +190,7 @@ struct DataflowLowering {
         var isPacked = false
     }
 
-    /// Adds a stage with one port for each branch, and returns its output.
+    /// Adds a stage with one input port per branch, and returns the stage's output.
     mutating func addStage(
         _ kind: StreamGraph.Stage.Kind,
         named name: String,
@@ -289,9 +290,9 @@ struct DataflowLowering {
 
     // MARK: Sinks
 
-    /// Adds a sink, and returns its position.
+    /// Adds a sink, and returns its index.
     ///
-    /// `number` distinguishes the sinks of one flow.
+    /// `number` distinguishes multiple sinks of the same flow.
     mutating func addSink(_ name: String, number: Int = 1, _ call: ConnectorCall, _ format: RecordFormat) -> Int {
         let unique = number == 1 ? name : "\(name).\(number)"
         if !SideOutput.isName(name) {
@@ -309,7 +310,7 @@ struct DataflowLowering {
 
     mutating func write(_ branches: [Branch], to side: Int, of flow: String, at range: SourceRange) {
         var written = branches.filter { !$0.isSource }
-        // Only stages write to sinks.
+        // Only a stage can write to a sink.
         if written.count < branches.count {
             written.append(self.passed(branches.filter(\.isSource), named: "\(flow)/write", at: range))
         }

@@ -28,14 +28,16 @@ extension StreamGraph {
         )
     }
 
-    /// Adds an external stage, whose incoming edges must already have been added.
+    /// Adds an external stage.
+    ///
+    /// Its incoming edges must already have been added.
     package mutating func addStage(_ external: External, named name: String, at range: SourceRange) {
         self.stages.append(Stage(name: name, kind: .external(external), range: range))
     }
 
-    /// Adds an edge whose steps are applied by its producer.
+    /// Adds an edge whose steps are run by the upstream operator itself.
     ///
-    /// The producer must be external, and so must the consumer unless it is a sink.
+    /// The upstream operator must be external. The downstream operator must be external or a sink.
     package mutating func addExternalEdge(from producer: Producer, to consumer: Consumer, at range: SourceRange) {
         let map = Self.unusedMap(at: range)
         self.edges.append(
@@ -51,7 +53,8 @@ extension StreamGraph {
 extension StreamDefinition {
     /// Creates the definition of a stream whose sources, stages and sinks are all external.
     ///
-    /// The caller opens the connectors, so the definition has only their names. `sinks` names the side outputs.
+    /// The caller opens the connectors, so the definition records only their names. `sinks` lists the names of the side
+    /// outputs.
     package init(external graph: StreamGraph, name: String, sinks: [String], at range: SourceRange) {
         let connector = ConnectorCall(name: "external", arguments: [], options: [], range: range)
         let sources = graph.sources.map { ConnectorOption(name: $0.name, value: .connector(connector)) }

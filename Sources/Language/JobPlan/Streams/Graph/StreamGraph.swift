@@ -2,26 +2,26 @@ package import FluentSyntax
 
 /// The sources, stages and edges that the engine runs for a stream.
 ///
-/// Every stream form is lowered to a graph. A stage comes after all stages that it reads. A source has exactly one
-/// edge, so that its records are decoded, timestamped and mapped in one pass.
+/// Every stream form is lowered to a graph. Stages are in topological order. A source has exactly one edge, so that its
+/// records are decoded, timestamped and mapped in one pass.
 package struct StreamGraph: Sendable {
     /// A group of connectors that share a format, an event time function and a watermark.
     package struct Source: Sendable {
         package let name: String
 
-        /// The positions of the connectors in ``StreamDefinition/sources``.
+        /// The indices of this source's connectors in ``StreamDefinition/sources``.
         package let parts: Range<Int>
         package let settings: StreamDefinition.Settings
         package internal(set) var decode: DecodeStep
 
-        /// The map function of the source's edge, which takes individual fields as arguments if ``decode`` projects
-        /// them.
+        /// The map function on the source's outgoing edge.
+        ///
+        /// It takes individual fields as arguments if ``decode`` projects them.
         package internal(set) var map: MapFunction
         package internal(set) var time: TimeFunction?
         /// Whether the stream's extension decodes the records, in which case ``decode`` and ``map`` are not used.
         package internal(set) var isExternal = false
-        /// Whether a single subtask reads all splits, and reads files one at a time, because the order of records
-        /// matters.
+        /// Whether record order must be preserved, in which case a single subtask reads all splits, one file at a time.
         package internal(set) var isOrdered = false
     }
 
@@ -37,7 +37,7 @@ package struct StreamGraph: Sendable {
         package let nilKeys: NilKeyPolicy
     }
 
-    /// An operator that aggregates the records of each key and window.
+    /// An operator that aggregates records per key and window.
     package struct Window: Sendable {
         package let specification: WindowSpecification
         package internal(set) var reduce: WindowReduce
@@ -49,13 +49,13 @@ package struct StreamGraph: Sendable {
         package var lateSide: Int?
     }
 
-    /// An operator that the stream's extension implements.
+    /// An operator that is implemented outside the engine, by the stream's extension.
     package struct External: Sendable {
         /// A description of the state's layout, or nil if the operator stores no state in checkpoints.
         package let shape: String?
-        /// Whether the edges that apply a function partition their records by key.
+        /// Whether input edges that apply a function partition their records by key.
         ///
-        /// An external edge chooses the subtask of each row itself.
+        /// An external edge does its own routing of rows to subtasks.
         package let isKeyed: Bool
 
         package init(shape: String?, isKeyed: Bool = false) {
@@ -86,13 +86,13 @@ package struct StreamGraph: Sendable {
 
     package enum Consumer: Hashable, Sendable {
         case stage(Int)
-        /// The side output with the given position, or the main output for nil.
+        /// The side output with the given index, or the main output if the index is nil.
         case sink(side: Int?)
     }
 
-    /// A connection that applies the steps between two operators.
+    /// A connection between two operators, which applies the per-record steps that lie between them.
     ///
-    /// Each edge into a stage is one of its ports.
+    /// Each incoming edge of a stage is one of that stage's input ports.
     package struct Edge: Sendable {
         package let producer: Producer
         package let consumer: Consumer
@@ -103,7 +103,8 @@ package struct StreamGraph: Sendable {
         package let hasSteps: Bool
         package internal(set) var probe: StepProbe?
         var trace: StepTrace?
-        /// Whether the producer is external and applies the steps itself, in which case ``map`` is not used.
+        /// Whether the upstream operator is external and applies the edge's steps itself, in which case ``map`` is not
+        /// used.
         ///
         /// Such an edge carries opaque batches to an external stage, or formatted records to a sink.
         package internal(set) var isExternal = false
@@ -113,7 +114,9 @@ package struct StreamGraph: Sendable {
     package internal(set) var stages: [Stage] = []
     package internal(set) var edges: [Edge] = []
 
-    /// The maximum number of stages, each of which has a channel between every pair of subtasks for each port.
+    /// The maximum number of stages.
+    ///
+    /// Each stage needs one channel per input port for every pair of subtasks.
     package static let stageLimit = 256
 
     /// The maximum number of edges.
@@ -121,12 +124,12 @@ package struct StreamGraph: Sendable {
     /// Without a limit, nested unions could multiply the number of edges.
     package static let edgeLimit = 1_024
 
-    /// Returns the positions of the edges into a stage or sink, in the order of its ports.
+    /// Returns the indices of the edges into a stage or sink, in port order.
     package func inputs(of consumer: Consumer) -> [Int] {
         self.edges.indices.filter { self.edges[$0].consumer == consumer }
     }
 
-    /// Returns the positions of the edges from a source or stage.
+    /// Returns the indices of the outgoing edges of a source or stage.
     package func outputs(of producer: Producer) -> [Int] {
         self.edges.indices.filter { self.edges[$0].producer == producer }
     }
@@ -138,19 +141,19 @@ package struct StreamGraph: Sendable {
         }
     }
 
-    /// Returns the sources whose records can reach the output of a producer.
+    /// Returns the sources that are upstream of the given operator's output.
     package func origins(of producer: Producer) -> Set<Int> {
         var reached: Set<Producer> = [producer]
-        // The edges into a stage come before the edges from it.
+        // A stage's incoming edges always precede its outgoing edges in the list.
         for edge in self.edges.reversed() {
             if case .stage(let stage) = edge.consumer, reached.contains(.stage(stage)) { reached.insert(edge.producer) }
         }
         return Set(self.sources.indices.filter { reached.contains(.source($0)) })
     }
 
-    /// Returns a window's only outgoing edge if it connects directly to a sink.
+    /// Returns the index of a window stage's outgoing edge, if it has only one and that edge leads directly to a sink.
     ///
-    /// The window then formats its own results.
+    /// In that case, the window stage formats its results itself.
     package func directOutput(of stage: Int) -> Int? {
         let outputs = self.outputs(of: .stage(stage))
         guard self.stages[stage].window != nil, outputs.count == 1, !self.edges[outputs[0]].hasSteps,
@@ -159,7 +162,7 @@ package struct StreamGraph: Sendable {
         return outputs[0]
     }
 
-    /// The windows of all stages.
+    /// The window operators among the stages.
     package var windows: [Window] { self.stages.compactMap(\.window) }
 }
 
@@ -195,9 +198,9 @@ extension StreamPlan {
 }
 
 extension StreamGraph {
-    /// Lowers a streaming job or a stream processor.
+    /// Lowers a streaming job or a stream processor to a linear graph.
     ///
-    /// Edge `i` leads to stage `i`, and the last edge to the output.
+    /// Edge `i` leads to stage `i`, and the last edge leads to the output.
     fileprivate init(chain plan: StreamPlan) {
         let definition = plan.definition
         let parts = 0..<definition.sources.count
