@@ -136,7 +136,8 @@ package struct ControlClient: Sendable {
             let connectSeconds = clients.count > 1 ? min(seconds, Self.connectSeconds) : seconds
             do throws(SendProblem) {
                 var request = Request(method, path, body, headers, receiver)
-                // A suspended process still accepts connections.
+                // A suspended process still accepts connections, so a successful connect does not show that the node is
+                // alive.
                 request.checksLiveness = receiver == nil && (clients.count > 1 || self.failsFast)
                 // Send a request that cannot be retried only to a node that is known to be alive.
                 if clients.count > 1, method != .get || receiver != nil,

@@ -5,7 +5,7 @@ import JobPlan
 import ProgramRuntime
 import StreamingSQL
 
-/// A check that tests the combiners of a program's jobs with random values.
+/// A randomised test of the combiner functions in a program.
 struct CombinerCheck: Sendable {
     let parameters: [ParameterDefinition]
     let seed: UInt64
@@ -35,8 +35,8 @@ struct CombinerCheck: Sendable {
 
     /// Plans the dataflows of a valid program, and returns the problems in them, such as those of their queries.
     ///
-    /// A program whose definitions need a parameter or a running cluster cannot be planned, so no errors are reported
-    /// for it.
+    /// No errors are reported if the program's definitions need a parameter or a running cluster, because it cannot
+    /// then be planned.
     func dataflowProblems(of program: Program, console: Console) -> [Diagnostic] {
         let ranges = program.forms.compactMap { form -> SourceRange? in
             if case .defineJob(let job) = form.kind, job.kind == .dataflow { form.range } else { nil }
@@ -48,7 +48,7 @@ struct CombinerCheck: Sendable {
         case .failure(.refused(let errors)): problems = errors
         case .failure(.failed): break
         }
-        // The settings of a connector, like parameters, may still be supplied when the program runs.
+        // Connector settings, like parameters, may still be supplied at run time.
         let deferred = [EvaluationError.Code.unsetParameter(name: "").name, "unknown-parameter", "input", "output"]
         return problems.filter { problem in
             !deferred.contains(problem.code) && ranges.contains { ($0.start..<$0.end).contains(problem.range.start) }

@@ -67,7 +67,7 @@ package enum CommandLineProgram {
         variables: [String: String] = ProcessInfo.processInfo.environment
     ) throws -> any ParsableCommand {
         var arguments = try ParameterSources.resolved(arguments, variables: variables)
-        // The parser would take statements that start with a comment for an option.
+        // The argument parser would mistake SQL that starts with a `--` comment for an option.
         if arguments.first == "sql" {
             arguments = arguments.map { $0.hasPrefix("--") && $0.contains(where: \.isNewline) ? " " + $0 : $0 }
         }
@@ -78,10 +78,10 @@ package enum CommandLineProgram {
         return try self.frequentCommand(arguments) ?? RootCommand.parseAsRoot(arguments)
     }
 
-    /// Parses a valid call of a command whose start-up time matters, or returns nil for any other arguments.
+    /// Parses the arguments on a fast path for commands whose start-up time matters.
     ///
-    /// Parsing from the root also inspects the other commands, which slows the start. It is still needed
-    /// for help texts and usage errors.
+    /// Returns nil for other commands and for invalid arguments. The full parser is slower because it inspects every
+    /// command, but it is still needed for help and usage errors.
     private static func frequentCommand(_ arguments: [String]) -> (any ParsableCommand)? {
         let expected: any ParsableCommand.Type
         switch arguments.first {

@@ -104,7 +104,8 @@ struct RunSession {
 
     /// Reads and runs a file of SQL statements.
     ///
-    /// `streamOptions` lists the stream-only options that were given, which are errors if it has no stream.
+    /// `streamOptions` lists the stream-only options that were given, which are rejected if the file has no streaming
+    /// query.
     func run(
         queries path: String,
         mode: QueryMode? = nil,
@@ -123,7 +124,7 @@ struct RunSession {
         let queryOptions = QueryOptions(options, mode: mode)
         if !streamOptions.isEmpty {
             let found = QueryFile.session(queryOptions, console: self.console).check(source)
-            // The run reports an error in the statements.
+            // Errors in the statements are reported when they run.
             if found.streams.isEmpty, found.failure == nil, found.warning == nil {
                 let reason =
                     "only streams support it, and \(source.name) has none; use --mode stream to read files as streams"
@@ -226,7 +227,7 @@ struct RunSession {
     }
 }
 
-/// A program that can be run once.
+/// A program that is ready to run, and can be run only once.
 struct RunnableProgram {
     /// A function that runs the program and blocks until it has ended.
     let run: () -> RunOutcome

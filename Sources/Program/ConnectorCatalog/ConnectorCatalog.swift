@@ -55,12 +55,12 @@ package struct ConnectorCatalog: ConnectorResolver {
 
     /// Reserves standard input so that jobs cannot read it.
     ///
-    /// `reader` describes the user of standard input in error messages.
+    /// `reader` is the name that error messages use for whatever reserved it.
     package static func takeStandardInput(for reader: String) throws(ConnectorError) {
         try StandardInput.take(for: reader)
     }
 
-    /// The declarations of the arguments that each connector accepts.
+    /// The argument declarations of all connectors.
     package var declarations: [ConnectorDeclaration] {
         self.factories.flatMap(\.declarations)
     }

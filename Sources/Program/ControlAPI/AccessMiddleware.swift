@@ -105,7 +105,7 @@ struct AccessMiddleware: RouterMiddleware {
         _ permission: RoutePermission,
         for grant: TokenGrant
     ) async throws {
-        // Internal spaces (those without a colon) hold program parameters, which may include passwords.
+        // Internal key spaces (those with no colon in their name) hold program parameters, which may include passwords.
         let readsInternals = request.uri.queryParameters[values: "space"].contains { !$0.contains(":") }
         let role = readsInternals ? .admin : permission.role
         guard grant.role.includes(role) else {

@@ -47,7 +47,7 @@ final class AccessTokens: Sendable {
             case .failure(let reason):
                 log("warning: cannot reload the tokens in '\(self.path)', so the previous ones stay valid: \(reason)")
             case .contents(let bytes):
-                // The valid lines take effect, so that a typo elsewhere cannot keep a revoked token alive.
+                // Apply the valid lines anyway, so that a typo elsewhere in the file cannot keep a revoked token valid.
                 let list = TokenList(bytes)
                 self.list.withLock { $0 = list }
                 for error in list.errors { log("warning: \(self.path), \(error); the line is ignored") }

@@ -46,7 +46,7 @@ package struct ControlAccess: Sendable {
     func makeServer(_ connections: OpenConnections, keys: KeyService) throws(ControlAccessError) -> HTTPServerBuilder {
         let tls = try self.makeTLSContext()
         return HTTPServerBuilder { responder in
-            // Idle connections are timed out by the handler that sees all requests.
+            // Idle timeouts are enforced by `RequestReception`, which sees all requests.
             let channel = HTTP1Channel(responder: responder, configuration: .init(idleTimeout: nil))
             return ServedChannel(ReceivingChannel(base: channel, keys: keys, tls: tls), in: connections)
         }

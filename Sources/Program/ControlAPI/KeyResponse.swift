@@ -5,7 +5,7 @@ import Hummingbird
 import RaftKV
 import NIOCore
 
-/// The response to a request for a key, shared by the router and the fast path.
+/// The response to a key-value request, shared by the router and the fast path.
 struct KeyResponse {
     let status: HTTPResponse.Status
     let type: String
@@ -21,7 +21,7 @@ struct KeyResponse {
         self.body = body
     }
 
-    /// Creates the response to a read of a value.
+    /// Creates the response to a successful read.
     init(_ item: KeyValueStore.Item) {
         let body = ByteBuffer(bytes: item.value)
         self.init(status: .ok, type: "application/octet-stream", version: item.version, body: body)
@@ -50,7 +50,7 @@ struct KeyResponse {
         }
     }
 
-    /// Creates the response to a read of an entry in a program's map.
+    /// Creates the response to a read from a program's replicated map.
     init(_ row: DataStore.Row) {
         self.init(
             status: .ok,

@@ -9,7 +9,8 @@ import RaftKV
 import NIOHTTP1
 import Synchronization
 
-/// The backend of the fast path for key requests: the node's Raft groups and its access checks.
+/// The backend of the HTTP fast path for key-value requests, which provides access to Raft groups and checks
+/// authorisation.
 struct KeyService: Sendable {
     typealias Reply = Result<[UInt8], ClusterError>
 
@@ -49,7 +50,8 @@ extension KeyService {
     }
 }
 
-/// A cache of the names of Raft groups that are known to be key-value maps or to store the maps of programs.
+/// A cache of the Raft groups that are known to hold key-value data, either as standalone maps or as the maps of
+/// programs.
 ///
 /// Entries stay valid, because groups are never removed and never change their kind.
 final class KnownMaps: Sendable {

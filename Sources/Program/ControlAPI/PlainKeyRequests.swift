@@ -5,7 +5,7 @@ import NIOCore
 import NIOHTTP1
 import ServingService
 
-/// The fast path that serves simple key requests directly on the connection's event loop.
+/// The fast path that serves simple key-value requests directly on the connection's event loop.
 ///
 /// All other requests go to the router.
 ///
@@ -26,7 +26,7 @@ final class PlainKeyRequests: ChannelDuplexHandler, RemovableChannelHandler {
     private enum Phase {
         case idle
         case receiving(PlainKeyRequest, HTTPRequestHead)
-        /// The request is complete, but the client has not read enough of the earlier responses.
+        /// The request is complete, but must wait until the client has read more of the earlier responses.
         case blocked(PlainKeyRequest)
         case executing
 

@@ -57,8 +57,7 @@ struct Preconditions: Equatable {
         return self.noneMatch?.include(version, evenWeakly: true) ?? false ? .unchanged : .holds
     }
 
-    /// Whether `If-None-Match` lists a version other than 0, which shows that the client has already seen a value for
-    /// the key.
+    /// Whether `If-None-Match` lists a non-zero version, meaning that the client has already seen a value for the key.
     var namesKnownVersion: Bool {
         if case .these(let tags)? = self.noneMatch { tags.contains { $0.version != 0 } } else { false }
     }
@@ -86,7 +85,7 @@ struct Preconditions: Equatable {
 }
 
 extension KeyValueCommand.Condition {
-    /// A condition that requires a version that no key ever has.
+    /// A condition that always fails, because it requires an impossible version.
     ///
     /// A command with this condition changes nothing and reports the current version.
     static let neverHolds = Self.hasVersion(.max)

@@ -39,7 +39,7 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
     private var awaitsContinue = false
     private var deadline: Scheduled<Void>?
 
-    /// The request after which the connection is closed, or nil if it has not arrived yet.
+    /// The last request to serve before the connection is closed, or nil if it has not arrived yet.
     ///
     /// Later requests are discarded.
     private var last: LastRequest?
@@ -47,7 +47,7 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
     private struct LastRequest {
         let head: HTTPRequestHead
 
-        /// The reason why the request is rejected without reaching the router.
+        /// The error with which the request is rejected before it reaches the router.
         let refusal: Problem?
     }
 
@@ -113,7 +113,7 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
             return context.fireErrorCaught(HTTPParserError.invalidHeaderToken)
         }
         if fields.closesConnection {
-            // The router recognises only this spelling.
+            // The router recognises only this exact form of the header.
             head.headers.replaceOrAdd(name: "Connection", value: "close")
             self.last = LastRequest(head: head, refusal: nil)
         }
@@ -221,7 +221,7 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
     }
 }
 
-/// The header fields of a request that concern its connection.
+/// The connection-related header fields of a request.
 private struct ConnectionFields {
     let hasValidHost: Bool
     private(set) var closesConnection: Bool

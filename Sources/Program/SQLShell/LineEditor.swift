@@ -2,7 +2,7 @@ private import CLineEditor
 internal import Environment
 internal import Platform
 
-/// The source of the lines that a user types at the prompt.
+/// A source of input lines for the interactive prompt.
 protocol LineInput {
     func read(prompt: String) -> TypedLine
 

@@ -76,7 +76,8 @@ struct Prompt {
             }
         }
         pending += (pending.isEmpty ? line : "\n" + line).utf8
-        // Only a line with a semicolon or the end of a comment can complete the text, which keeps long input linear.
+        // Only a semicolon or the end of a comment can complete a statement. Skipping other lines avoids quadratic time
+        // on long input.
         guard line.contains(where: { $0 == ";" || $0 == "/" }), SQLParser.isComplete(pending) else { return nil }
         let text = String(decoding: pending, as: UTF8.self)
         pending = []
@@ -126,7 +127,9 @@ struct Prompt {
         return nil
     }
 
-    /// The highest limit of `.rows`, because the rows that a table shows are kept in memory.
+    /// The maximum value for `.rows`.
+    ///
+    /// It is limited because the displayed rows are kept in memory.
     private static let rowLimitMaximum = 100_000
 
     private mutating func remember(_ entry: String) {

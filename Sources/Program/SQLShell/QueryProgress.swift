@@ -8,7 +8,7 @@ internal import Synchronization
 
 /// An observer that draws a progress bar for the running query, and prints its warnings.
 final class QueryProgress: RunObserver, ResultScreen {
-    /// The running time after which the bar appears, so that quick queries do not make the screen flicker.
+    /// The delay before the progress bar appears, so that quick queries do not make the screen flicker.
     private static let delay = Duration.milliseconds(500)
     private static let intervalMilliseconds: Int64 = 100
     private static let barLength = 30
@@ -16,7 +16,7 @@ final class QueryProgress: RunObserver, ResultScreen {
     private let console: any ShellConsole
     private let snapshot = Mutex<(@Sendable () -> JobSnapshot)?>(nil)
 
-    /// The function that returns the lines of a result that is redrawn above the bar.
+    /// A function that renders the live query result shown above the progress bar.
     private let result = Mutex<(@Sendable (ResultScreenSize) -> [String])?>(nil)
 
     /// The height that is assumed if the terminal does not report its height.
@@ -34,7 +34,7 @@ final class QueryProgress: RunObserver, ResultScreen {
     private var screenSize: ResultScreenSize {
         var size = winsize()
         let isKnown = unsafe ioctl(STDERR_FILENO, UInt(TIOCGWINSZ), &size) == 0 && size.ws_row > 0
-        // The statement and the bar stay visible.
+        // Leave space for the statement and the progress bar.
         let lineCount = (isKnown ? Int(size.ws_row) : Self.lineCountStandard) - 2
         return ResultScreenSize(lineCount: lineCount, columnCount: self.console.columnCount)
     }
@@ -43,7 +43,7 @@ final class QueryProgress: RunObserver, ResultScreen {
     func showing<Result>(_ body: () -> Result) -> Result {
         guard self.console.showsBars else { return body() }
         let (isOver, wakeup, start) = (Flag(), Wakeup(), ContinuousClock.now)
-        // A query does not need its progress bar, so it also runs if the thread cannot be started.
+        // The progress bar is optional, so run the query even if the thread cannot be started.
         let thread = try? PinnedThreads(count: 1, name: "weir-bar", isPinned: false) { _ in
             while !isOver.value.load(ordering: .relaxed) {
                 if ContinuousClock.now - start >= Self.delay { self.draw(elapsed: ContinuousClock.now - start) }
@@ -75,7 +75,7 @@ final class QueryProgress: RunObserver, ResultScreen {
         let finishedCount = stages.count { $0.finishedCount == $0.subtaskCount }
         let stageFraction = Double(finishedCount) / Double(max(1, stages.count))
         let inputFraction = min(1, Double(snapshot.inputBytes) / Double(max(1, snapshot.totalBytes)))
-        // Scans take most of the time of a typical query, but the stages after them have to move the bar too.
+        // Scans take most of the time in a typical query, but the progress bar must also advance during later stages.
         let fraction = snapshot.totalBytes > 0 ? 0.8 * inputFraction + 0.2 * stageFraction : stageFraction
         let filled = Int(fraction * Double(Self.barLength))
         let bar = String(repeating: "=", count: filled) + String(repeating: " ", count: Self.barLength - filled)
@@ -108,7 +108,7 @@ final class QueryProgress: RunObserver, ResultScreen {
     func log(_ level: LogLevel, _ message: String) { self.console.note("\(level.rawValue): \(message)") }
 }
 
-/// A boolean that threads share.
+/// A thread-safe boolean flag.
 private final class Flag: Sendable {
     let value = Atomic<Bool>(false)
 }

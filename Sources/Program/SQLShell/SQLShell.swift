@@ -12,7 +12,7 @@ package final class SQLShell {
     /// The outcome of the statements, from which the command derives its exit code.
     package enum Status: Hashable, Sendable {
         case finished
-        /// A statement failed while it ran.
+        /// A statement failed during execution.
         case failed
         /// A statement is invalid.
         case refused
@@ -24,13 +24,13 @@ package final class SQLShell {
         case outputFailed
     }
 
-    /// The default number of rows that a table on a terminal shows.
+    /// The default number of result rows shown on a terminal.
     static let rowLimitStandard = 40
 
     let console: any ShellConsole
     var format: ResultFormat
 
-    /// The number of rows that a table on a terminal shows, or nil to show all rows and columns.
+    /// The number of result rows shown on a terminal, or nil to show all rows and columns.
     var rowLimit: Int? = SQLShell.rowLimitStandard
 
     private let session: QuerySession
@@ -57,7 +57,7 @@ package final class SQLShell {
     /// Runs statements in order until one fails, and prints its error.
     package func run(_ source: SourceFile) -> Status {
         let stop = StopSignal(self.console)
-        // Without the watch, Ctrl-C terminates the process, and the next run removes any partial output.
+        // Without the signal handler, Ctrl-C terminates the process, and the next run removes any partial output.
         let watch = self.watchesSignals ? try? TerminationWatch { stop.receive($0) } : nil
         let outcome = self.progress.showing {
             self.session.run(source, output: self.output, cancellation: stop.cancellation)
@@ -98,11 +98,11 @@ package final class SQLShell {
     }
 }
 
-/// The response to Ctrl-C and SIGTERM while statements run.
+/// The handler for Ctrl-C and SIGTERM during statement execution.
 private final class StopSignal: Sendable {
-    /// The time after which another signal terminates the process, because the query does not respond.
+    /// How long the query is given to stop before a second signal terminates the process.
     ///
-    /// Pressing Ctrl-C twice in quick succession therefore does not discard the tables of a prompt.
+    /// This prevents a quick double Ctrl-C from discarding the tables of an interactive session.
     private static let timeout = Duration.seconds(1)
 
     let cancellation = QueryCancellation()

@@ -11,7 +11,7 @@ internal import QueryExecution
 struct StatementHistory {
     /// The number of entries that are loaded.
     ///
-    /// The file is shortened to this number when it has twice as many.
+    /// The file is trimmed to this many entries when it reaches twice that size.
     static let entryLimit = 1_000
 
     /// The maximum size of a stored entry.

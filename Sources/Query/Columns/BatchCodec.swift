@@ -1,8 +1,8 @@
-/// The binary form of a batch in spill files, shuffle files and sockets.
+/// The binary encoding of a column batch for spill files, shuffle files and sockets.
 ///
-/// The header contains the row count and the column count, as 32-bit integers. Each column consists of its storage, a
-/// byte that indicates whether null flags follow, the flags, and the values. The address in a text view is replaced by
-/// zero, and the values that are not inline follow the views in row order.
+/// The header contains the row count and the column count, as 32-bit integers. Each column consists of its storage
+/// type, a byte that indicates whether null flags follow, the flags, and the values. The address in a text view is
+/// replaced by zero, and the out-of-line values follow the views in row order.
 package enum BatchCodec {
     /// The maximum number of rows in an encoded batch.
     package static let rowLimit = 1 << 20

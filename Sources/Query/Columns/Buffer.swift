@@ -1,6 +1,6 @@
 /// A block of heap memory that is freed when its last reference is released.
 ///
-/// Beyond `byteCount`, ``padding`` more bytes may be read and written, so that kernels can use wide loads and stores.
+/// It has ``padding`` accessible bytes after `byteCount`, so that kernels can use wide loads and stores.
 // SAFETY: a buffer is written by one thread before it is shared, and is only read afterwards.
 @safe @usableFromInline
 package final class Buffer: @unchecked Sendable {
@@ -18,7 +18,7 @@ package final class Buffer: @unchecked Sendable {
 
     deinit { unsafe self.base.deallocate() }
 
-    /// Returns the contents as values of a trivial type.
+    /// Returns a typed view of the buffer's contents.
     @inlinable package func cells<Element: BitwiseCopyable>(_: Element.Type = Element.self) -> Cells<Element> {
         unsafe Cells(self.base, count: self.byteCount / MemoryLayout<Element>.stride)
     }
@@ -59,10 +59,12 @@ package struct Selection: Sendable {
     /// The number of entries in use.
     @usableFromInline package var count: Int
 
-    /// An entry that selects NULL in ``Column/gatheredOrNull(_:)``.
+    /// A sentinel row number for which ``Column/gatheredOrNull(_:)`` produces NULL.
     @inlinable package static var noRow: UInt32 { .max }
 
-    /// Creates an empty selection, which the caller fills through ``rows`` before it sets ``count``.
+    /// Creates an empty selection.
+    ///
+    /// The caller fills ``rows`` and then sets ``count``.
     package init(capacity: Int) {
         self.buffer = Buffer(byteCount: (capacity + 1) * 4)
         self.count = 0

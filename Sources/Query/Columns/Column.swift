@@ -12,10 +12,10 @@ package struct Column: Sendable {
     /// Reducing the count truncates the column without copying it.
     @usableFromInline package var count: Int
 
-    /// One byte for each row, which is 1 for NULL and 0 otherwise, or nil if no row is NULL.
+    /// The null mask, with one byte per row (1 for NULL, otherwise 0), or nil if no row is NULL.
     @usableFromInline package var nulls: Buffer?
 
-    /// The buffers that the views of a text column point into.
+    /// The buffers that hold a text column's out-of-line strings.
     package var owners: [Buffer] = []
 
     /// Creates a column whose values are undefined until the caller has written them.
@@ -31,7 +31,7 @@ package struct Column: Sendable {
         self.owners = owners
     }
 
-    /// Creates a column from scalars, each of which is NULL or has the given storage.
+    /// Creates a column from scalars, which must be NULL or match the given storage type.
     package init(_ storage: Storage, _ scalars: [Scalar]) {
         self.init(
             storage,
@@ -78,9 +78,9 @@ package struct Column: Sendable {
 
     @inlinable package func isNull(_ row: Int) -> Bool { self.nullFlags?[row] == 1 }
 
-    /// Returns one value.
+    /// Returns the value in one row.
     ///
-    /// This is too slow for a loop over rows.
+    /// This is too slow for per-row loops.
     package subscript(row: Int) -> Scalar {
         guard !self.isNull(row) else { return .null }
         return switch self.storage {
@@ -94,7 +94,7 @@ package struct Column: Sendable {
 
     package var scalars: [Scalar] { (0..<self.count).map { self[$0] } }
 
-    /// The memory that the column keeps alive, in bytes.
+    /// The size of the memory that the column retains, in bytes.
     package var byteCount: Int {
         self.owners.reduce(self.values.byteCount + (self.nulls?.byteCount ?? 0)) { $0 + $1.byteCount }
     }
@@ -123,7 +123,7 @@ package struct Column: Sendable {
         for row in 0..<count { cells[row] = flags[row] == 0 ? cells[row] : zero }
     }
 
-    /// Returns the null flags of the rows in which any of the columns is NULL.
+    /// Returns the union of the given columns' null masks.
     package static func nulls(inAnyOf columns: [Column]) -> Buffer? {
         let masks = columns.compactMap(\.nulls)
         guard masks.count > 1 else { return masks.first }
@@ -139,7 +139,7 @@ package struct Column: Sendable {
 }
 
 extension Column {
-    /// Returns the selected rows, which share their text with this column.
+    /// Gathers the selected rows into a new column, without copying string data.
     package func gathered(_ selection: Selection) -> Column {
         var result = Column(self.storage, count: selection.count)
         result.owners = self.owners
@@ -173,7 +173,7 @@ extension Column {
         return result
     }
 
-    /// Returns a copy of consecutive rows, which share their text with this column.
+    /// Returns a range of rows as a new column, without copying string data.
     package subscript(rows: Range<Int>) -> Column {
         guard rows.lowerBound > 0 else {
             var prefix = self
@@ -214,7 +214,7 @@ extension Column {
     }
 }
 
-/// Columns of equal length.
+/// A batch of rows, stored as columns of equal length.
 ///
 /// A batch that is passed between operators has 1 to ``rowLimit`` rows. It may have no columns.
 package struct ColumnBatch: Sendable {
@@ -240,6 +240,6 @@ package struct ColumnBatch: Sendable {
         ColumnBatch(positions.map { self.columns[$0] }, count: self.count)
     }
 
-    /// The memory that the batch keeps alive, in bytes.
+    /// The size of the memory that the batch retains, in bytes.
     package var byteCount: Int { self.columns.reduce(0) { $0 + $1.byteCount } }
 }

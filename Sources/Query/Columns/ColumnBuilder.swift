@@ -1,4 +1,4 @@
-/// A growable column that copies its text, so that it does not keep any input block alive.
+/// A builder for a column, which copies string data so that it does not retain any input buffers.
 ///
 /// Only one thread may use a builder. Do not append to a copy of a builder.
 package struct ColumnBuilder {
@@ -15,7 +15,7 @@ package struct ColumnBuilder {
         self.values = Buffer(byteCount: capacity * storage.width)
     }
 
-    /// The rows appended so far, which later appends do not change.
+    /// A snapshot of the rows appended so far, which is unaffected by later appends.
     package var column: Column {
         Column(self.storage, count: self.count, values: self.values, nulls: self.nulls, owners: self.arena.blocks)
     }
@@ -64,7 +64,7 @@ package struct ColumnBuilder {
     }
 }
 
-/// A growable batch that copies its text.
+/// A builder for a column batch, which copies string data.
 package struct BatchBuilder {
     private var builders: [ColumnBuilder]
     package private(set) var count = 0

@@ -3,9 +3,9 @@ package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
     package enum Cause: Hashable, Sendable {
         /// The query or its data is invalid, so a retry would fail in the same way.
         case query
-        /// The machine or another system failed in a way that a retry may fix.
+        /// A transient failure of the machine or an external system, which a retry may fix.
         case transient
-        /// The machine or another system failed in a way that a retry cannot fix, such as a full disk.
+        /// A permanent failure of the machine or an external system, such as a full disk.
         case permanent
         /// The consumer has closed the output.
         case readerGone
@@ -23,7 +23,9 @@ package struct QueryError: Error, Hashable, Sendable, CustomStringConvertible {
     package var range: Range<Int>?
     package var cause: Cause
 
-    /// The batch row on which an expression failed, which a scan uses to find the file and line.
+    /// The index of the row in the batch for which an expression failed.
+    ///
+    /// Scans use it to report the file and line.
     package var row: Int?
 
     package init(

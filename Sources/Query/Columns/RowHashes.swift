@@ -9,8 +9,8 @@ package struct RowHashes {
 
     /// Hashes `count` rows.
     ///
-    /// Different seeds give independent hashes, so that a partition can be split again and a table within a partition
-    /// is filled evenly.
+    /// Different seeds give independent hashes, so that partitions can be split recursively and the hash table for a
+    /// partition fills evenly.
     package init(of keys: [Column], count: Int, seed: UInt64 = 0) {
         self.buffer = Buffer(byteCount: count * 8)
         let hashes = self.values
@@ -21,7 +21,7 @@ package struct RowHashes {
 
     @inlinable @inline(__always) package static func mix(_ hash: UInt64, _ word: UInt64) -> UInt64 {
         let product = (hash ^ word).multipliedFullWidth(by: 0x9E37_79B9_7F4A_7C15)
-        // The second multiplication spreads keys in arithmetic progression over the high bits too.
+        // The second multiplication mixes evenly spaced keys into the high bits as well.
         return (product.high ^ product.low) &* 0xD6E8_FEB8_6659_FD93
     }
 

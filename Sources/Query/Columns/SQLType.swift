@@ -7,7 +7,8 @@ package enum SQLType: Hashable, Sendable, CustomStringConvertible {
     case integer
     case bigint
     case double
-    /// A fixed-point number, stored as an integer of at most `precision` digits of which `scale` follow the point.
+    /// A fixed-point number with at most `precision` digits, `scale` of them after the decimal point, stored as an
+    /// integer.
     case decimal(precision: Int, scale: Int)
     /// UTF-8 text, compared by bytes.
     case text
@@ -91,9 +92,9 @@ package enum Storage: UInt8, Hashable, Sendable {
     }
 }
 
-/// One value, whose meaning depends on a ``SQLType`` that is kept elsewhere.
+/// A single value, without its ``SQLType``.
 ///
-/// There is one case for each ``Storage``. Scalars appear in plans and tests, and never in a loop over rows.
+/// There is one case for each ``Storage``. Scalars are used in plans and tests, never in per-row loops.
 package enum Scalar: Hashable, Sendable {
     case null
     case boolean(Bool)
@@ -134,13 +135,13 @@ package struct Interval: Hashable, Sendable {
         self.days = Int32(truncatingIfNeeded: packed)
     }
 
-    /// The stored form, whose high word is the total length, so that intervals sort as integers.
+    /// The interval packed into 128 bits, with the total length in the high word so that intervals sort as integers.
     @inlinable package var packed: Int128 {
         Int128(self.totalMicroseconds) << 64 | Int128(UInt32(bitPattern: self.months)) << 32
             | Int128(UInt32(bitPattern: self.days))
     }
 
-    /// The part of the interval that is not counted in months or days.
+    /// The time part of the interval, excluding its months and days.
     @inlinable package var microseconds: Int64 {
         self.totalMicroseconds &- (Int64(self.months) &* 30 &+ Int64(self.days)) &* Self.dayMicroseconds
     }

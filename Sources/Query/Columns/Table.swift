@@ -18,7 +18,7 @@ package struct Field: Hashable, Sendable {
         self.nested = nested
     }
 
-    /// The type, followed by the structure of the values if it is known.
+    /// The type as text, including the nested structure if it is known.
     package var typeDescription: String {
         guard self.type == .json, let nested = self.nested else { return self.type.description }
         return "\(self.type) \(nested)"
@@ -32,7 +32,7 @@ package protocol Table: AnyObject, Sendable {
     var fields: [Field] { get }
     var statistics: TableStatistics { get }
 
-    /// Lists the splits in row order, omitting those that the request's bounds rule out.
+    /// Lists the table's splits in row order, pruning those that cannot satisfy the request's bounds.
     func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit]
 
     /// Creates a reader for one thread.
@@ -73,7 +73,7 @@ package protocol TableReader: AnyObject {
 package struct TableSplit: Hashable, Sendable {
     package let resource: String
 
-    /// The position of the split in its resource, in a unit that the table chooses.
+    /// The start of the split within its file or other resource, in a table-specific unit.
     package let start: Int64
     package let end: Int64?
     package let weightBytes: Int64
@@ -86,12 +86,14 @@ package struct TableSplit: Hashable, Sendable {
     }
 }
 
-/// The columns that a scan reads, and the conditions on their values.
+/// The column projection and filters that a scan pushes down to a table.
 package struct ScanRequest: Hashable, Sendable {
-    /// The distinct indexes of the fields to read, which may be an empty list.
+    /// The indexes of the fields to read, without duplicates.
+    ///
+    /// The list may be empty.
     package var columns: [Int]
 
-    /// Conditions that every row of the result meets.
+    /// The range filters that result rows must satisfy.
     ///
     /// A table may use them to skip rows. The scan still tests each row.
     package var bounds: [ColumnBound]
@@ -102,9 +104,9 @@ package struct ScanRequest: Hashable, Sendable {
     }
 }
 
-/// The condition that a field is not NULL and lies in a closed range.
+/// A filter that requires a field to be non-NULL and within a closed range.
 ///
-/// The limits use the storage of the field's type, and nil means unbounded. NaN is greater than every other double.
+/// The limits use the field's storage type, and nil means unbounded. NaN is greater than every other double.
 package struct ColumnBound: Hashable, Sendable {
     package let field: Int
     package let lower: Scalar?
@@ -117,7 +119,7 @@ package struct ColumnBound: Hashable, Sendable {
     }
 }
 
-/// Estimates of a table's contents, which affect the speed of a query and never its result.
+/// Estimated statistics of a table, which affect query performance but never results.
 package struct TableStatistics: Hashable, Sendable {
     package var rowCount: Double
 
@@ -130,9 +132,12 @@ package struct TableStatistics: Hashable, Sendable {
     }
 }
 
-/// Estimates of the values in one column, each of which is nil if it is unknown.
+/// Estimated statistics of one column.
+///
+/// Unknown values are nil.
 package struct ColumnStatistics: Hashable, Sendable {
-    /// The range of the stored numbers: unscaled for decimals, days for dates, and microseconds for times.
+    /// The minimum and maximum in their stored representation: unscaled for decimals, days for dates, and microseconds
+    /// for times.
     package var range: ClosedRange<Double>?
     package var distinctCount: Double?
 
@@ -148,7 +153,7 @@ package struct ColumnStatistics: Hashable, Sendable {
 
 /// An encoder that turns batches into the bytes of one file.
 package protocol TableEncoder: AnyObject {
-    /// Encodes a batch, and passes any bytes that are complete to `output`.
+    /// Encodes a batch and passes any finished output to `output`.
     func encode(_ batch: ColumnBatch, to output: (Bytes) throws(QueryError) -> Void) throws(QueryError)
 
     /// Passes the remaining bytes to `output`.

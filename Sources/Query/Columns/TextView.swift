@@ -38,7 +38,7 @@ package struct TextView: BitwiseCopyable, Sendable {
     @inlinable package var count: Int { Int(UInt32(truncatingIfNeeded: self.head)) }
     @inlinable package var isInline: Bool { self.count <= Self.inlineLimit }
 
-    /// The bytes of a view that is not inline.
+    /// The bytes of an out-of-line value.
     @inlinable package var outOfLine: Bytes {
         unsafe Bytes(UnsafeRawPointer(bitPattern: UInt(self.tail)).unsafelyUnwrapped, count: self.count)
     }
@@ -120,7 +120,7 @@ extension Buffer {
 /// Storage for text values that grows in blocks, so that earlier values never move.
 @safe @usableFromInline
 package struct TextArena {
-    /// The blocks, which a column with views into this arena must keep alive.
+    /// The allocated blocks, which must be retained by any column that refers to this arena.
     package private(set) var blocks: [Buffer] = []
     package private(set) var byteCount = 0
     @usableFromInline var next: UnsafeMutableRawPointer
@@ -132,7 +132,9 @@ package struct TextArena {
         unsafe self.next = unsafe UnsafeMutableRawPointer(mutating: UnsafeRawPointer(("" as StaticString).utf8Start))
     }
 
-    /// Returns space for a value of at most `count` bytes, which ``commit(_:)`` completes.
+    /// Reserves space for a value of at most `count` bytes.
+    ///
+    /// Call ``commit(_:)`` after writing the value.
     @inlinable @inline(__always) package mutating func reserve(_ count: Int) -> Cells<UInt8> {
         if count > self.free { self.grow(count) }
         return unsafe Cells(self.next, count: count)
@@ -157,7 +159,7 @@ package struct TextArena {
         return self.commit(bytes.count)
     }
 
-    /// Starts a block with space for at least `count` bytes.
+    /// Allocates a new block of at least `count` bytes.
     @usableFromInline package mutating func grow(_ count: Int) {
         let block = Buffer(byteCount: max(count, min(max(self.byteCount / 2, 256), Self.blockBytesLimit)))
         self.blocks.append(block)

@@ -56,7 +56,7 @@ package struct SortKey: Hashable, Sendable {
     }
 }
 
-/// A call of a window function, or of an aggregate function over a frame.
+/// A call of a window function, or of an aggregate function over a window frame.
 package struct WindowCall: Hashable, Sendable {
     package enum FrameUnit: Hashable, Sendable {
         case rows
@@ -64,11 +64,13 @@ package struct WindowCall: Hashable, Sendable {
         case groups
     }
 
-    /// One end of a frame.
+    /// The start or end of a window frame.
     package enum FrameBound: Hashable, Sendable {
         case unbounded
         case currentRow
-        /// A number of rows or peer groups after the current one, which is negative for `PRECEDING`.
+        /// An offset from the current row, in rows or peer groups.
+        ///
+        /// It is negative for `PRECEDING`.
         case offset(Int64)
         /// In a `RANGE` frame, the sort key's value at this bound, such as `price - 5`.
         ///

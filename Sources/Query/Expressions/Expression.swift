@@ -6,13 +6,13 @@ package import Columns
 /// ignores the source range.
 package struct Expression: Hashable, Sendable {
     package enum Kind: Hashable, Sendable {
-        /// A column reference, which is an identifier in a logical plan and a position in the input batch in a stage.
+        /// A column reference: a column ID in a logical plan, or an index into the input batch in a physical stage.
         case column(Int)
         case literal(Scalar)
         /// A conjunction of two or more arguments.
         ///
-        /// An argument that can fail is evaluated only for the rows whose result the earlier arguments have not
-        /// determined. The same applies to `or`, `conditional` and `coalesce`.
+        /// Evaluation short-circuits: an argument that can fail is evaluated only for rows that are still undecided.
+        /// The same applies to `or`, `conditional` and `coalesce`.
         case and
         case or
         case not
@@ -121,11 +121,11 @@ extension Expression {
     package var negated: Expression { Expression(.not, [self], type: .boolean) }
     package var isNullTest: Expression { Expression(.isNull, [self], type: .boolean) }
 
-    // The optimiser of Swift 6.3 crashes on some callers if it inlines these.
+    // Inlining these properties crashes the Swift 6.3 optimiser in some callers.
     @inline(never) package var columnID: Int? { if case .column(let id) = self.kind { id } else { nil } }
     @inline(never) package var literalValue: Scalar? { if case .literal(let value) = self.kind { value } else { nil } }
 
-    /// The conditions that must all be true for this one to be true.
+    /// The operands of the top-level `AND`, or the expression itself if it is not a conjunction.
     package var conjuncts: [Expression] {
         self.kind == .and ? self.arguments.flatMap(\.conjuncts) : self == .always ? [] : [self]
     }

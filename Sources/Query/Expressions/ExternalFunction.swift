@@ -5,7 +5,7 @@ package import Columns
 /// It is also called for rows with NULL arguments, and may fail for any row. Two functions are equal only if they are
 /// the same object.
 package final class ExternalFunction: Hashable, Sendable {
-    /// The code that computes one result for each row of a batch of arguments, on one thread.
+    /// A single-threaded function that takes a batch of arguments and returns one result per row.
     package typealias Kernel = (ColumnBatch) throws(QueryError) -> Column
 
     package let name: String

@@ -17,7 +17,7 @@ package protocol ByteRangeFile: AnyObject {
 /// A function that opens the file at a path.
 package typealias ByteRangeOpener = @Sendable (String) throws(QueryError) -> any ByteRangeFile
 
-/// A file of a table, as it was when the table was listed.
+/// The identity of a table's file at the time it was listed, used to detect later changes.
 package struct ParquetFileVersion: Hashable, Sendable {
     package let path: String
 

@@ -4,7 +4,9 @@ extension Bytes {
     /// An empty view.
     static var none: Bytes { unsafe Bytes(("" as StaticString).utf8Start, count: 0) }
 
-    /// Returns the little-endian value at an offset, which may extend into the padding of the buffer.
+    /// Loads a little-endian value at the given offset.
+    ///
+    /// The load may extend into the buffer's padding.
     @inline(__always) func load<Value: BitwiseCopyable>(_ type: Value.Type, at offset: Int) -> Value {
         unsafe self.base.loadUnaligned(fromByteOffset: offset, as: type)
     }
@@ -44,7 +46,7 @@ extension Bytes {
         return bits & 0x8080_8080_8080_8080 == 0
     }
 
-    /// Whether the bytes are well-formed UTF-8, as table 3-7 of the Unicode Standard defines it.
+    /// Whether the bytes are well-formed UTF-8, as defined in table 3-7 of the Unicode Standard.
     var isValidUTF8: Bool {
         var offset = 0
         while offset < self.count {
@@ -72,7 +74,9 @@ extension Cells {
         unsafe Cells(UnsafeMutableRawPointer(self.base + count), count: self.count &- count)
     }
 
-    /// Copies bytes, which may overlap the destination, to the start of the cells.
+    /// Copies bytes to the start of this view.
+    ///
+    /// The source and destination may overlap.
     @inline(__always) func copy(_ bytes: Bytes) {
         assert(bytes.count <= self.count * MemoryLayout<Element>.stride)
         unsafe UnsafeMutableRawPointer(self.base).copyMemory(from: bytes.base, byteCount: bytes.count)
@@ -82,11 +86,12 @@ extension Cells {
 extension Buffer {
     func prefix(_ count: Int) -> Bytes { self.bytes.slice(at: 0, count: count) }
 
-    /// Returns the buffer in `slot` if it is large enough and no column refers to it, or else replaces it.
+    /// Reuses the buffer in `slot` if it is large enough and no column refers to it, or otherwise replaces it with a
+    /// new buffer.
     static func reusing(_ slot: inout Buffer?, byteCount: Int) -> Buffer {
         if isKnownUniquelyReferenced(&slot), let buffer = slot, buffer.byteCount >= byteCount { return buffer }
         slot = nil
-        // Consecutive pages differ a little in size, and the margin lets them use the same buffer.
+        // Page sizes vary slightly, so allocate some slack to let later pages reuse the buffer.
         let buffer = Buffer(byteCount: byteCount + byteCount / 16)
         slot = buffer
         return buffer

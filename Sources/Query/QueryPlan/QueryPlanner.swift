@@ -1,6 +1,6 @@
 package import Columns
 
-/// The settings that a query is planned for.
+/// The settings used to plan a query.
 package struct PlannerOptions: Hashable, Sendable {
     /// The number of subtasks of a large stage.
     package var parallelism: Int
@@ -13,12 +13,12 @@ package struct PlannerOptions: Hashable, Sendable {
     /// Tests turn them off to check that they do not change results.
     package var optimises = true
 
-    /// A factor for all estimates, which lets tests produce the plans for large inputs from small inputs.
+    /// A scale factor for all size estimates, which lets tests produce the plans for large inputs from small inputs.
     package var estimateScale = 1.0
 
-    /// Whether the other columns break the ties of a top-N query, as they do in a stream.
+    /// Whether ties in a top-N query are broken by the remaining columns, as they are in streaming queries.
     ///
-    /// The results are equal if the same statements are planned together.
+    /// Batch and streaming results then agree, provided that the same statements are planned together.
     package var breaksTies = false
 
     package init(parallelism: Int, memoryBytes: Int) {
@@ -45,7 +45,8 @@ package enum QueryPlanner {
         if options.breaksTies { bound = TieBreaking.rewrite(bound, identifiers: identifiers) }
         var normaliser = Normaliser(bound, shared: shared)
         var plans = bound.map { normaliser.positional($0) }
-        // The outer rows of a subquery are filtered before they are shared.
+        // Push filters down first, so that a subquery's outer rows are filtered before they are materialised for
+        // sharing.
         if options.optimises { shared.rewrite(&plans, with: FilterPushdown.rewrite) }
         shared.rewrite(&plans, with: Decorrelation(shared: shared).rewrite)
         guard !identifiers.isExhausted else {

@@ -2,7 +2,7 @@ package import Columns
 
 /// A table of evenly spaced 64-bit values.
 package final class SeriesTable: Table {
-    /// The smallest number of rows in a split other than the last.
+    /// The minimum number of rows per split, except for the last split.
     private static let splitRows: Int64 = 1 << 18
     private static let splitLimit: Int64 = 4_096
 
@@ -38,7 +38,9 @@ package final class SeriesTable: Table {
     package func makeReader(for request: ScanRequest) -> any TableReader { SeriesReader(self) }
 }
 
-/// The reader of a ``SeriesTable``, which counts each row as one byte of progress.
+/// A reader for a ``SeriesTable``.
+///
+/// For progress reporting, each row counts as one byte.
 private final class SeriesReader: TableReader {
     private let table: SeriesTable
     private var rows: Range<Int64> = 0..<0

@@ -3,21 +3,20 @@ internal import Expressions
 internal import QueryPlan
 internal import SQLSyntax
 
-/// The state of binding one statement, which resolves its names, checks its types and builds its plan.
+/// The binder for one SQL statement, which resolves names, checks types and builds the logical plan.
 final class Binder {
     let context: BindingContext
 
     /// The text of the statement, or of the view that is being bound.
     var source: [UInt8]
 
-    /// The range that is reported in place of any range in a view that was defined in a different text than the
-    /// statement.
+    /// The source range at which to report errors inside a view that was defined in another SQL text.
     var substituteRange: Range<Int>?
 
     var commonTables: CommonTables?
     var views: [String: SharedQuery] = [:]
 
-    /// The keys of the views that are being bound, from the outermost to the innermost.
+    /// The stack of views that are being bound, by lower-case name, outermost first.
     var activeViews: [String] = []
     var externalTables: [TableReference: any Table] = [:]
     var tableCount = 0
@@ -25,10 +24,10 @@ final class Binder {
     /// Whether the statement reads a table that is unbounded.
     var isUnbounded = false
 
-    /// The known structure of JSON columns and of their parts.
+    /// The known nested types of JSON columns and of expressions that access their members.
     var nestedTypes: [Expression: NestedType] = [:]
 
-    /// The number of scopes so far, which is the serial number of the next one.
+    /// The number of scopes created so far, which is also the next scope's serial number.
     private(set) var scopeCount = 0
 
     /// The lowest serial number of any scope in which a name was resolved.
@@ -60,7 +59,7 @@ final class Binder {
         return Scope(columns, parent: parent, serial: self.scopeCount - 1, clause: clause)
     }
 
-    /// Returns the range that run-time errors report for an expression.
+    /// Returns the source range to report in an expression's run-time errors.
     func range(of syntax: ExpressionSyntax) -> Range<Int> { self.substituteRange ?? syntax.range }
 
     /// Enters one level of recursion and checks the depth limit.
@@ -78,7 +77,7 @@ final class Binder {
         }
     }
 
-    /// Returns the depth of a plan, or any number above the limit if it is deeper than that.
+    /// Returns the depth of a plan, stopping early once it exceeds the limit.
     private func depth(of plan: LogicalPlan, limit: Int) -> Int {
         if case .shared(let shared) = plan.operation { return (self.sharedDepths[shared.id] ?? 0) + 1 }
         guard limit > 0 else { return 1 }
@@ -94,13 +93,13 @@ final class Binder {
     }
 }
 
-/// A view or common table expression that was bound once for all its references.
+/// A view or common table expression that is bound once and shared by all references to it.
 struct SharedQuery {
     let plan: SharedPlan
     let fields: [Field]
 }
 
-/// The common table expressions that are visible, as a list from the innermost to the outermost.
+/// The common table expressions in scope, as a linked list from innermost to outermost.
 final class CommonTables {
     let syntax: CommonTableSyntax
     let key: String
@@ -133,7 +132,7 @@ extension QueryError {
     /// The maximum number of names that an error message lists.
     private static let listedNameLimit = 12
 
-    /// Returns a list of names for a message.
+    /// Formats a list of names for an error message.
     static func list(_ names: [String]) -> String {
         names.prefix(Self.listedNameLimit).joined(separator: ", ") + (names.count > Self.listedNameLimit ? ", …" : "")
     }
@@ -156,6 +155,6 @@ extension QueryError {
         return QueryError("limit-exceeded", "the statement has more than \(limit) \(subject)", help: help, at: range)
     }
 
-    /// Returns a number with a noun in the singular or the plural.
+    /// Formats a count followed by the singular or plural form of a noun.
     static func count(_ number: Int, _ noun: String) -> String { "\(number) \(noun)\(number == 1 ? "" : "s")" }
 }

@@ -1,12 +1,12 @@
 package import Columns
 package import QueryPlan
 
-/// The context that determines the meaning of a statement, such as the catalog and the parameters.
+/// The context in which a statement is bound, including the catalog and the parameters.
 package struct BindingContext {
     package var catalog: Catalog
     package var resolver: any TableResolver
 
-    /// The source of column identifiers, which the statements of one job share.
+    /// The column ID generator, shared by all statements of a job.
     package var identifiers: PlanIdentifiers
 
     /// The values of `$name` parameters, by name without the dollar sign.
@@ -20,7 +20,7 @@ package struct BindingContext {
     /// `now()` calls it for each row if the statement's input is unbounded.
     package var clock: (@Sendable () -> Int64)?
 
-    /// The plans that a statement can read like tables, by name in lower case.
+    /// Plans that the statement can reference as tables, keyed by lower-case name.
     package var plans: [String: (plan: SharedPlan, fields: [Field])] = [:]
 
     package init(

@@ -6,11 +6,14 @@ package enum BoundStatement: Sendable {
     case query(BoundQuery)
     /// Adds or replaces a table.
     ///
-    /// If there is a query, its rows already have the table's types, and are inserted into the table.
+    /// If there is a query, its rows are inserted into the table. They have already been converted to the table's
+    /// column types.
     case createTable(TableDefinition, contents: BoundQuery?)
     /// Adds or replaces a view.
     case createView(ViewDefinition)
-    /// Adds or replaces a function, whose body the caller compiles.
+    /// Adds or replaces a function.
+    ///
+    /// The caller must compile its body.
     case createFunction(FunctionDefinition, bodyRange: Range<Int>)
     case dropFunction(String)
     /// Removes the tables or views with these names, all of which are known to exist.
@@ -20,11 +23,13 @@ package enum BoundStatement: Sendable {
     case copy(BoundQuery, to: TableReference)
     case describe([Field])
     case showTables
-    /// Sets an option, whose name is in lower case, for the later statements.
+    /// Sets an option for subsequent statements.
+    ///
+    /// The name is in lower case.
     case set(name: String, value: String)
-    /// The plan of a statement that has a ``query``.
+    /// `EXPLAIN` for a statement that has a ``query``.
     indirect case explain(BoundStatement, isAnalysed: Bool)
-    /// A statement without effect, such as `CREATE INDEX`, or `DROP TABLE IF EXISTS` of a missing table.
+    /// A no-op, such as `CREATE INDEX`, or `DROP TABLE IF EXISTS` for a missing table.
     case nothing
 
     /// The query that computes the statement's rows, if it has one.

@@ -2,7 +2,7 @@ package import Columns
 internal import Expressions
 package import SQLSyntax
 
-/// The tables and views of a session, whose names match without regard to case.
+/// The tables and views of a session, with case-insensitive names.
 ///
 /// The binder only reads the catalog. The caller changes it when it executes a ``BoundStatement``.
 package struct Catalog: Sendable {
@@ -21,7 +21,7 @@ package struct Catalog: Sendable {
 
     private var entriesByKey: [String: Entry] = [:]
 
-    /// The functions that the user has defined, by name in lower case.
+    /// The user-defined functions, keyed by lower-case name.
     package var functions: [String: UserFunction] = [:]
 
     package init() {}
@@ -54,7 +54,9 @@ package struct TableDefinition: Sendable {
     /// The location of an external table, or nil for an in-memory table.
     package var external: TableReference?
 
-    /// The computed columns with their positions among all columns, as expressions over the indexes of ``fields``.
+    /// The computed columns and their positions in the table.
+    ///
+    /// Their expressions refer to ``fields`` by index.
     var computed: [(position: Int, field: Field, value: Expression)] = []
 
     /// The indexes of the read-only (`VIRTUAL`) metadata fields.
@@ -76,12 +78,14 @@ package struct ViewDefinition: Sendable {
     let columns: [Name]
     let query: QuerySyntax
 
-    /// The text that the ranges of the query refer to.
+    /// The SQL text that the query's source ranges refer to.
     let source: [UInt8]
 }
 
 extension ViewDefinition {
-    /// Creates the view of a `CREATE VIEW` statement that another process has checked, or returns nil for other statements.
+    /// Creates a view definition from a `CREATE VIEW` statement that another process has already checked.
+    ///
+    /// Returns nil for other statements.
     package init?(_ statement: Statement) {
         guard case .createView(let creation, let columns, let query) = statement.kind else { return nil }
         self.init(name: creation.name.text, columns: columns, query: query, source: statement.source)

@@ -21,25 +21,27 @@ package struct TableReference: Hashable, Sendable {
     /// The format in lower case, from the `format` option or a function such as `read_csv`.
     package var format: String?
 
-    /// The other options by their names in lower case.
+    /// The remaining options, keyed by lower-case name.
     package var options: [String: TableOption]
 
     /// All columns, from `CREATE TABLE`, `COPY … FROM` or the `columns` option, or nil if they are inferred.
     package var fields: [Field]?
 
-    /// The types of some of the inferred columns, from the `types` option.
+    /// The explicit column types from the `types` option, which override the inferred types.
     package var fieldTypes: [Field]
 
     /// The name of the table in the catalog, if it was declared with `CREATE TABLE`.
     package var tableName: String?
 
-    /// The event time, which refers to ``fields``.
+    /// The event-time column and watermark.
+    ///
+    /// The column is an index into ``fields``.
     package var watermark: StreamProperties.Watermark?
 
     /// The indexes of the ``fields`` that form the primary key.
     package var primaryKey: [Int] = []
 
-    /// The metadata key of each of the ``fields`` that is declared with `METADATA`, by the index of the field.
+    /// The metadata key of each `METADATA` column, keyed by its index in ``fields``.
     package var metadata: [Int: String] = [:]
 
     package init(
@@ -64,7 +66,9 @@ package struct TableReference: Hashable, Sendable {
 /// Its position in the SQL text is ignored in comparisons.
 package struct TableOption: Hashable, Sendable {
     package enum Value: Hashable, Sendable {
-        /// A string, word, number or boolean as text; an option without a value is `true`.
+        /// A string, word, number or boolean, stored as text.
+        ///
+        /// An option without a value is `true`.
         case text(String)
         case list([Value])
         case structure(names: [String], values: [Value])
@@ -72,7 +76,7 @@ package struct TableOption: Hashable, Sendable {
 
     package var value: Value
 
-    /// The bytes of the option's name in the SQL text.
+    /// The byte range of the option's name in the SQL text.
     package var range: Range<Int>?
 
     package init(_ value: Value, at range: Range<Int>? = nil) {

@@ -14,7 +14,7 @@ package enum SQLLimits {
     package static let tables = 1_000
     package static let groupingSets = 4_096
 
-    /// The maximum number of distinct functions over one window.
+    /// The maximum number of distinct window function calls per window.
     package static let windowCalls = 1_000
 
     /// The maximum number of columns in one query or `FROM` clause.
@@ -42,7 +42,7 @@ extension QueryError {
 
 /// Suggestions for misspelt names.
 package enum Spelling {
-    /// The length beyond which a name gets no suggestion, because the comparison takes quadratic time.
+    /// The maximum length of a name for which suggestions are computed, since the comparison takes quadratic time.
     private static let lengthLimit = 128
 
     /// Returns the candidate that is most similar to the name, ignoring case, or nil if none is similar.

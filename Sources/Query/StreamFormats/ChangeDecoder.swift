@@ -3,7 +3,7 @@ package import ConnectorKit
 package import StreamQuery
 internal import TableFormats
 
-/// The changes that were decoded from consecutive complete records of a block.
+/// The row changes decoded from a run of complete records in an input block.
 package struct DecodedChanges {
     /// A record that cannot be decoded.
     package struct Rejected {
@@ -46,9 +46,9 @@ package final class ChangeDecoder {
     private let table: StreamInputTable
     private var input: Input?
     private var consumed = 0
-    /// The file that the decoder is currently set up for, and the position of its first record.
+    /// The current file and the offset of its first record.
     private var file: (resource: String, firstRecord: Int64)?
-    /// The split of the current block, if the decoder has not been set up for its file yet.
+    /// The split that the current block belongs to, if its file has not been opened yet.
     private var unopened: Split?
     /// The CSV header in use, which is empty if the messages have no header.
     private var header: [UInt8]?
@@ -195,7 +195,7 @@ package final class ChangeDecoder {
     }
 }
 
-/// Records that are decoded together.
+/// A batch of records to decode together.
 struct RecordBatch {
     /// The text of each record, which is empty for a tombstone.
     var values: RecordText

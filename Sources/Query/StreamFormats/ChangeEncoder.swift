@@ -18,7 +18,7 @@ package final class ChangeEncoder {
             for length in lengths { self.starts.append(self.starts[self.starts.count - 1] &+ length) }
         }
 
-        /// The record of a row, without its newline.
+        /// The encoded record for a row, without the trailing newline.
         subscript(row: Int) -> Columns.Bytes { self.text[self.starts[row]..<self.starts[row &+ 1] &- 1] }
     }
 
@@ -26,13 +26,13 @@ package final class ChangeEncoder {
     private let form: OutputForm
     /// The columns that identify a row, which form the key of its message.
     private let keys: [Int]
-    /// Whether each record starts with a column that says whether the row is added or retracted.
+    /// Whether each record starts with a column that marks the row as added or retracted.
     private let marksChanges: Bool
     private let values: TextRecordEncoder
     private let keyEncoder: TextRecordEncoder
     private var scratch: [UInt8] = []
 
-    /// The maximum number of records that are written for one change, which limits the weight of a row.
+    /// The maximum weight (multiplicity) of a row, which is the number of records written for it.
     private static let repetitionLimit: Int64 = 1 << 24
 
     init(_ destination: StreamDestination, mode: SinkMode, form: OutputForm) throws(QueryError) {
@@ -193,9 +193,10 @@ package final class ChangeEncoder {
     }
 }
 
-/// The conversion of rows to the entries of a strong map.
+/// A converter from rows to entries of a strongly consistent map.
 ///
-/// The key of an entry is the value of the key column, or a list if there are several. Its value is a map of all columns.
+/// The key of an entry is the value of the key column, or a list if there are several. Its value is a map of all
+/// columns.
 private struct MapEntries: ~Copyable {
     private let keyCount: Int
     private var arena = Arena(limitBytes: 4 * StreamInputTable.recordBytesLimit)
@@ -208,9 +209,9 @@ private struct MapEntries: ~Copyable {
         self.keyCount = keyCount
     }
 
-    /// Returns the field with its stored type.
+    /// Returns the field with the type that is used to store it.
     ///
-    /// A decimal uses JSON if it may have to be written as a string to stay exact.
+    /// A decimal is stored as JSON if it may need to be written as a string to preserve its precision.
     static func stored(_ field: Field) -> Field {
         guard case .decimal(let precision, _) = field.type, precision > Self.exactDigitLimit else { return field }
         return Field(field.name, .json)

@@ -3,7 +3,7 @@ internal import ConnectorKit
 internal import StreamQuery
 internal import TableFormats
 
-/// The conversion of a table's records to inserted, updated and deleted rows.
+/// A decoder that converts a table's records to row inserts, updates and deletes.
 struct RecordDecoding {
     struct Result {
         var changes: ChangeBatch
@@ -221,7 +221,7 @@ struct RecordDecoding {
     }
 }
 
-/// A reader of the envelopes in which Debezium reports the changes of a database table.
+/// A reader for Debezium change event envelopes.
 struct DebeziumEnvelopes {
     static let fields = [
         Field("before", .json), Field("after", .json), Field("op", .text), Field("payload", .json),
@@ -272,7 +272,7 @@ struct DebeziumEnvelopes {
         return changes
     }
 
-    /// Adds the changes of one envelope, or returns the reason why it is invalid.
+    /// Appends the changes in one envelope, or returns an error message if it is invalid.
     private func add(
         _ row: Int,
         of batch: ColumnBatch,
@@ -284,7 +284,7 @@ struct DebeziumEnvelopes {
         }
         let (before, after, operation) = (batch.columns[0], batch.columns[1], batch.columns[2].texts.bytes(at: row))
         let code = operation.count == 1 ? Unicode.Scalar(operation[0]) : " "
-        // A logical decoding message changes no row.
+        // A logical decoding message does not change any rows.
         guard code != "m" else { return nil }
         guard code != "t" else { return "the source table was truncated, and a stream cannot apply a truncation" }
         let (adds, retracts) = (code == "c" || code == "r" || code == "u", code == "u" || code == "d")

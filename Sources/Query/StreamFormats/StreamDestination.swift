@@ -11,17 +11,17 @@ package struct StreamDestination: Sendable {
         case appends
         /// Upserts and deletions, keyed by the columns at these positions.
         case upserts([Int])
-        /// Old and new rows, with the positions of the declared key, if any.
+        /// A changelog of old and new rows, with the positions of the declared key columns, if any.
         case changes([Int]?)
-        /// Any result, whether it appends or updates.
+        /// Any result, whether append-only or updating.
         case anything
     }
 
-    /// The representation of changes.
+    /// The format in which changes are written.
     enum Encoding: Sendable {
         /// One record for each row.
         ///
-        /// A deletion is written as a tombstone if there is a key, and is otherwise marked in a column `op`.
+        /// A deletion is written as a tombstone if there is a key, and is otherwise marked in an `op` column.
         case rows(hasRawKey: Bool)
         case debezium
         case mapEntries

@@ -14,7 +14,7 @@ package struct StreamFormats: Sendable {
         self.connectors = connectors
     }
 
-    /// Returns whether only a stream can read a table, because it has no end or consists of changes.
+    /// Returns whether a table can be read only as a stream, because it is unbounded or is a changelog.
     package static func isStreamOnly(_ reference: TableReference) throws(QueryError) -> Bool {
         let options = try StreamOptions(reference)
         return options.connector == .kafka || options.follows || options.isDebezium
@@ -38,9 +38,9 @@ package struct StreamFormats: Sendable {
         return plain
     }
 
-    /// Returns a table that a stream can read.
+    /// Opens a table for streaming.
     ///
-    /// `open` opens the same input for a batch query. It is called only for a table that a batch query can read.
+    /// `open` opens the same input as a batch table, and is called only if the table supports batch reads.
     package func table(
         _ reference: TableReference,
         opening open: (TableReference) throws(QueryError) -> any Table

@@ -89,13 +89,13 @@ package final class StreamInputTable: StreamTable {
     }
 }
 
-/// A property of a Kafka message that a `METADATA` column can hold.
+/// A Kafka message property that can be exposed as a `METADATA` column.
 enum MessageMetadata: String, CaseIterable, Sendable {
     case timestamp
     case offset
     case key
 
-    /// The types of the columns that can hold the property.
+    /// The column types that are allowed for this property.
     var types: [SQLType] {
         switch self {
         case .timestamp: [.timestamptz, .timestamp]
@@ -105,7 +105,7 @@ enum MessageMetadata: String, CaseIterable, Sendable {
     }
 }
 
-/// A description of which part of a message each field of a table is read from.
+/// A mapping from a table's fields to the parts of a message from which they are read.
 struct RecordLayout: Sendable {
     /// A table with the fields that are stored in the value of a message.
     let values: any Table
@@ -114,7 +114,7 @@ struct RecordLayout: Sendable {
     var metadata: [Int: MessageMetadata] = [:]
     /// A table with the fields of the primary key, if the records are upserts.
     var keys: (any Table)?
-    /// A table with the fields of Debezium's envelope, if the records have one.
+    /// A table with the Debezium envelope's fields, if the records use that format.
     var envelope: (any Table)?
     var hasRawKey = false
     /// The number of nanoseconds in one unit of Debezium's times, if it is declared.

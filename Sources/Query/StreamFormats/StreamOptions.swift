@@ -32,7 +32,7 @@ struct StreamOptions {
     /// The name is `json` for the Debezium format.
     private(set) var format: String?
     private(set) var isDebezium = false
-    /// Whether the key of a message is the text of one column, and not a JSON object.
+    /// Whether a message key is the plain text of one column, rather than a JSON object.
     private(set) var hasRawKey = false
     /// Whether the key columns are only in the key of a message, and not in its value.
     private(set) var omitsKey = false
@@ -73,14 +73,14 @@ struct StreamOptions {
         "sink.rolling-policy.rollover-interval": "roll_after",
     ]
 
-    /// Flink's options that have no effect, because Weir accepts every variant or chooses the setting itself.
+    /// The Flink options that are ignored, because Weir accepts every variant or chooses the setting itself.
     private static let ignored: Set = [
         "debezium-json.schema-include", "sink.transactional-id-prefix", "sink.parallelism",
         "scan.parallelism", "scan.topic-partition-discovery.interval", "sink.buffer-flush.max-rows",
         "sink.buffer-flush.interval", "key.json.ignore-parse-errors",
     ]
 
-    /// Flink's options that Weir supports only with their default values.
+    /// The Flink options that Weir supports only with their default values.
     private static let defaults = [
         "json.fail-on-missing-field": "false", "value.json.fail-on-missing-field": "false",
     ]
@@ -231,7 +231,7 @@ struct StreamOptions {
         return Int64(count) * unit.milliseconds
     }
 
-    /// Removes the options of a format and returns them.
+    /// Removes and returns the options that belong to the given format.
     mutating func takeOptions(ofFormat format: String) throws(QueryError) -> [String: TableOption] {
         let names = try FormatCatalog.optionNames(ofFormat: format)
         defer { self.rest = self.rest.filter { !names.contains($0.key) } }

@@ -17,24 +17,24 @@ package protocol StreamOperator: AnyObject {
     ///
     /// The watermark never decreases, and is `.max` when all inputs have ended.
     func advance(to watermark: Int64) throws(QueryError)
-    /// Requests the output of all changes that the operator has buffered in order to combine them.
+    /// Asks the operator to emit all changes that it has buffered for consolidation.
     ///
     /// It is called before each barrier and at the end of the input, and once a second if there are no checkpoints.
     func flush() throws(QueryError)
-    /// Accepts the wall-clock time in milliseconds, from which the expiry of state is measured.
+    /// Sets the wall-clock time in milliseconds, which is used for state expiry.
     ///
-    /// It is called before the first `take`, because a change is stamped with the latest time that was passed.
+    /// It must be called before the first `take`, because each state change is stamped with the most recently set time.
     func expire(now: Int64) throws(QueryError)
-    /// Performs a bounded amount of work and returns its output, which may have no rows, or returns nil if none is left.
+    /// Performs a bounded amount of work and returns a possibly empty batch, or nil if there is no more work.
     func next() throws(QueryError) -> ChangeBatch?
-    /// The watermark of the output, which is valid when `next` has returned nil.
+    /// The output watermark, which is valid after `next` has returned nil.
     var watermark: Int64 { get }
 
-    /// Returns the pieces of the state, in the order in which they are restored.
+    /// Takes a snapshot of the state for a checkpoint, and returns its pieces in restore order.
     func freeze(_ checkpoint: Int64) throws(QueryError) -> [RowStatePiece]
-    /// Releases the pieces of a checkpoint, which are no longer being read.
+    /// Releases a checkpoint's state snapshot once it is no longer being read.
     func settle(_ checkpoint: Int64, isStored: Bool)
-    /// Restores from a chunk the keys that this subtask owns, regardless of which subtask wrote the chunk.
+    /// Restores this subtask's keys from a checkpoint chunk, regardless of which subtask wrote it.
     func restore(_ chunk: [UInt8], piece: String) throws(QueryError)
     /// Completes a restore.
     ///
@@ -47,10 +47,10 @@ package protocol StreamOperator: AnyObject {
 /// The cumulative counters and the current state size of a ``StreamOperator``.
 package struct OperatorMetrics: Hashable, Sendable {
     package var lateCount = 0
-    /// The number of retractions that were dropped because their row was not stored.
+    /// The number of retractions that were dropped because the retracted row was not in the state.
     package var unknownRetractionCount = 0
     package var expiredKeyCount = 0
-    /// The number of window results.
+    /// The number of window results emitted.
     package var firingCount = 0
     package var keyCount = 0
     package var memoryBytes = 0

@@ -2,7 +2,7 @@ package import Columns
 internal import Expressions
 package import StreamQuery
 
-/// The factory of the operators of a streaming query.
+/// A factory for streaming query operators.
 package enum StreamOperators {
     /// Throws if a stage uses a window function that its operator does not support.
     package static func check(_ stage: StreamQuery.Stage) throws(QueryError) {

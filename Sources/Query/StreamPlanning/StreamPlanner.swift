@@ -10,9 +10,9 @@ package struct StreamRoot: Sendable {
     package enum Destination: Hashable, Sendable {
         case appends
         case upserts(keys: [Int])
-        /// Rows and retractions, with the declared key if there is one.
+        /// A changelog of insertions and retractions, with the declared key if there is one.
         case changes(keys: [Int]?)
-        /// Any result, whether it appends or updates.
+        /// Any result, whether append-only or updating.
         ///
         /// A terminal is such a destination.
         case anything
@@ -49,7 +49,7 @@ package struct RootProperties: Sendable {
 
 /// The planner that turns bound queries into the stages of one streaming job.
 package enum StreamPlanner {
-    /// The settings that a stream is planned for.
+    /// The settings used to plan a streaming query.
     package struct Options: Hashable, Sendable {
         /// The value of `state_ttl` in milliseconds.
         package var stateTimeToLive: Int64?
@@ -59,12 +59,12 @@ package enum StreamPlanner {
         }
     }
 
-    /// The version of the rewrites and layouts, which is part of every shape.
+    /// The planner version, which is included in every stage's state signature (`shape`).
     ///
-    /// Increase it if a change alters the meaning of stored state without altering its shape.
+    /// Increase it if a change alters the meaning of stored state without otherwise changing the signature.
     package static let generation = 1
 
-    /// Returns whether any of the plans reads a table that does not end.
+    /// Returns whether any of the plans reads an unbounded table.
     package static func isStream(_ plans: [LogicalPlan]) -> Bool {
         var (pending, seen) = (plans, Set<Int>())
         while let plan = pending.popLast() {

@@ -3,7 +3,7 @@ internal import Expressions
 package import StreamQuery
 
 extension StreamQuery {
-    /// The plan as `EXPLAIN` shows it.
+    /// The plan as shown by `EXPLAIN`.
     package var text: String {
         var lines: [String] = []
         for source in self.sources {
@@ -37,7 +37,7 @@ extension StreamQuery {
         return lines.map { $0 + "\n" }.joined()
     }
 
-    /// One warning for each state that can grow without bound and does not expire.
+    /// One warning for each operator whose state can grow without bound and never expires.
     package var warnings: [QueryError] {
         self.stages.compactMap { stage in
             guard let growth = stage.growth, stage.timeToLive == nil else { return nil }

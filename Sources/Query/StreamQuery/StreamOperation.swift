@@ -2,10 +2,10 @@ package import Expressions
 
 /// The operator of a stage of a streaming query.
 ///
-/// Keys are positions of input columns, and the edges into the stage are hashed by exactly these columns, in this
+/// Keys are input column positions, and the stage's inputs are hash-partitioned by exactly these columns, in this
 /// order. Keys are compared as in `GROUP BY`, so NULL equals NULL, except in a join.
 package enum StreamOperation: Sendable {
-    /// Passes its input on unchanged, so that several edges can read it.
+    /// Passes its input on unchanged, so that several downstream stages can share it.
     case pass
 
     /// Emits one row for each key and non-empty window: the keys, the start and end of the window, and the results of
@@ -15,25 +15,26 @@ package enum StreamOperation: Sendable {
     ///
     /// A session ends `gap` microseconds after its last row, and a row at that time starts the next one.
     case session(keys: [Int], time: Int, gap: Int64)
-    /// Joins append-only rows if the right time minus the left time is within a range of microseconds.
+    /// An interval join, which matches append-only rows if the right time minus the left time is within a range of
+    /// microseconds.
     ///
-    /// A join of equal windows has the range `0...0`. The output watermark is held back so that both times stay valid.
+    /// A window join has the range `0...0`. The output watermark is held back so that both times stay valid.
     case intervalJoin(StreamJoinStep, left: EventTime, right: EventTime, difference: ClosedRange<Int64>)
     /// Emits the top-ranked rows of each key and window when the watermark passes the end of the window.
     case windowRank(RankStep, window: EventTime)
     /// Emits the earliest row of each key when the watermark passes its event time.
     ///
-    /// The other columns break ties. Without a time, all columns are keys, and a row is passed on when it first
-    /// arrives.
+    /// The other columns break ties. If `time` is nil, all columns are keys, and each distinct row is emitted on first
+    /// arrival.
     case firstRow(keys: [Int], time: EventTime?)
     /// Appends one column for each window function call, computed over the rows of each key in event-time order.
     ///
     /// No frame extends past the current row and its peers.
     case over(keys: [Int], time: EventTime, calls: [WindowCall])
 
-    /// Maintains an updating result that consists of the keys and the results of the calls, which may use `DISTINCT`.
+    /// Maintains an updating aggregation, whose columns are the keys followed by the aggregate results.
     ///
-    /// Without keys, the result has one row even if the input has none.
+    /// The calls may use `DISTINCT`. Without keys, the result has one row even if the input is empty.
     case aggregate(keys: [Int], calls: [AggregateCall])
     /// Joins two inputs without a time bound.
     ///
@@ -43,8 +44,8 @@ package enum StreamOperation: Sendable {
     case rank(RankStep)
     /// Converts the records of an updating source to a consistent sequence of insertions and retractions.
     ///
-    /// With `replaces`, a row replaces the stored row of its key, and a retraction deletes it whatever its other
-    /// columns are. Otherwise all columns are keys. The retraction of an unknown row is counted and dropped.
+    /// With `replaces`, a row replaces the stored row of its key, and a retraction deletes it regardless of its non-key
+    /// columns. Otherwise all columns are keys. The retraction of an unknown row is counted and dropped.
     case normalise(keys: [Int], replaces: Bool)
 
     /// Writes rows to the destination with this index, in the given mode.
@@ -55,19 +56,20 @@ package enum StreamOperation: Sendable {
 package enum SinkMode: Hashable, Sendable {
     /// Every row is written as it arrives.
     case append
-    /// The net change of each key is written at each barrier: the new row with weight 1, or for a deletion the old row
-    /// with weight -1.
+    /// The net change for each key is written at each checkpoint barrier, as either the new row with weight 1 or the
+    /// deleted row with weight -1.
     case upsert(keys: [Int])
-    /// The net changes are written at each barrier, and an old row directly precedes the new row with the same key.
+    /// The net changes are written at each checkpoint barrier, with each old row directly before the new row for the
+    /// same key.
     ///
-    /// If `keys` is nil, the result has no unique key, and the edges are hashed by all columns.
+    /// If `keys` is nil, the result has no unique key, and the input is hash-partitioned by all columns.
     case changes(keys: [Int]?)
 }
 
-/// A timestamp column that is covered by the watermark.
+/// An event-time column, which is a timestamp column tracked by the watermark.
 ///
 /// A row's event time is the column plus `shift`, in microseconds. The row is late if that time, rounded down to
-/// milliseconds, is at or before the watermark. The end of a window has a shift of -1.
+/// milliseconds, is at or before the watermark. A window end column has a shift of -1.
 package struct EventTime: Hashable, Sendable {
     package var column: Int
     package var shift: Int64
@@ -98,15 +100,15 @@ package struct StreamJoinStep: Sendable {
         case left
         case right
         case full
-        /// The left rows that have a match.
+        /// A semi join, which outputs the left rows that have a match.
         case semi
-        /// The left rows that have no match.
+        /// An anti join, which outputs the left rows that have no match.
         case anti
-        /// Each left row with a boolean that says whether it has a match.
+        /// A mark join, which outputs each left row with a boolean that indicates whether it has a match.
         case mark
     }
 
-    /// A pair of columns of the same type that must be equal.
+    /// An equi-join key: a left column and a right column of the same type.
     package struct Key: Hashable, Sendable {
         package var left: Int
         package var right: Int
@@ -124,7 +126,8 @@ package struct StreamJoinStep: Sendable {
     package var keys: [Key]
     /// An additional join condition, evaluated over the left columns followed by the right columns.
     package var residual: Expression?
-    /// The output columns, as positions in the concatenation of the left columns, the right columns and the mark.
+    /// The output columns, as positions in the concatenation of the left columns, the right columns and the mark
+    /// column.
     package var output: [Int]
 
     package init(_ kind: Kind, keys: [Key], residual: Expression? = nil, output: [Int]) {

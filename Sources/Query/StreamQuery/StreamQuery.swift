@@ -21,7 +21,7 @@ package struct StreamQuery: Sendable {
         package var table: any StreamTable
         /// The indexes of the fields to decode.
         ///
-        /// They include the fields of the watermark and, unless the table is append-only, those of its key.
+        /// They include the event-time fields and, unless the table is append-only, the primary key fields.
         package var fields: [Int]
 
         package init(name: String, table: any StreamTable, fields: [Int]) {
@@ -36,7 +36,7 @@ package struct StreamQuery: Sendable {
         case stage(Int)
     }
 
-    /// An operation on each row, which keeps no state and preserves the weight of the row.
+    /// A stateless per-row operation, which preserves each row's weight.
     package enum Step: Sendable {
         /// Keeps the rows that satisfy all conditions, which are tested in order, and selects the columns `output`.
         case filter([Expression], output: [Int])
@@ -60,7 +60,7 @@ package struct StreamQuery: Sendable {
         case forward
         /// The subtask that owns the key group of these columns.
         ///
-        /// Without columns, all rows go to one subtask.
+        /// If the list is empty, all rows go to one subtask.
         case hash([Int])
     }
 
@@ -68,15 +68,15 @@ package struct StreamQuery: Sendable {
     package struct Edge: Sendable {
         package var producer: Producer
         package var steps: [Step] = []
-        /// The routing of the rows after the steps.
+        /// How rows are routed after the steps have been applied.
         package var routing = Routing.forward
-        /// The input of the operator: 0, or 1 for the right side of a join.
+        /// The index of the operator input that this edge feeds: 0, or 1 for the right side of a join.
         ///
-        /// Several edges to one input form a union.
+        /// Several edges into the same input form a union.
         package var input = 0
         /// Whether rows may be retracted.
         package var updates = false
-        /// A description of each step, with column names, for plans and status.
+        /// A description of each step, with column names, for use in plans and status reports.
         package var labels: [String] = []
 
         package init(from producer: Producer) {
@@ -84,7 +84,7 @@ package struct StreamQuery: Sendable {
         }
     }
 
-    /// An operator with the edges that lead to it.
+    /// A streaming operator together with its input edges.
     package struct Stage: Sendable {
         /// The identifier of the stage's state in checkpoints.
         ///
@@ -96,9 +96,9 @@ package struct StreamQuery: Sendable {
         package var inputTypes: [[SQLType]]
         /// The column types of the output.
         package var types: [SQLType]
-        /// A description of the state's layout and meaning.
+        /// A signature that describes the layout and meaning of the stage's state.
         ///
-        /// A stage restores only the state of a stage with the same name and shape.
+        /// State is restored only from a stage with the same name and signature.
         package var shape = ""
         /// A hash of the filters and constants that compute the stored rows, which may change without changing the shape.
         package var fingerprint: UInt64?
@@ -106,7 +106,7 @@ package struct StreamQuery: Sendable {
         package var label = ""
         /// The reason why the state can grow without bound, or nil if it cannot.
         package var growth: String?
-        /// The time in wall-clock milliseconds for which the state of a key is kept after its last change.
+        /// How long a key's state is kept after its last change, in wall-clock milliseconds.
         package var timeToLive: Int64?
         /// The byte range of the operator in the SQL text.
         package var range: Range<Int>?

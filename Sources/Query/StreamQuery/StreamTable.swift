@@ -13,13 +13,13 @@ package struct StreamProperties: Hashable, Sendable {
     /// The kinds of changes that a source produces.
     package enum Changes: Hashable, Sendable {
         case appends
-        /// Rows that replace the previous row with the same key, and deletions in which only the key columns are valid.
+        /// Upserts, which replace the previous row with the same key, and deletions, which carry only the key columns.
         case upserts
         /// Insertions and retractions, both of which carry the complete row.
         case retractions
     }
 
-    /// The field that has the event time, and the number of milliseconds by which it may be out of order.
+    /// A watermark definition: the event-time field and the maximum out-of-orderness in milliseconds.
     package struct Watermark: Hashable, Sendable {
         package var field: Int
         package var delay: Int64
@@ -39,9 +39,9 @@ package struct StreamProperties: Hashable, Sendable {
         package var fields: [Int] { self.expression?.columnIDs.sorted() ?? [self.field] }
     }
 
-    /// The name of the table in the catalog, or else its summary.
+    /// The table's name in the catalog, or its description if it has none.
     package var name: String
-    /// Whether the input ends.
+    /// Whether the input is bounded.
     package var isBounded: Bool
     package var changes = Changes.appends
     /// The indexes of the fields that form the primary key.

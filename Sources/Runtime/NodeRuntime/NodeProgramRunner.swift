@@ -95,8 +95,8 @@ struct NodeProgramRunner: ProgramRunner {
     private func actors(of attempt: ProgramAttempt) -> ClusterActors {
         let node = self.node
         let replace: @Sendable (UInt64) -> Void = { job in
-            // The job catalog ends the predecessor once this job has started. Until then, the predecessor must be able
-            // to resume.
+            // The job catalog ends the replaced job once this job has started. Until then, the replaced job must be
+            // able to resume.
             if job != attempt.submission.predecessor { CatalogClient(node: node, job: job).cancel() }
         }
         var actors = ClusterActors(

@@ -179,7 +179,7 @@ final class ProgramNode: ClusterMembership {
         }
     }
 
-    /// Returns the seed address on which this program should listen: a local one that is not yet in use.
+    /// Returns an unused local seed address for this program to listen on.
     ///
     /// Returns nil if there is none.
     private static func ownSeed(_ joinParameters: JoinParameters) -> NodeAddress? {

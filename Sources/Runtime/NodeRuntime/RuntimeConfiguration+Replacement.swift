@@ -14,10 +14,10 @@ extension RuntimeConfiguration {
 
     private struct UnsetParameter: Error { let message: String }
 
-    /// Returns the reason why a program cannot resume from a job's checkpoints, or nil if no reason is found without
-    /// running the program.
+    /// Checks, without running the program, whether it can resume from a job's checkpoints.
     ///
-    /// The definitions of the old and new programs are evaluated for as long as `isWanted` returns true.
+    /// Returns the incompatibility, or nil if none is found. The definitions of the old and new programs are evaluated
+    /// for as long as `isWanted` returns true.
     package func objection(
         toReplacing job: JobCatalog.Job,
         with submission: JobSubmission,

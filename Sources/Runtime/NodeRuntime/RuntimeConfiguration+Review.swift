@@ -58,7 +58,7 @@ extension RuntimeConfiguration {
         (options.parameters, options.streams) = (submission.runParameters, QueryStreams())
         let session = QuerySession(
             options: options,
-            // Checking a statement accesses no map.
+            // Checking a statement does not access any maps.
             connectors: MapTables(self.connectors(options.parameters), nodeDirectory: nil),
             observer: ProgramReport()
         )
@@ -90,7 +90,7 @@ extension RuntimeConfiguration {
                 outputs: []
             )
         }
-        // The files of a batch job in SQL are located statement by statement.
+        // For a SQL batch job, input files are located separately for each statement.
         guard !submission.isSQL, let program = Frontend.check(source, connectors: self.checking).program else {
             return ProgramFiles(inputs: [], outputs: [])
         }
@@ -127,7 +127,7 @@ extension RuntimeConfiguration {
 }
 
 extension JobSubmission {
-    /// The submission as it may be displayed, with the secrets in the options of SQL statements masked.
+    /// A copy of the submission that is safe to display, with secrets in SQL options masked.
     package var withoutSecretsInSource: JobSubmission {
         var shown = self
         if self.isSQL { shown.source = QueryText(SourceFile(name: self.name, bytes: self.source)).displayed.bytes }
@@ -136,7 +136,7 @@ extension JobSubmission {
 }
 
 extension Program {
-    /// Returns whether the submitted part of the program has streams.
+    /// Returns whether the submitted program, or the single job selected from it, defines a stream.
     func definesStream(for submission: JobSubmission) -> Bool {
         self.forms.contains { form in
             guard case .defineJob(let job) = form.kind, job.isStream else { return false }

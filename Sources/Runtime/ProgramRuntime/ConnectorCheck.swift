@@ -31,7 +31,7 @@ package struct ConnectorCheck: ConnectorChecking {
         let fitting = use.role.map { role in named.filter { $0.roles.contains(role) } } ?? named
         guard !fitting.isEmpty else { return use.role.map { [self.refusal(of: use.name, as: $0, named)] } ?? [] }
         let call = KnownSettings(use)
-        // A call whose role is unknown is valid if it is valid for any role.
+        // If it is not known whether the call is a source or a sink, accept it if it is valid as either.
         let found = fitting.map { $0.problems(with: call) }
         let fewest = found.min { $0.count < $1.count } ?? []
         guard fewest.isEmpty, let defaults = self.defaults else {

@@ -51,7 +51,7 @@ package final class LocalProgram: RunnableProgram {
             self.context.observer.topLevelFailed(reason)
             self.context.options.cluster?.streams?.detach()
         }
-        // Actors run for as long as a stream does, and end if one fails.
+        // Actors keep running while any stream is running, and stop if a stream fails.
         let failed = self.context.waitForAll()
         let hasStreamFailed = failed?.state == .failed && failed?.stream != nil
         self.context.actors.finish(self.context, hasFailed: hasFailed || hasStreamFailed)

@@ -217,7 +217,7 @@ final class ProgramContext: Sendable {
         }
     }
 
-    /// How long a job waits for space to be freed on a node's full disk before it fails.
+    /// How long a job waits for disk space to be freed on a node before it fails.
     static let spaceMilliseconds: Int64 = 60_000
 
     /// Creates the driver that runs a compiled job, either in this process or in several worker processes.

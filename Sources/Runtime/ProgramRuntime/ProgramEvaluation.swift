@@ -14,7 +14,7 @@ struct ProgramEvaluation: ~Copyable {
 
     /// A flag for each form that indicates whether the actors must be running before it is evaluated.
     ///
-    /// The other forms only define things that actors use.
+    /// The flag is false for forms that only define things that actors use.
     private let needActors: [Bool]
     private var machine: Machine<ProgramHost>
     private(set) var definitions: [ProgramDefinition] = []

@@ -20,10 +20,11 @@ package struct RunOptions: Sendable {
     /// The memory limit, which overrides `:memory`.
     package var memoryBytes: Int64?
 
-    /// The memory that each table of a job may use before it spills, or nil for its share of the job's memory.
+    /// The memory limit for each of a job's in-memory tables before it spills, or nil to use a share of the job's
+    /// memory.
     package var tableBytes: Int64?
 
-    /// The tickets that identify the output written by earlier runs of the program.
+    /// The tokens that identify output written by earlier runs of the program.
     ///
     /// This run may overwrite that output.
     package var ownOutputs: Set<String> = []

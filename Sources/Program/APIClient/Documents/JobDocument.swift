@@ -61,9 +61,9 @@ package struct JobDocument: Codable, Sendable {
     /// It is set until this job's streams are running or this job has ended.
     package let replacing: String?
 
-    /// The warnings about input that some nodes cannot access, one sentence each.
+    /// Warnings about inputs that some nodes cannot access, each a single sentence.
     ///
-    /// They are set only in the response to a submission, and are nil if there are none.
+    /// They appear only in the response to a submission. The value is nil if there are no warnings.
     package var remarks: [String]?
 
     /// The result, or nil until the job has ended.

@@ -30,7 +30,7 @@ package struct SubmissionDocument: Codable, Sendable {
     /// The stopped job to resume from, or the absolute path of a savepoint.
     package var from: String?
 
-    /// The single job to run, or nil to run the whole program.
+    /// The job to run on its own, or nil to run the whole program.
     ///
     /// `options` holds its evaluated options, in an encoding specific to this version of Weir.
     package var job: String?

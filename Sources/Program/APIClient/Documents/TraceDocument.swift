@@ -55,7 +55,7 @@ package struct TraceDocument: Codable, Sendable {
         self.trace = root.trace.text
         var parts: Set<UInt64> = [root.span]
         var count = 0
-        // Iterate to a fixed point, because clock skew can make a child appear to start before its parent.
+        // Repeat until no more spans are added, because clock skew can make a child appear to start before its parent.
         while parts.count > count {
             count = parts.count
             for span in spans where parts.contains(span.parent) { parts.insert(span.context.span) }

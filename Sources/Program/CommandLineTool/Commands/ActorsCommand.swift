@@ -105,7 +105,8 @@ struct ActorCommand: ToolCommand {
             return try server.reply(.get, "\(path)?\(program)", as: AnyReply.self).text
         } catch {
             guard error.isMissing else { throw error }
-            // Try again with the key as JSON, since it may be a number, or list the actors of a keyed type.
+            // Retry with the key parsed as JSON, since it may be a number. If there is no key, list the actors of the
+            // type.
             let other =
                 self.key.map { "\(place)/\(URLText.encoded($0))?key=json" }
                 ?? "/v1/actors?type=\(URLText.encoded(self.type))"

@@ -130,7 +130,7 @@ struct CheckCommand: ToolCommand {
         return status
     }
 
-    /// Checks SQL statements against the files that they read, and shows the result.
+    /// Checks SQL statements against their input files and prints the result.
     private func check(queries source: SourceFile, console: Console) -> DiagnosticReport {
         var options = QueryOptions(mode: self.query.mode)
         options.parameters = self.values

@@ -98,7 +98,7 @@ struct RestoreDataCommand: ToolCommand {
         } catch {
             return sender.report(error, console)
         }
-        // The first and the last line aren't entries.
+        // The first and last lines are not entries.
         console.note("restored \(sender.count - 2) rows and items")
         return .done
     }

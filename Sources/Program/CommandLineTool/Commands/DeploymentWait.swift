@@ -11,7 +11,8 @@ struct DeploymentWait {
 
     private static let timeoutSeconds: Int64 = 30
 
-    /// How long the command waits for a deployed job to connect to an external system, which may still reject the job.
+    /// How long to wait for a deployed job to connect to external systems, since a connection error can still fail the
+    /// deployment.
     private static let outsideTimeout = Duration.seconds(2)
 
     /// The minimum and maximum polling interval.

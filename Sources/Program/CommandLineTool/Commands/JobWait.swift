@@ -12,7 +12,7 @@ struct JobWait {
 
     /// How long the node may be unreachable before the wait fails.
     ///
-    /// The job survives an outage: other nodes continue it, or the same node resumes it after recovering.
+    /// The job survives an outage: either another node takes it over, or the same node resumes it after recovering.
     private static let absenceLimit = Duration.seconds(120)
     private static let pauseMilliseconds: Int64 = 500
 

@@ -136,7 +136,7 @@ struct NodeCommand: ToolCommand {
 
     private static let slotsLimit = 4_096
 
-    /// Whether other nodes must present a certificate.
+    /// Whether other nodes must present a certificate to connect to this node.
     private var isSecured: Bool {
         let store = CredentialsStore(dataDirectory: self.data)
         // The node reports invalid credentials when it starts.

@@ -155,7 +155,7 @@ extension CommandStatus {
     fileprivate init(_ status: SQLShell.Status) {
         switch status {
         case .finished: self = .done
-        // The console reports why its output failed.
+        // The console itself reports output errors.
         case .failed, .outputFailed: self = .failed
         case .refused: self = .refused
         case .stopped(let code): self = .stopped(code: code)

@@ -98,7 +98,7 @@ struct WorkerCommand: ToolCommand {
                 var description = description
                 if let outputs { description.outputDirectory = outputs }
                 let connectors = ConnectorCatalog(defaults: ConnectorDefaults.values(description.parameters))
-                // A dataflow has a plan too, but only the job of a program has option values.
+                // A dataflow also has a plan, so use the option values to tell a program's job from a dataflow.
                 if !description.plan.isEmpty, description.optionValues.isEmpty {
                     let tables = MapTables(connectors, nodeDirectory: self.credentials)
                     return try WorkerQuery.prepare(description, tables, streams: QueryStreams())
@@ -127,7 +127,7 @@ extension WorkerCommand {
         _ security: NodeTLS?,
         _ console: Console
     ) -> CommandStatus {
-        // A worker's standard output is not read, so send what streams print to the node's log.
+        // Nothing reads a worker's standard output, so redirect anything that streams print to the node's log.
         ProcessRank.sendOutputToErrors()
         let session = ProgramSession(
             stateDirectory: state,

@@ -6,8 +6,8 @@ import Environment
 /// Each line is an object with `process` (any value that identifies a process), `type` (`invoke`, `ok`, `fail` or
 /// `info`), `f`, `key` (any value; omitted if there is only one key) and `value`. `fail` means that the operation
 /// definitely had no effect. `info`, or a missing second line, means that the outcome is unknown. The first recognised
-/// `f` determines the kind of history. Lines with any other `f`, such as those that a nemesis writes, are skipped and
-/// counted.
+/// `f` determines the kind of history. Lines with any other `f`, such as Jepsen's fault-injection events, are skipped
+/// and counted.
 struct HistoryFile: ~Copyable {
     /// The kind of object that a history describes.
     enum Form {
@@ -15,7 +15,7 @@ struct HistoryFile: ~Copyable {
         case transactions
         case queues
 
-        /// The end of a message stating that the field `f` names no operation of this kind of history.
+        /// The last part of the error message for an `f` field that is not a valid operation for this kind of history.
         var functions: String {
             switch self {
             case .registers: "is not \"read\", \"write\" or \"cas\""
@@ -98,10 +98,10 @@ struct WaitingProcesses {
     /// The JSON text that identifies each process.
     private(set) var names = ValueNumbers()
 
-    /// The number of the pending operation of each process.
+    /// The index of each process's pending operation.
     private var requests: [Int: Int] = [:]
 
-    /// Records an invocation and returns the number of the invoking process.
+    /// Records an invocation and returns the numeric ID of the invoking process.
     ///
     /// If the process already has a pending operation, the outcome of that operation remains unknown.
     mutating func ask(_ request: Int, _ line: HistoryLine) throws(HistoryFileError) -> Int {

@@ -38,7 +38,9 @@ enum QueryFile {
         ProgramParameters(names: QueryText(source).parameterNames, isComplete: true)
     }
 
-    /// Returns the connectors of SQL statements, which access maps through a node.
+    /// Returns the connectors available to SQL statements.
+    ///
+    /// Replicated maps are accessed through a cluster node.
     static func connectors(_ parameters: [String: String], server: String? = nil) -> MapTables {
         MapTables(ConnectorCatalog(defaults: ConnectorDefaults.values(parameters))) {
             RemoteCluster(try ServerAddress.parse(server.map { ["--server=\($0)"] } ?? []).client())
@@ -56,7 +58,7 @@ enum QueryFile {
 }
 
 extension QueryOptions {
-    /// Creates the default options of a command, which can run streams.
+    /// Creates the default command-line options, with streaming queries enabled.
     init(mode: QueryMode?) {
         self.init()
         (self.mode, self.streams) = (mode ?? .auto, QueryStreams())
@@ -72,7 +74,7 @@ extension QueryOptions {
 }
 
 extension DiagnosticReport {
-    /// Creates a report of the error or the warning that a check of SQL statements has found, if any.
+    /// Creates a report from the result of checking SQL statements, including any error or warning.
     init(_ findings: QueryFindings, in source: SourceFile) {
         self.init(
             source: QueryText(source).displayed,
@@ -96,7 +98,7 @@ struct QueryModeOption: ParsableArguments {
     )
     var mode: QueryMode?
 
-    /// Refuses the option for a file that is not SQL.
+    /// Throws if the option is used with a file that is not SQL.
     func validate(for paths: [String]) throws {
         guard self.mode != nil, let path = paths.first(where: { !QueryFile.isSQL($0) }) else { return }
         throw ValidationError("--mode applies only to .sql files, and not to '\(path)'")

@@ -14,7 +14,7 @@ struct QueueHistoryReader {
     /// The operations read so far, with nil in place of each failed operation.
     private var recorded: [QueueOperation?] = []
 
-    /// The line on which each value of each queue was first enqueued.
+    /// The line number at which each value was first enqueued, per queue.
     private var enqueues: [ListValue: Int] = [:]
 
     /// The operations in order of invocation.

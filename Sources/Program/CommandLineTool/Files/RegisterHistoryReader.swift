@@ -6,9 +6,9 @@ import Linearizability
 /// The value of a `read` or `write` is the value read or written, and that of a `cas` is `[expected, new]`. A key that
 /// was never written has the value null.
 struct RegisterHistoryReader {
-    /// The table that assigns a number to each value.
+    /// The table that assigns a numeric ID to each value.
     ///
-    /// Number 0 represents null.
+    /// ID 0 represents null.
     private(set) var values = ValueNumbers(["null"])
     private(set) var keys = ValueNumbers()
     private(set) var processes = WaitingProcesses()
@@ -94,7 +94,7 @@ struct RegisterHistoryReader {
 }
 
 extension HistoryOperation.Action {
-    /// The name of the action in the field `f` of a history.
+    /// The operation's name, as it appears in the `f` field of a history file.
     var name: String {
         switch self {
         case .read: "read"

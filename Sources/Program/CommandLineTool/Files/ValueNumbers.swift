@@ -1,14 +1,14 @@
 import Engine
 
-/// A table that numbers JSON values in order of first appearance.
+/// A table that assigns numeric IDs to JSON values in order of first appearance.
 ///
-/// Two values have the same number if and only if they have the same text.
+/// Two values have the same ID if and only if they have the same text.
 struct ValueNumbers {
     /// The JSON text of each value.
     private(set) var texts: [String]
     private var integers: [Int64: Int] = [:]
 
-    /// The numbers of non-integer values, keyed by JSON text.
+    /// The IDs of non-integer values, keyed by JSON text.
     ///
     /// The key of a string is a quote followed by its bytes.
     private var others: [[UInt8]: Int]
@@ -19,7 +19,7 @@ struct ValueNumbers {
         self.others = Dictionary(words.enumerated().map { (Array($0.element.utf8), $0.offset) }) { first, _ in first }
     }
 
-    /// Returns the number assigned to the given value, assigning the next free number if the value is new.
+    /// Returns the ID of the given value, assigning the next free ID if the value is new.
     mutating func number(of value: Value, _ line: HistoryLine) throws(HistoryFileError) -> Int {
         if value.has(.integer) {
             if let known = self.integers[value.integer] { return known }

@@ -85,7 +85,7 @@ struct ServerOptions: ParsableArguments {
 
     init() {}
 
-    /// Creates the options for a command that prints no responses.
+    /// Creates the options for a command that does not print the node's responses.
     init(_ address: ServerAddress) {
         self.address = address
         self.json = false

@@ -26,7 +26,7 @@ struct ProgressLine: Hashable, Sendable {
     /// Creates the line for a job whose current input rate is `bytesPerSecond`.
     init(_ snapshot: JobSnapshot, bytesPerSecond: Double) {
         self.name = snapshot.name
-        // A starting stream is shown as soon as it has to wait for something.
+        // Show a stream that is still starting if it is waiting for something.
         let isWaiting = snapshot.state == .created && snapshot.stream?.status.warning != nil
         let isShown = snapshot.state == .running || isWaiting
         self.view = isShown ? snapshot.stream.map { StreamView(snapshot, $0, bytesPerSecond: bytesPerSecond) } : nil

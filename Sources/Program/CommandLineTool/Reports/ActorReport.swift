@@ -84,7 +84,7 @@ enum ActorReport {
 
     // MARK: Why
 
-    /// Returns a diagnosis of a program's actors, and the actor type that has the most dead letters.
+    /// Diagnoses a program's actors, and also returns the actor type with the most dead letters.
     ///
     /// The diagnosis is empty if the program has no actors. `reply` is a response from `/v1/actors?program=…`.
     static func verdicts(of reply: String) -> (lines: [String], worstType: String?) {

@@ -7,7 +7,7 @@ struct HistoryReport {
     let verdict: LinearizabilityVerdict
     let operationCount: Int
 
-    /// The JSON text of the keys, values and processes, indexed by the numbers that the operations use.
+    /// The JSON text of the keys, values and processes, indexed by their numeric IDs.
     let keys: [String]
     let values: [String]
     let processes: [String]

@@ -48,7 +48,7 @@ struct JobReport: Sendable {
     private var output: String {
         let summary = self.summary
         let records = Self.counted(summary.outputRecords, "record")
-        // The rows of a query that are printed have no sink.
+        // A query that prints its rows has no sink.
         guard !summary.output.isEmpty else { return records }
         return "\(summary.output): \(records), \(Quantity.bytes(summary.outputBytes))"
     }

@@ -7,7 +7,7 @@ struct QueueReport {
     let anomalies: [QueueAnomaly]
     let operationCount: Int
 
-    /// The JSON text of the keys, processes and values, indexed by the numbers that the operations use.
+    /// The JSON text of the keys, processes and values, indexed by their numeric IDs.
     let keys: [String]
     let processes: [String]
     let values: ValueCodes

@@ -1,7 +1,7 @@
 import CoreTypes
 import JobsCore
 
-/// A table with a row for each stage of a batch graph, which names the stages whose output it reads.
+/// A table that lists each stage of a batch job and its input stages.
 struct StageTable {
     private let stages: [OperatorStatus]
 

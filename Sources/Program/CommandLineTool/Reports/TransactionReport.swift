@@ -13,7 +13,7 @@ struct TransactionReport {
     let history: TransactionHistory
     let anomalies: [TransactionAnomaly]
 
-    /// The JSON text of the keys, processes and values, indexed by the numbers that the history uses.
+    /// The JSON text of the keys, processes and values, indexed by their numeric IDs.
     let keys: [String]
     let processes: [String]
     let values: ValueCodes

@@ -80,8 +80,7 @@ struct ActorSurvey: Sendable {
         !self.outlines(in: store).values.joined().allSatisfy(\.isDurable)
     }
 
-    /// Returns the programs that define actors or have stored actor states, and the subset that has actors of the given
-    /// type.
+    /// Returns all programs that define actors or have stored actor state, and which of them use the given actor type.
     ///
     /// Mailboxes are ignored, because any client can create a mailbox under a misspelt program name.
     static func programs(with type: String?, in store: DataStore) -> ActorPrograms {

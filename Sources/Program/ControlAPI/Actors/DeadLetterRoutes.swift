@@ -102,8 +102,8 @@ extension DataAccess {
 
     /// Returns the program that a request refers to.
     ///
-    /// This is the program to which the token is limited, the program named in the query or, failing that, the only
-    /// program with actors of the given type.
+    /// It is taken from the token's scope or from the query string. Failing that, it is the only program with actors of
+    /// the given type.
     func program(of request: Request, _ context: ControlContext, type: String?) async throws -> String {
         if let name = context.program(namedIn: request) { return name }
         var programs: ActorPrograms
@@ -113,7 +113,8 @@ extension DataAccess {
             if programs.matching.count != 1 {
                 let current = try await self.copy()
                 programs = ActorSurvey.programs(with: type, in: current)
-                // Queued messages may select the program for a read, but never the destination of another message.
+                // For reads, the program may be inferred from queued messages. This is never done when sending a
+                // message.
                 if let type, programs.matching.isEmpty, request.method != .post {
                     programs.matching = ActorSurvey.programs(withMessagesFor: type, in: current)
                 }

@@ -13,7 +13,7 @@ import Synchronization
 final class KnownActorTypes: Sendable {
     /// A cache of actor types by program name.
     ///
-    /// Decoding a program's row takes time proportional to its source text.
+    /// It avoids decoding the stored program, which takes time proportional to its source size.
     private let outlines = Mutex<[String: (version: UInt64, all: [ActorOutline])]>([:])
 
     private static let programsLimit = 1_024
@@ -23,7 +23,7 @@ final class KnownActorTypes: Sendable {
     /// Messages for a program that has not been submitted yet are accepted and queued.
     func check(_ address: ActorAddress, in data: DataAccess) async throws {
         guard let key = ActorProgram.key(of: address.program) else { return }
-        // This node's replica may be stale, so a rejection is confirmed against the log.
+        // This node's replica may be stale, so check the replicated log before rejecting the request.
         if let row = await data.known?[key], self.objection(to: address, row) == nil { return }
         if let row = try await data.row(key), let problem = self.objection(to: address, row) { throw problem }
     }

@@ -72,7 +72,7 @@ enum MessageJSON {
         }
     }
 
-    /// Returns a request without its last argument, the reply address.
+    /// Returns a request message without its last argument, which is the reply address.
     private static func withoutReplyAddress(_ message: Value, in arena: inout Arena) -> Value {
         guard message.has(.list), message.count > 1 else { return message }
         let last = message.elements[message.count - 1]

@@ -20,7 +20,8 @@ struct DataAccess: Sendable {
     /// The maximum number of attempts for a transaction that conflicts with others.
     static let attemptLimit = 100
 
-    /// The maximum number of polls while waiting for the local replica to catch up with all acknowledged writes.
+    /// The maximum number of times to poll while waiting for the local replica to catch up with all acknowledged
+    /// writes.
     private static let copyPollLimit = 100
 
     /// The maximum number of attempts to fetch the latest version.
@@ -118,7 +119,7 @@ struct DataAccess: Sendable {
         throw Problem(.serviceUnavailable, reason)
     }
 
-    /// Commits an empty transaction to find the version that a replica must have reached.
+    /// Returns the store's latest version, which is obtained by committing an empty transaction.
     private func newestVersion() async throws -> UInt64 {
         var attempt = 1
         while true {
@@ -134,7 +135,7 @@ struct DataAccess: Sendable {
         }
     }
 
-    /// A redirect to a voting node, because only voters have a replica of the store.
+    /// The redirect to send if this node has no replica of the store, which points to a voting node.
     ///
     /// It is nil if this node is itself a voter and will therefore have a replica soon.
     private var missingCopy: Problem? {

@@ -13,7 +13,7 @@ import NIOPosix
 ///
 /// | Request | Effect |
 /// | --- | --- |
-/// | `GET /v1/data` | lists the spaces, such as `map:users` and `actor:shop.fl`, with their sizes |
+/// | `GET /v1/data` | lists the key spaces, such as `map:users` and `actor:shop.fl`, with their sizes |
 /// | `DELETE /v1/data/SPACE` | removes all data in a space |
 /// | `GET /v1/snapshot` | returns a consistent snapshot as JSON lines; `space=map:users` limits it to that space |
 /// | `POST /v1/snapshot` | restores a batch of such lines atomically |
@@ -52,7 +52,7 @@ struct DataRoutes {
         guard bytes > 0 else {
             throw Problem(.notFound, "cannot remove '\(space)': there is no such space; 'weir data' lists them")
         }
-        // Remove a large space in several steps, so that it does not block other clients.
+        // Remove a large key space in several steps, so that it does not block other clients.
         let stepCount = min(DataKey.bucketCount, 1 + bytes / Self.removedBytes)
         let width = (DataKey.bucketCount + stepCount - 1) / stepCount
         for start in stride(from: 0, to: DataKey.bucketCount, by: width) {

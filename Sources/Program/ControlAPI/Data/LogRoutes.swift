@@ -23,7 +23,7 @@ struct LogRoutes {
 
     func add(to router: Router<ControlContext>) {
         router.post("/v1/log/transactions") { request, _ in
-            // Accept only transactions, because only the leader may advance the store clock.
+            // Accept only transactions, not other commands, because only the leader may advance the store clock.
             guard
                 case .transact(let transaction)? = DataCommand(
                     try await request.wholeBody(upTo: Self.transactionBytesLimit)

@@ -24,7 +24,7 @@ struct MapRoutes {
     /// The path prefix of all map requests.
     static let path = "/v1/maps/"
 
-    /// The phrase by which error messages refer to the request body.
+    /// The name used for the request body in error messages.
     static let noun = "the value"
 
     func add(to router: Router<ControlContext>) {
@@ -63,7 +63,8 @@ struct MapRoutes {
         defer { ticket.map { self.data.watch.end($0) } }
         let presence = ticket == nil ? nil : await context.presence()
         let end = ContinuousClock.now + .milliseconds(wait ?? 0)
-        // A client that has seen a value waits for its removal too. Any other client waits for the key to appear.
+        // If the client has already seen a value, removal of the key also ends the wait. Otherwise, wait for the key to
+        // appear.
         var knowsValue = preconditions.namesKnownVersion
         while true {
             let row = try await self.data.row(key)

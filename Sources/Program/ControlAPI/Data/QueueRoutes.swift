@@ -9,11 +9,11 @@ import WireFormat
 /// | --- | --- |
 /// | `POST /v1/queues/NAME` | appends the body as an item, now or after `delay=10s` |
 /// | `POST /v1/queues/NAME/take?wait=20s` | removes and returns the first item, or returns 204 if there is none |
-/// | `POST /v1/queues/NAME/lease?for=30s` | returns the first item, which is redelivered unless it is finished in time |
-/// | `DELETE /v1/queues/NAME/ITEM` | finishes a leased item |
+/// | `POST /v1/queues/NAME/lease?for=30s` | returns the first item, which is redelivered unless it is acknowledged in time |
+/// | `DELETE /v1/queues/NAME/ITEM` | acknowledges a leased item |
 /// | `GET /v1/queues/NAME` | returns the item counts and a page of items, without removing them |
 ///
-/// An item that is leased `attempts=5` times without being finished is moved to `GET /v1/queues/NAME/failures`.
+/// An item that is leased `attempts=5` times without being acknowledged is moved to `GET /v1/queues/NAME/failures`.
 struct QueueRoutes {
     let data: DataAccess
 
@@ -133,7 +133,7 @@ struct QueueRoutes {
         defer { self.data.watch.end(ticket) }
         let end = ContinuousClock.now + .milliseconds(wait)
         let presence = await context.presence()
-        // An item taken for a client that has disconnected would be lost.
+        // An item dequeued for a disconnected client would be lost.
         while !presence.isGone {
             if let item = try await take() { return MapRoutes.response(item) }
             repeat {

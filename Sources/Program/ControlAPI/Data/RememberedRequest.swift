@@ -18,7 +18,7 @@ struct RememberedRequest: Sendable {
     /// A retry is recognised only during this period.
     static let milliseconds: Int64 = 600_000
 
-    /// The key of the row that holds the fingerprint followed by the response.
+    /// The key of the row that stores the request's fingerprint and its response.
     private let key: DataKey
     private let fingerprint: [UInt8]
 
@@ -52,16 +52,16 @@ struct RememberedRequest: Sendable {
         self.writesLegacyRow = await data.node.version(of: .raftKV) < KeyValueCommand.fingerprintVersion
     }
 
-    /// The keys of the rows that exist if the request was executed before.
+    /// The row keys to check in order to detect an earlier execution of this request.
     var keys: [DataKey] { [self.key, self.legacyKey] }
 
-    /// The reply number that earlier releases use when this request is sent to an actor.
+    /// The ID with which earlier releases match an actor's reply to this request.
     var legacyNumber: Int64 { self.legacyKey.key.prefix(8).reduce(0) { $0 << 8 | Int64($1) } & .max }
 
-    /// The reply number to use when this request is sent to an actor, or nil if any number is acceptable.
+    /// The ID with which to match an actor's reply to this request, or nil if any ID is acceptable.
     var replyNumber: Int64? { self.writesLegacyRow ? self.legacyNumber : nil }
 
-    /// Returns the rows that record the request.
+    /// Returns the idempotency rows to store for this request.
     func rows(reply: String) -> [(key: DataKey, value: [UInt8])] {
         [(self.key, self.fingerprint + reply.utf8)]
             + (self.writesLegacyRow ? [(self.legacyKey, Array(reply.utf8))] : [])
@@ -104,7 +104,7 @@ extension DataAccess {
         case done(version: UInt64, items: [QueueItem?], reply: String)
         /// Another transaction changed a row that was read.
         case conflict
-        /// The queue item that this operation refers to does not exist.
+        /// The queue item for the operation at this index does not exist.
         case missing(operation: Int)
     }
 

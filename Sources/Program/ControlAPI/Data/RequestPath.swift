@@ -68,7 +68,7 @@ struct RequestPath {
         try self.span("wait", of: request).map { min($0, self.waitLimit) }
     }
 
-    /// Returns the key after which a page starts, taken from the `next` cursor of the previous page.
+    /// Returns the key after which to resume listing, decoded from the previous page's `next` cursor.
     static func after(of request: Request) throws(Problem) -> DataKey? {
         guard let text = request.uri.queryParameters.get("after") else { return nil }
         guard let key = self.key(fromCursor: text) else {

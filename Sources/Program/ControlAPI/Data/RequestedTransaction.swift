@@ -5,9 +5,8 @@ import WireFormat
 
 /// A list of operations that a client wants to commit atomically.
 ///
-/// ## Order of calls
-/// Call ``carryOut(in:)`` with a `Course` that contains the rows of ``reads``. If those rows change before the commit,
-/// call it again with the newer rows.
+/// ## Order of calls Call ``carryOut(in:)`` with a `Course` (the execution state) that holds the rows listed in
+/// ``reads``. If those rows change before the commit, call it again with the newer rows.
 struct RequestedTransaction: Sendable {
     enum Action: Hashable, Sendable {
         case get
@@ -60,8 +59,7 @@ struct RequestedTransaction: Sendable {
         case item(Int)
     }
 
-    /// The accumulated effects of a sequence of client transactions that are committed together as one store
-    /// transaction.
+    /// The execution state of a batch of client transactions, which are committed together as one store transaction.
     struct Course: Sendable {
         /// The rows that have been read or written so far, with all changes applied.
         fileprivate var entries: [DataKey: Entry?]

@@ -61,7 +61,7 @@ struct SnapshotLines: Sendable {
             }
             switch self.place {
             case .start:
-                // A restore always skips the versions below the margin.
+                // Omit versions below the restore margin, because a restore always advances past them.
                 let version = self.store.changes.newest
                 let head = JSONValue([
                     "spaces": .array(self.spaces.map { .string($0) }),
@@ -72,8 +72,8 @@ struct SnapshotLines: Sendable {
             case .bucket(let kind, let number) where number < DataKey.bucketCount:
                 self.entries = self.store.entries(kind, inBucket: number, of: self.isWanted.contains)[...]
                 self.place = .bucket(kind, number + 1)
-            // Rows come first, because an actor that got a message before its state would restart from its initial
-            // state.
+            // Write rows before queue items. An actor that received a message before its state was restored would
+            // restart from its initial state.
             case .bucket(.row, _): self.place = .bucket(.item, 0)
             case .bucket(.item, _):
                 text += "{\"end\":\(self.count)}\n"
@@ -128,7 +128,7 @@ struct SnapshotLines: Sendable {
     }
 
     private struct Line {
-        /// The kind and space of the entry, or nil for the first and the last line.
+        /// The entry's kind and key space, or nil for the header and the end marker.
         var place: (kind: DataStore.Entry.Kind, space: String)?
         var key: Data?
         var value: Data?

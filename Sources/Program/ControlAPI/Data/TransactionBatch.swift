@@ -17,7 +17,7 @@ struct TransactionBatch: Sendable {
         var reads: [DataKey] { self.requested.reads + (self.remembered?.keys ?? []) }
     }
 
-    /// The response for a client.
+    /// The response to one client's transaction.
     struct Reply: Sendable {
         let text: String
 

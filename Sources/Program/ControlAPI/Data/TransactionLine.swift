@@ -151,12 +151,12 @@ final class TransactionLine: Sendable {
             if !transaction.operations.isEmpty {
                 outcome = try await self.data.commit(transaction)
             } else if priority != nil {
-                // This releases the reservation of an earlier attempt.
+                // Release the reservation made by an earlier attempt.
                 transaction.reads = []
                 _ = try? await self.data.commit(transaction)
             }
         } catch {
-            // The outcome is equally unknown for the other members.
+            // The outcome of the other transactions in the batch is unknown too.
             for other in others { other.continuation.resume(returning: .done(.failure(error))) }
             return .told(.failure(error))
         }

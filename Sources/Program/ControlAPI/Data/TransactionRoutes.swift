@@ -69,7 +69,7 @@ struct TransactionRoutes {
 }
 
 extension Problem {
-    /// The error for a transaction that acknowledges a queue item whose lease the client no longer holds.
+    /// The error returned if a client acknowledges a queue item after losing its lease.
     static var missingItem: Problem {
         Problem(
             .preconditionFailed,

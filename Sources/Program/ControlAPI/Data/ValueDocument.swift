@@ -21,7 +21,7 @@ enum ValueDocument {
         _ body: (Value, inout Arena) throws -> Result
     ) throws -> Result {
         var arena = Arena(limitBytes: self.memoryBytes + self.memoryFactor * json.count, firstBytes: 512)
-        // An empty array has no address.
+        // An empty array has no base address, so parse a space instead.
         let text = json.isEmpty ? [UInt8(ascii: " ")] : json
         return try unsafe text.withUnsafeBufferPointer { buffer in
             guard let start = buffer.baseAddress else { throw Problem.otherVersions }

@@ -31,7 +31,7 @@ extension JobRoutes {
         }
     }
 
-    /// Checks that no input of a SQL job is accessible to only some of the nodes.
+    /// Checks that a SQL job does not read inputs that only some of the nodes can access.
     func checkSharesInput(of review: ProgramReview) async throws {
         let nodes = await self.node.workerNodes.map(\.id)
         guard let objection = await FileSurvey(self.node).locality(of: review, among: nodes).objectionToQuery else {
@@ -46,7 +46,7 @@ extension SubmissionDocument {
         "select", "with", "from", "values", "create", "insert", "copy", "describe", "explain", "set",
     ]
 
-    /// The given name, or else a default whose extension matches the language of the source.
+    /// The program name from the request, or a default name whose extension matches the source language.
     var programName: String {
         if let name { return name }
         let text = self.source.drop(while: \.isWhitespace)

@@ -5,7 +5,7 @@ import HTTPTypes
 internal import JobManagement
 import JobsCore
 
-/// A description of how a submission relates to existing jobs of the same program, such as the job that it replaces.
+/// A submission's relationship to existing jobs of the same program, such as which job it replaces.
 struct JobDeployment {
     /// The ID of the newest job at the time of the check.
     ///
@@ -19,7 +19,7 @@ struct JobDeployment {
 }
 
 extension JobRoutes {
-    /// The maximum number of active jobs with the same name that are compiled to determine what they define.
+    /// The maximum number of active jobs with the same name that are compiled to look for conflicting definitions.
     ///
     /// The oldest jobs are examined first.
     private static let namesakesLimit = 64
@@ -75,7 +75,7 @@ extension JobRoutes {
 
     /// Throws if a program cannot resume from the checkpoints of a job that has ended.
     ///
-    /// - Returns: A warning if the program lacks one of the job's streams, which is allowed.
+    /// - Returns: A warning if the program no longer defines one of the job's streams, which is allowed.
     private func checkCanResume(_ old: JobCatalog.Job?, with program: JobSubmission) async throws -> [String] {
         guard let old, old.state.isTerminal, !old.checkpoints.isEmpty,
             let objection = try await self.reviews.objection(toReplacing: try await self.job(old.id), with: program)
@@ -87,7 +87,7 @@ extension JobRoutes {
 
     /// Checks a submission that does not use `--replace`.
     ///
-    /// It may start a second instance of a running stream, but not of running actors.
+    /// Such a submission may duplicate a running stream, but not running actors.
     private func addition(
         of program: JobSubmission,
         _ review: ProgramReview,

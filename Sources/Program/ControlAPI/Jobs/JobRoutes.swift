@@ -337,7 +337,7 @@ struct JobRoutes {
 
     /// Returns the ID of the job to resume from, after checking that its streams have stopped and left a checkpoint.
     ///
-    /// `key` is the idempotency key of the request to resume.
+    /// `key` is the idempotency key of the current request.
     func predecessor(_ text: String, of key: IdempotencyKey?) async throws -> UInt64 {
         let job = try await self.job(try Self.id(text), waiting: 0)
         guard job.state.isTerminal else {
@@ -351,7 +351,7 @@ struct JobRoutes {
             throw Problem(.conflict, "cannot resume from \(text): it left no checkpoint")
         }
         let successor = try await self.jobs.all().first { $0.program.predecessor == job.id && !$0.state.isTerminal }
-        // A successor that an earlier attempt of the same request created is not a conflict.
+        // It is not a conflict if the successor job was created by an earlier attempt of this request.
         if let successor, key == nil || successor.program.key != key {
             throw Problem(
                 .conflict,

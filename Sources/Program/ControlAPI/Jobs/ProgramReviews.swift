@@ -51,8 +51,9 @@ final class ProgramReviews: Sendable {
         }
     }
 
-    /// Returns the reason why a program cannot resume from a job's checkpoints, or nil if no reason is found without
-    /// running the program.
+    /// Checks, without running the program, whether it can resume from a job's checkpoints.
+    ///
+    /// Returns the incompatibility, or nil if none is found.
     func objection(toReplacing job: JobCatalog.Job, with program: JobSubmission) async throws -> String? {
         let runtime = self.runtime
         return try await self.onThread {

@@ -175,7 +175,8 @@ struct KeyValueRoutes {
         let expected = exchange.expected.map { Array($0.utf8) }
         var condition = expected.map { KeyValueCommand.Condition.hasValue($0) } ?? .isAbsent
         if preconditions.condition != KeyValueCommand.Condition.none {
-            // A version determines its value, so once both match, the command needs to check only the version.
+            // Each version has only one value, so after the value has been compared, the command needs to check only
+            // the version.
             let item = try await self.itemIfAny(at: place)
             condition = item?.value == expected ? preconditions.condition(for: item) : .neverHolds
         }

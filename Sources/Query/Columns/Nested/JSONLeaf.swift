@@ -3,7 +3,8 @@ package enum JSONLeaf {
     /// The number of digits that a double always preserves.
     private static let exactDigitLimit = 15
 
-    /// Returns the part of a value to parse as `type`, or nil if the value is of another kind or would be rounded.
+    /// Returns the text of a JSON value for parsing as `type`, or nil if the JSON type does not match or precision
+    /// would be lost.
     ///
     /// A string keeps its quotes. The type's parser may still reject the result.
     package static func exact(_ value: Bytes, as type: SQLType) -> Bytes? {
@@ -20,7 +21,7 @@ package enum JSONLeaf {
         }
     }
 
-    /// Whether a sampled number or string suggests that its column has the given type.
+    /// Returns whether a sampled JSON number or string is consistent with inferring the given column type.
     static func suggests(_ value: Bytes, _ type: SQLType) -> Bool {
         guard let exact = self.exact(value, as: type) else { return false }
         let powers = PowersOfTen.words.cells(UInt64.self)

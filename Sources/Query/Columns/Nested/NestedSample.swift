@@ -22,14 +22,14 @@ package struct NestedSample {
         case mixed
     }
 
-    /// The properties that all values at one path share.
+    /// The type information collected for one JSON path.
     private struct Node {
         var kind = Kind.none
 
         /// The types that can represent every value without loss, in order of preference.
         var candidates: [SQLType] = []
 
-        /// The nodes of the members of an object, or of the elements of an array.
+        /// The indexes of the child nodes, which describe an object's members or an array's elements.
         var children: [Int] = []
         var positions: [[UInt8]: Int] = [:]
         var name: [UInt8] = []
@@ -98,7 +98,9 @@ package struct NestedSample {
         }
     }
 
-    /// Returns the node of a member, which is usually at the same position in every object.
+    /// Returns the node for an object member.
+    ///
+    /// `position` is tried first, because objects usually list their members in the same order.
     private mutating func member(_ key: Bytes, of node: Int, expectedAt position: Int) -> Int? {
         self.scratch.count = 0
         self.scratch.append(unescaping: key)

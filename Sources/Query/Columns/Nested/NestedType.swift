@@ -1,11 +1,11 @@
 /// The known structure of the values in a JSON column.
 package struct NestedType: Hashable, Sendable, CustomStringConvertible {
     package indirect enum Shape: Hashable, Sendable {
-        /// A value of one type, which is JSON if nothing is known about it.
+        /// A value of a single SQL type, or of type JSON if its type is unknown.
         case leaf(SQLType)
         case structure([Member])
         case list(NestedType)
-        /// An object with any keys, whose values have one type.
+        /// An object with arbitrary keys, whose values all have the same type.
         case map(NestedType)
     }
 
@@ -20,14 +20,18 @@ package struct NestedType: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// The maximum nesting depth of a type, below which values are treated as plain JSON.
+    /// The maximum nesting depth of a type.
+    ///
+    /// More deeply nested values are treated as plain JSON.
     package static let depthLimit = 32
 
     package static let unknown = NestedType(.leaf(.json), isInferred: true)
 
     package var shape: Shape
 
-    /// Whether the type was inferred rather than taken from a schema, so that values may differ or have other members.
+    /// Whether the type was inferred rather than declared by a schema.
+    ///
+    /// If so, values may not match it or may have additional members.
     package var isInferred: Bool
 
     package init(_ shape: Shape, isInferred: Bool) {
@@ -35,7 +39,7 @@ package struct NestedType: Hashable, Sendable, CustomStringConvertible {
         self.isInferred = isInferred
     }
 
-    /// The type of a column that holds such values.
+    /// The SQL type of a column that holds values of this type.
     package var type: SQLType { if case .leaf(let type) = self.shape { type } else { .json } }
 
     package var isContainer: Bool { if case .leaf = self.shape { false } else { true } }

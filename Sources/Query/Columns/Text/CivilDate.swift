@@ -16,7 +16,7 @@ package struct CivilDate: Hashable, Sendable {
         self.day = day
     }
 
-    /// Creates the date that is a number of days after 1970-01-01.
+    /// Creates a date from the number of days since 1970-01-01.
     ///
     /// Source: Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms".
     @inlinable package init(days: Int64) {
@@ -35,7 +35,7 @@ package struct CivilDate: Hashable, Sendable {
         self.year = fromMarch < 10 ? year : year &+ 1
     }
 
-    /// The number of years that are added so that every division is unsigned.
+    /// The offset added to years so that the date arithmetic can use unsigned division.
     @inlinable static var shiftYears: Int64 { 40_000_000 }
     @inlinable static var shiftDays: Int64 { 719_468 + 100_000 * 146_097 }
 
@@ -65,7 +65,7 @@ package struct CivilDate: Hashable, Sendable {
         return time < 0 ? (days &- 1, time &+ Interval.dayMicroseconds) : (days, time)
     }
 
-    /// Returns the timestamp of a day and a time, or nil if it is out of range.
+    /// Combines a day number and a time of day into a timestamp, or returns nil if the result is out of range.
     @inlinable package static func timestamp(days: Int64, time: Int64) -> Int64? {
         let midnight = days.multipliedReportingOverflow(by: Interval.dayMicroseconds)
         let sum = midnight.partialValue.addingReportingOverflow(time)

@@ -2,7 +2,7 @@ extension TextCursor {
     /// The maximum nesting depth of JSON, beyond which a document is treated as invalid.
     package static let jsonDepthLimit = 256
 
-    /// Whether the text is one JSON value.
+    /// Returns whether the text is exactly one valid JSON value.
     package static func isJSON(_ text: Bytes) -> Bool {
         var cursor = TextCursor(text)
         guard cursor.takeJSONValue() != nil else { return false }
@@ -103,7 +103,7 @@ extension TextCursor {
 }
 
 extension TextWriter {
-    /// Appends the contents of a valid JSON string, which is given with its quotes.
+    /// Unescapes a valid, quoted JSON string and appends its contents.
     ///
     /// An unpaired surrogate becomes the replacement character.
     package mutating func append(unescaping string: Bytes) {

@@ -2,7 +2,7 @@
 ///
 /// Each parser has a fast path for plain notation, which handles eight digits at a time.
 enum NumberParser {
-    /// Returns the value and the count of the leading digits in a 64-bit word, reading at most `limit` digits.
+    /// Parses up to `limit` leading ASCII digits from a 64-bit word, and returns their value and count.
     @inline(__always) static func digits(_ word: UInt64, limit: Int) -> (value: UInt64, count: Int) {
         let values = word ^ 0x3030_3030_3030_3030
         // A carry can only come from a non-digit byte, so it cannot hide the first non-digit.
@@ -12,7 +12,7 @@ enum NumberParser {
         return (self.value(ofDigits: (values &<< half) &<< half), count)
     }
 
-    /// Returns the number whose eight digits are the bytes of a word.
+    /// Converts eight digits, stored one per byte of a word, to a number.
     ///
     /// The lowest byte is the most significant digit.
     @inline(__always) private static func value(ofDigits word: UInt64) -> UInt64 {
@@ -21,7 +21,7 @@ enum NumberParser {
         return (quads &* 42_949_672_960_001) &>> 32
     }
 
-    /// Parses an unsigned number of 1 to 8 bytes as one word, from which the decimal point is removed.
+    /// Parses an unsigned number of 1 to 8 characters using a single word load, skipping any decimal point.
     @inline(__always) private static func short(_ text: Bytes) -> Plain? {
         let values = (text.word(at: 0) ^ 0x3030_3030_3030_3030) &<< (64 &- 8 &* text.count)
         let others = ((values &+ 0x7676_7676_7676_7676) | values) & 0x8080_8080_8080_8080
@@ -102,7 +102,9 @@ enum NumberParser {
         return Int64(exactly: isNegative ? -Int128(value) : Int128(value))
     }
 
-    /// Returns the unscaled value if the text is plain, needs no rounding, and has at most 18 digits when scaled.
+    /// Parses a decimal on the fast path and returns its unscaled value.
+    ///
+    /// Returns nil if the text is not in plain notation, needs rounding, or has more than 18 digits after scaling.
     @inline(__always) static func plainDecimal(
         _ text: Bytes,
         wholeLimit: Int,
@@ -116,14 +118,16 @@ enum NumberParser {
         return Int64(truncatingIfNeeded: plain.isNegative ? 0 &- value : value)
     }
 
-    /// A number in any notation, whose digits are those of `whole` followed by those of `fraction`.
+    /// A parsed number in any notation, with its digits split into `whole` and `fraction`.
     private struct General {
         let isNegative: Bool
         let whole: Bytes
         let fraction: Bytes
         var exponent = 0
 
-        /// The absolute value at which an exponent is clamped, which exceeds the length of any text.
+        /// The magnitude to which exponents are clamped.
+        ///
+        /// It exceeds the maximum text length.
         static let exponentLimit = 1 << 40
 
         var count: Int { self.whole.count &+ self.fraction.count }

@@ -1,14 +1,14 @@
-/// The powers of ten that scale decimals.
+/// Powers of ten for scaling decimals.
 package enum PowersOfTen {
-    /// Returns 10 to the power of an exponent from 0 to 38.
+    /// Returns 10 to the given power, which must be from 0 to 38.
     package static func wide(_ exponent: Int) -> Int128 { self.table[exponent] }
 
-    /// Returns 10 to the power of an exponent from 0 to 18.
+    /// Returns 10 to the given power, which must be from 0 to 18.
     package static func narrow(_ exponent: Int) -> Int64 { Int64(self.table[exponent]) }
 
     private static let table: [Int128] = (0..<38).reduce(into: [1]) { table, index in table.append(table[index] * 10) }
 
-    /// The powers from 0 to 19 as `UInt64`, for loops over rows.
+    /// A lookup table of 10^0 to 10^19 as `UInt64`, for per-row loops.
     static let words: Buffer = {
         let buffer = Buffer(byteCount: 20 * 8)
         for exponent in 0..<20 { buffer.cells(UInt64.self)[exponent] = UInt64(Self.table[exponent]) }
@@ -22,7 +22,7 @@ package enum PowersOfTen {
         guard exponent >= -19, exponent <= 19 else { return nil }
         let power = powers[exponent < 0 ? 0 &- exponent : exponent]
         guard mantissa > 1 << 53 else {
-            // Both operands are exact, so the one rounding is correct (Clinger 1990).
+            // Both operands are exact, so the result is correctly rounded (Clinger 1990).
             let value = Double(Int64(truncatingIfNeeded: mantissa))
             return exponent < 0 ? value / Double(power) : value * Double(power)
         }
@@ -45,7 +45,7 @@ package enum PowersOfTen {
 
     private static func powerOfTwo(_ exponent: Int) -> Double { Double(bitPattern: UInt64(1_023 + exponent) << 52) }
 
-    /// Writes the double that is nearest to each value of a column of 128-bit decimals.
+    /// Converts a column of 128-bit decimals to the nearest doubles.
     package static func convert(_ decimals: Column, scale: Int, to doubles: Cells<Double>) {
         let (values, powers) = (decimals.int128s, self.words.cells(UInt64.self))
         for row in 0..<decimals.count {

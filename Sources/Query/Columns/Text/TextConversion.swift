@@ -1,4 +1,4 @@
-/// Conversions between columns of text and columns of any type, which casts and text file formats share.
+/// Column conversions to and from text, shared by casts and text file formats.
 package enum TextConversion {
     /// Parses each text value as the given type.
     ///
@@ -38,9 +38,9 @@ package enum TextConversion {
         return QueryError("invalid-cast", "cannot convert \(text.quoted) to \(type): \(reason)")
     }
 
-    /// Returns each value as text.
+    /// Formats each value as text.
     ///
-    /// No result is more than about twice as long as the longest value.
+    /// No output string is more than about twice as long as the longest input value.
     package static func format(_ column: Column, _ type: SQLType) -> Column {
         type == .text || type == .json ? column : self.write(column, type, isJSON: false, limit: Int(UInt32.max)).texts
     }
@@ -78,7 +78,7 @@ package enum TextConversion {
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    /// Returns the formatted values, and the first row whose text was truncated at the limit.
+    /// Formats the values, and also returns the first row, if any, whose text was truncated to the length limit.
     private static func write(
         _ column: Column,
         _ type: SQLType,
@@ -195,7 +195,9 @@ private struct ColumnParser {
         }
     }
 
-    /// Parses every row, including the empty text of a NULL, so that the loop tests for NULL only after a failure.
+    /// Parses every row.
+    ///
+    /// NULL rows are parsed as empty text, so the loop needs to check for NULL only when parsing fails.
     @inline(__always) private mutating func fill<Value: BitwiseCopyable>(zero: Value, _ parse: (Bytes) -> Value?) {
         let (texts, values) = (self.text.texts, self.result.values.cells(Value.self))
         for row in 0..<self.text.count {
@@ -221,7 +223,7 @@ private struct ColumnParser {
         return self.isLenient
     }
 
-    /// Parses PostgreSQL's hexadecimal and escape forms of bytes, and DuckDB's `\xAB` for one byte.
+    /// Parses a binary literal in PostgreSQL's hex or escape format, or with DuckDB's `\xAB` byte escapes.
     private static func binary(_ text: Bytes, _ arena: inout TextArena) -> TextView? {
         let space = arena.reserve(text.count)
         var (cursor, count) = (TextCursor(text), 0)

@@ -1,4 +1,4 @@
-/// A position in text, from which tokens are read.
+/// A cursor for reading tokens from text.
 @usableFromInline
 package struct TextCursor {
     @usableFromInline package let bytes: Bytes
@@ -30,7 +30,7 @@ package struct TextCursor {
         while Self.isSpace(self.next) { self.offset &+= 1 }
     }
 
-    /// Consumes an ASCII character if it is next.
+    /// Consumes the next character if it is the given ASCII character.
     @inlinable package mutating func take(_ character: Unicode.Scalar) -> Bool {
         guard UInt32(self.next) == character.value else { return false }
         self.offset &+= 1
@@ -98,7 +98,9 @@ package struct TextCursor {
 }
 
 extension Bytes {
-    /// Creates a view of a literal, which is not followed by padding.
+    /// Creates a view of a string literal.
+    ///
+    /// Unlike a buffer, the literal has no trailing padding.
     @inlinable package init(_ literal: StaticString) {
         unsafe self.init(literal.utf8Start, count: literal.utf8CodeUnitCount)
     }

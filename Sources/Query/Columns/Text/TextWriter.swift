@@ -1,6 +1,6 @@
-/// A reusable buffer in which one text value is assembled.
+/// A reusable buffer for building one text value.
 ///
-/// Bytes beyond the length limit are dropped, which ``isTooLong`` reports.
+/// Bytes beyond the length limit are dropped, and ``isTooLong`` becomes true.
 @safe @usableFromInline
 package struct TextWriter {
     @usableFromInline var buffer = Buffer(byteCount: 128)
@@ -61,7 +61,9 @@ package struct TextWriter {
         UTF8.encode(scalar) { self.append(byte: $0) }
     }
 
-    /// Appends at least `width` digits, where `width` is at most 64.
+    /// Appends a number, padded with zeros to at least `width` digits.
+    ///
+    /// `width` must be at most 64.
     package mutating func append(digits value: UInt64, width: Int = 1) {
         var length = 1
         var bound: UInt64 = 10

@@ -1,6 +1,6 @@
 /// Parsers of dates, times and timestamps in ISO 8601 forms.
 enum TimeParser {
-    /// Returns the day number of the first 10 bytes if they have the form `2024-01-31`.
+    /// Parses the first 10 bytes as a date of the form `2024-01-31`, and returns its day number.
     @inline(__always) private static func plainDate(_ text: Bytes) -> Int64? {
         let head = text.word(at: 0) ^ 0x2D30_302D_3030_3030
         let tail = (text.word(at: 2) &>> 48) ^ 0x3030
@@ -97,7 +97,7 @@ enum TimeParser {
     }
 }
 
-/// A parser of intervals in PostgreSQL's and ISO 8601's forms.
+/// A parser for intervals in PostgreSQL and ISO 8601 formats.
 struct IntervalParser {
     private enum Unit {
         case months(Int128)
@@ -105,7 +105,7 @@ struct IntervalParser {
         case microseconds(Int128)
     }
 
-    /// The maximum length of an interval's text, which also bounds the sums.
+    /// The maximum length of an interval's text, which also keeps the accumulated totals from overflowing.
     private static let lengthLimit = 1_000
 
     /// The fixed-point representation of the quantity 1.
@@ -220,7 +220,9 @@ struct IntervalParser {
         return whole == nil && digits.count == 0 ? nil : value
     }
 
-    /// Consumes a unit, which defaults to seconds at the end of the text and to days before a time of day.
+    /// Consumes a time unit.
+    ///
+    /// An omitted unit means seconds at the end of the text, and days if a time of day follows.
     private mutating func unit() -> Unit? {
         if self.cursor.isAtEnd { return .microseconds(1_000_000) }
         var ahead = self.cursor

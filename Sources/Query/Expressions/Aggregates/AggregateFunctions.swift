@@ -11,7 +11,7 @@ package enum AggregateFunctions {
     /// Whether a lower-case name refers to a function that requires `OVER`.
     package static func isWindowFunction(_ name: String) -> Bool { self.windowFunctions[name] != nil }
 
-    /// The number of arguments of each aggregate function.
+    /// The allowed argument counts for each aggregate function.
     static let aggregates: [String: ClosedRange<Int>] = {
         let unary = """
             sum avg min max any_value first last bool_and bool_or count_if bit_and bit_or bit_xor stddev_samp \
@@ -32,7 +32,7 @@ package enum AggregateFunctions {
         "quantile": "quantile_disc",
     ]
 
-    /// The number of arguments of each window function.
+    /// The allowed argument counts for each window function.
     static let windowFunctions: [String: ClosedRange<Int>] = [
         "row_number": 0...0, "rank": 0...0, "dense_rank": 0...0, "percent_rank": 0...0, "cume_dist": 0...0,
         "ntile": 1...1, "lag": 1...3, "lead": 1...3, "first_value": 1...1, "last_value": 1...1, "nth_value": 2...2,
@@ -53,7 +53,7 @@ extension AggregateCall {
 
     /// Returns a typed call of a function that requires `OVER`, or nil if no such function has this name.
     ///
-    /// The result for an aggregate function is nil; ``make(_:_:at:)`` creates those calls for windows too.
+    /// For aggregate functions, use ``make(_:_:at:)``, even if they are called with `OVER`.
     package static func makeWindowFunction(
         _ name: String,
         _ arguments: [Expression],
@@ -70,7 +70,7 @@ extension AggregateCall {
     }
 }
 
-/// The type checker of one call of an aggregate or window function.
+/// A type checker for an aggregate or window function call.
 private struct AggregateSignature {
     /// The function name as written in the query.
     let name: String

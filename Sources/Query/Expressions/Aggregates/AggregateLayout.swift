@@ -11,28 +11,28 @@ package struct AggregateState: Hashable, Sendable {
         /// The sum of integers or unscaled decimals, in 128 bits.
         case exactSum
         case doubleSum
-        /// The exact sum of one field of intervals.
+        /// The exact sum of one component of interval values.
         case intervalSum(IntervalField)
-        /// The union of the bits that are set, or of those that are clear if `isInverted` is true.
+        /// The bitwise OR of the values, or of their complements if `isInverted` is true.
         case bitUnion(isInverted: Bool)
         case bitParity
         /// The count, the mean and the sum of squared deviations.
         case moments
         /// The count, both means, both sums of squared deviations and the sum of the products of the deviations.
         case comoments
-        /// The non-NULL value that the rule selects.
+        /// One non-NULL value, chosen according to the rule.
         case value(Rule)
-        /// The encoded `order` key of the row that the rule selects, followed by the first argument in that row.
+        /// The encoded sort key and the first argument of one row, chosen according to the rule.
         case row(Rule, skipsNulls: Bool)
         /// A HyperLogLog sketch.
         case sketch
-        /// Every value, for a function that reads them in sorted order.
+        /// All values, for a function that processes them in sorted order.
         case sortedValues(isDescending: Bool)
         /// All values, either as text with separators or as JSON, followed by the encoded `order` key if there is one.
         case pieces(isJSON: Bool)
     }
 
-    /// The condition under which a later row replaces an earlier one.
+    /// The rule that decides whether a later row replaces the row chosen so far.
     package enum Rule: Hashable, Sendable {
         case less
         case greater
@@ -75,7 +75,7 @@ package struct AggregateState: Hashable, Sendable {
     }
 }
 
-/// The distinct states that a list of aggregate calls needs.
+/// The deduplicated intermediate states required by a list of aggregate calls.
 package struct AggregateLayout: Sendable {
     package let calls: [AggregateCall]
     package private(set) var states: [AggregateState] = []

@@ -13,14 +13,16 @@ package final class Evaluator {
         self.roots = roots
     }
 
-    /// Returns one column for each expression, with the storage of its type.
+    /// Evaluates the expressions and returns one column for each, in the standard storage for its type.
     package func evaluate(_ batch: ColumnBatch) throws(QueryError) -> [Column] {
         var columns = try self.evaluateNarrow(batch)
         for index in columns.indices { columns[index] = columns[index].stored(as: self.roots[index].type) }
         return columns
     }
 
-    /// Returns one column for each expression, in which a wide decimal may be stored in 64 bits.
+    /// Evaluates the expressions and returns one column for each.
+    ///
+    /// Unlike `evaluate`, it may return 128-bit decimals in 64-bit storage.
     package func evaluateNarrow(_ batch: ColumnBatch) throws(QueryError) -> [Column] {
         guard batch.count > 0 else { return self.roots.map { Column($0.type.storage, count: 0) } }
         let frame = Frame(batch)

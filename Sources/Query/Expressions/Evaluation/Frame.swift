@@ -1,8 +1,8 @@
 internal import Columns
 
-/// The rows of a batch on which nodes are evaluated, with the cached results of shared nodes.
+/// The evaluation context for a batch: the active rows and the cached results of common subexpressions.
 ///
-/// A frame for a subset of the rows gathers only the columns that its nodes read.
+/// A frame for a subset of the rows gathers only the columns that its expressions read.
 final class Frame {
     let count: Int
     private let batch: ColumnBatch
@@ -28,13 +28,16 @@ final class Frame {
         selection.count == self.count ? self : Frame(self.batch, rows: self.batchRows(selection))
     }
 
-    /// Whether to evaluate a node only on the `count` rows that need it, because it can fail or because that is
-    /// cheaper.
+    /// Returns whether to evaluate a node only on the `count` rows that need it.
+    ///
+    /// This is required if the node can fail, and is otherwise done only if it is cheaper.
     func isWorthNarrowing(for node: Node, to count: Int) -> Bool {
         count < self.count && (node.canFail || count * (node.cost + Self.gatheringCost) < self.count * node.cost)
     }
 
-    /// Returns the value of a node for each row, in which a wide decimal may be stored in 64 bits.
+    /// Evaluates a node for each row.
+    ///
+    /// 128-bit decimals may be returned in 64-bit storage.
     func evaluate(_ node: Node) throws(QueryError) -> Column {
         if node.isShared, let result = self.results[node.id] { return result }
         let result: Column
@@ -145,7 +148,7 @@ final class Frame {
         var parts: [(rows: Selection, values: Column)] = []
         var (open, frame) = (Selection(range: 0..<self.count), self)
         for argument in node.arguments {
-            // The rows that are NULL here are overwritten by a later part.
+            // Rows that are NULL here are overwritten by a later argument.
             let values = try frame.evaluate(argument)
             parts.append((open, values))
             guard let nulls = values.nulls else { break }

@@ -1,6 +1,8 @@
 internal import Columns
 
-/// A compiled expression, which is shared by all of its occurrences.
+/// A node of a compiled expression.
+///
+/// Identical subexpressions share one node.
 final class Node {
     enum Operation {
         case column(Int)
@@ -11,7 +13,7 @@ final class Node {
         case conditional
         case coalesce
         case compare(Expression.Comparison)
-        /// A comparison of the only argument with a constant that is stored in 64 bits.
+        /// A comparison of the node's single argument with a 64-bit constant.
         case compareWith(Expression.Comparison, Scalar)
         case isSame
         case inList(ValueSet)
@@ -34,7 +36,7 @@ final class Node {
     /// Whether the node occurs more than once, so that its result is cached for the current batch.
     var isShared = false
 
-    /// Whether the column of a literal is cached across batches.
+    /// Whether this literal's constant column is cached across batches.
     var keepsColumn = false
     private var keptColumn: Column?
 
@@ -70,14 +72,14 @@ final class Node {
     }
 }
 
-/// A compiler of expressions that gives equal subexpressions the same node.
+/// An expression compiler that eliminates common subexpressions.
 struct NodeCompiler {
     private struct Key: Hashable {
         let kind: Expression.Kind
         let type: SQLType
         let arguments: [Int]
 
-        /// The sign of a double literal, which `==` ignores for zero.
+        /// The sign of a double literal, stored separately because `==` treats 0.0 and -0.0 as equal.
         let isNegative: Bool
     }
 

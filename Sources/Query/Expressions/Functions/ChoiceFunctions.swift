@@ -1,6 +1,6 @@
 internal import Columns
 
-/// The functions that return one of their arguments, which may have any common type.
+/// The functions that return one of their arguments, after converting them to a common type.
 enum ChoiceFunctions {
     static let all: [ScalarFunction] = [
         ScalarFunction(

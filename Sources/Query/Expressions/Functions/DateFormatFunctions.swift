@@ -1,6 +1,6 @@
 internal import Columns
 
-/// The functions that write and read timestamps with a pattern.
+/// The functions that format and parse timestamps using a pattern.
 enum DateFormatFunctions {
     static let all: [ScalarFunction] = [
         ScalarFunction(
@@ -91,12 +91,12 @@ private final class DateFormat {
         case number(DatePart, width: Int)
         case shortYear
         case hour12
-        /// The day of the week, from 1 for Sunday.
+        /// The day of the week, where Sunday is 1.
         case weekdayFromOne
         case fraction(digits: Int)
         case name(DatePart, isShort: Bool, Letters)
         case meridiem(Letters)
-        /// The offset or the name of the time zone, which is written as given here.
+        /// The time zone's offset or name, formatted as the associated string.
         case zone(StaticString)
     }
 
@@ -334,7 +334,9 @@ private final class DateFormat {
         return true
     }
 
-    /// Sets a field, and returns false if it is out of range or cannot be used to find a date.
+    /// Sets a date field.
+    ///
+    /// Returns false if the value is out of range or the field is not supported in parsing.
     private static func set(_ part: DatePart, to value: Int64, _ reading: inout Reading) -> Bool {
         switch part {
         case .year: reading.date.year = value

@@ -70,7 +70,7 @@ enum DateFunctions {
 
     private static func typeOfSecond(_ arguments: [Expression]) -> SQLType { arguments[1].type }
 
-    /// The unit that the first argument names.
+    /// The time unit specified by a function's first argument.
     private final class Unit {
         let part: DatePart
 
@@ -84,7 +84,9 @@ enum DateFunctions {
         }
     }
 
-    /// Computes a batch with the unit of each row, which is looked up once if it is constant.
+    /// Calls `compute` for each row with that row's time unit.
+    ///
+    /// A constant unit is looked up only once.
     private static func run(_ call: FunctionCall, _ compute: @escaping @Sendable (Row, DatePart) -> Int64?) -> Column {
         guard call.hasConstantOptions, !call.row(0).isNull(0), let part = call.row(0).prepared(Unit.init)?.part else {
             return call.run(.int64 { row in row.prepared(Unit.init).flatMap { compute(row, $0.part) } })
@@ -103,14 +105,14 @@ enum DateFunctions {
         return date.isValid ? CivilDate.timestamp(days: date.days, time: 0) : nil
     }
 
-    /// Returns the last value at or before `value` that is a multiple of `step` away from `origin`.
+    /// Rounds `value` down to a multiple of `step`, measured from `origin`.
     private static func floor(_ value: Int64, step: Int64, origin: Int64) -> Int64? {
         let excess = value.flooredRemainder(step) - origin.flooredRemainder(step)
         let (result, overflow) = value.subtractingReportingOverflow(excess < 0 ? excess + step : excess)
         return overflow ? nil : result
     }
 
-    /// The start of Monday 2000-01-03, from which weeks and buckets are counted.
+    /// Midnight on Monday 2000-01-03, the origin for weeks and time buckets.
     private static let monday = 10_959 * Interval.dayMicroseconds
 
     private static func truncate(_ call: FunctionCall) -> Column {
@@ -124,7 +126,9 @@ enum DateFunctions {
         }
     }
 
-    /// Counts the boundaries of a unit between two timestamps, except that weeks are periods of seven days.
+    /// Counts the unit boundaries crossed between two timestamps.
+    ///
+    /// Weeks are instead counted as seven-day periods.
     private static func difference(_ call: FunctionCall) -> Column {
         self.run(call) { row, part in
             let (start, end) = (row.int64(1), row.int64(2))

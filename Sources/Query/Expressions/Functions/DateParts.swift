@@ -1,6 +1,6 @@
 internal import Columns
 
-/// A field of a date, a time or an interval, which is also a unit of time.
+/// A field of a date, time or interval, also used as a unit of time.
 enum DatePart: String, CaseIterable, Sendable {
     case millennium, century, decade, year, quarter, month, week, day
     case hour, minute, second, millisecond, microsecond

@@ -1,6 +1,6 @@
 internal import Columns
 
-/// The functions that are common in Flink queries and have different names in PostgreSQL.
+/// The Flink SQL functions whose PostgreSQL equivalents have different names.
 enum FlinkFunctions {
     static let all: [ScalarFunction] = [
         ScalarFunction("split_index", [.text, .text, .bigint], .text, [], .slice(Self.part)),

@@ -1,21 +1,21 @@
 internal import Columns
 
-/// The code of a function, which computes either one row or a whole batch.
+/// The implementation of a SQL function, which computes either one row or a whole batch.
 ///
 /// A row's result is NULL if its closure returns nil or false. ``Row/fail(_:code:)`` raises an error instead.
 enum Kernel: Sendable {
     case boolean(@Sendable (Row) -> Bool?)
     case int64(@Sendable (Row) -> Int64?)
-    /// An interval, or a number that is checked against the range of the result type.
+    /// A kernel that returns an interval, or a number that is range-checked against the result type.
     case int128(@Sendable (Row) -> Int128?)
     case double(@Sendable (Row) -> Double?)
-    /// A function that returns a substring of its first argument without copying it.
+    /// A kernel that returns a substring of its first argument without copying it.
     case slice(@Sendable (Row) -> Bytes?)
     case text(@Sendable (Row, inout TextWriter) -> Bool?)
     case batch(@Sendable (FunctionCall) -> Column)
 }
 
-/// The arguments of a function in one row.
+/// A function's argument values for one row.
 @safe
 struct Row {
     let index: Int
@@ -48,7 +48,9 @@ struct Row {
             ? Int128(self.int64(argument)) : self.cells(argument)[self.index]
     }
 
-    /// Raises an error for this row, and returns nil for the kernel to return.
+    /// Records an error for this row.
+    ///
+    /// Always returns nil, so that a kernel can return the result directly.
     func fail<Value>(_ reason: String, code: String = "invalid-value") -> Value? {
         self.call.fail(row: self.index, reason, code: code)
         return nil
@@ -59,7 +61,9 @@ struct Row {
 
     func overflow<Value>() -> Value? { self.fail("the result is out of range for \(self.call.type)", code: "overflow") }
 
-    /// Returns the options as compiled by `compile`, caching the result until a row has different options.
+    /// Returns the compiled form of the row's option arguments, such as a pattern.
+    ///
+    /// The result of `compile` is cached until a row has different options.
     func prepared<Prepared: AnyObject>(_ compile: (Row) -> Prepared?) -> Prepared? {
         let call = self.call
         if let prepared = call.prepared, call.hasConstantOptions || call.hasPreparedOptions(self) {
@@ -72,7 +76,7 @@ struct Row {
     }
 }
 
-/// One occurrence of a function in a compiled expression.
+/// The run-time state of one function call in a compiled expression.
 final class FunctionCall {
     static let invalidOptionCode = "invalid-argument"
 
@@ -118,7 +122,7 @@ final class FunctionCall {
         unsafe Row(index: index, addresses: self.addresses.cells(), owner: .passUnretained(self))
     }
 
-    /// Computes the current batch with a kernel.
+    /// Runs a kernel on the current batch.
     func run(_ kernel: Kernel) -> Column {
         switch kernel {
         case .batch(let compute): return compute(self)

@@ -206,7 +206,9 @@ enum JSONValues {
         return found
     }
 
-    /// Writes a string without its quotes, or any other value unchanged, and returns false for null.
+    /// Writes a JSON value as text, without quotes if it is a string.
+    ///
+    /// Returns false for null.
     static func write(_ value: Bytes?, _ output: inout TextWriter) -> Bool {
         guard let value, !value.equals(Bytes("null")) else { return false }
         if value.count >= 2, value[0] == UInt8(ascii: "\"") {

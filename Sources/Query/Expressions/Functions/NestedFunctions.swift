@@ -1,7 +1,7 @@
 package import Columns
 
 extension Expression {
-    /// Returns an expression that converts a JSON value to its known type, and JSON `null` to NULL.
+    /// Returns an expression that converts a JSON value to the given type, mapping JSON `null` to SQL NULL.
     ///
     /// Unlike a cast, the conversion never rounds, and it fails if a value does not match an inferred type.
     package func read(as nested: NestedType, at range: Range<Int>?) -> Expression {

@@ -50,7 +50,9 @@ enum NumberFunctions {
             ScalarFunction("isfinite", [.double], .boolean, [], .boolean { $0.double(0).isFinite }),
         ]
 
-    /// Changes the signs of integers or decimals, using 64-bit arithmetic unless a value is the minimum of its type.
+    /// Applies a sign-changing function to integers or decimals.
+    ///
+    /// It uses 64-bit arithmetic unless a value is the minimum of its type.
     @inline(__always)
     private static func resign(_ call: FunctionCall, _ change: @escaping @Sendable (Int128) -> Int128) -> Column {
         let column = call.arguments[0]
@@ -85,7 +87,7 @@ enum NumberFunctions {
         ]
     }
 
-    /// Returns the result type for rounding a decimal, which has one more whole digit for a carry.
+    /// Returns the result type for rounding a decimal, with one extra integer digit in case rounding carries.
     ///
     /// The type has the requested scale if that scale is constant and less than the argument's.
     private static func roundedType(_ arguments: [Expression]) -> SQLType {
@@ -105,7 +107,7 @@ enum NumberFunctions {
         else { return nil }
         var result = Column(.int64, count: column.count)
         let (from, to) = (column.int64s, result.int64s)
-        // A remainder at or beyond one of these limits moves the quotient away from zero.
+        // If the remainder reaches one of these thresholds, the quotient is rounded away from zero.
         let up = rule == .up ? 1 : rule == .toNearestOrAwayFromZero ? (unit + 1) / 2 : unit
         let down = rule == .down ? -1 : rule == .toNearestOrAwayFromZero ? -up : -unit
         for row in 0..<column.count {

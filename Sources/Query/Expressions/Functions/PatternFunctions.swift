@@ -61,7 +61,7 @@ enum PatternFunctions {
         }?.find(row, from: 0)
     }
 
-    /// Returns the regular expression for a pattern of `SIMILAR TO`.
+    /// Translates a `SIMILAR TO` pattern to a regular expression.
     private static func translate(_ pattern: Bytes, escape: Bytes) -> [UInt8] {
         var result = Array("\\A(?:".utf8)
         var (offset, isInClass) = (0, false)
@@ -136,7 +136,9 @@ enum PatternFunctions {
     }
 }
 
-/// A compiled regular expression with the state for matching it against the first argument of a row.
+/// A compiled regular expression and its match state.
+///
+/// It is matched against a function's first argument.
 private final class Regex {
     let isGlobal: Bool
     private let expression: RegularExpression

@@ -44,7 +44,9 @@ struct ScalarFunction: Sendable {
     enum Trait: Hashable, Sendable {
         /// The function raises an error for some values.
         case fallible
-        /// The arguments at these positions, such as a pattern, can be invalid, and are checked early if they are constant.
+        /// The arguments at these positions are options, such as a pattern, that may be invalid.
+        ///
+        /// Constant options are validated before the query runs.
         case options([Int])
         /// The last parameter can be repeated.
         case variadic
@@ -99,7 +101,7 @@ struct ScalarFunction: Sendable {
         return self.parameters + Array(repeating: last, count: count - self.parameters.count)
     }
 
-    /// The positions of the arguments that are options.
+    /// The positions of the option arguments, such as patterns.
     var options: [Int] {
         for case .options(let positions) in self.traits { return positions }
         return []
@@ -115,7 +117,7 @@ struct ScalarFunction: Sendable {
 }
 
 extension Expression {
-    /// The function that a call refers to.
+    /// The scalar function that this expression calls, or nil if it is not such a call.
     var function: ScalarFunction? {
         guard case .call(let name) = self.kind else { return nil }
         return ScalarFunctions.functions[name]?.first { function in

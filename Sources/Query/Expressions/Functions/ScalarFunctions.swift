@@ -15,7 +15,7 @@ package enum ScalarFunctions {
         "unix_timestamp",
     ])
 
-    /// The signatures of each canonical name.
+    /// The overloads of each function, by canonical name.
     ///
     /// If two match equally well, the earlier one is chosen.
     static let functions: [String: [ScalarFunction]] = Dictionary(
@@ -39,7 +39,7 @@ package enum ScalarFunctions {
         "json_build_object": "json_object", "json_build_array": "json_array",
     ]
 
-    /// Returns the call of the signature that fits the arguments best, with the casts that it needs.
+    /// Resolves the overload that best matches the arguments, and returns a call with any necessary casts.
     static func resolve(
         _ name: String,
         _ arguments: [Expression],
@@ -89,7 +89,7 @@ package enum ScalarFunctions {
         )
     }
 
-    /// Returns the type that an argument is converted to, and a cost that ranks the signatures.
+    /// Returns the target type for an argument, and the conversion cost used to rank overloads.
     private static func conversion(
         of argument: Expression,
         to parameter: ScalarFunction.Parameter

@@ -1,6 +1,8 @@
 internal import Columns
 
-/// The functions for text and bytes, which count characters from 1.
+/// The text and binary string functions.
+///
+/// Character positions start at 1.
 enum TextFunctions {
     static let all: [ScalarFunction] = Self.measures + Self.slices + Self.builders + Self.encodings
 

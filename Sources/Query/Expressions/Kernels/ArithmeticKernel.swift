@@ -1,7 +1,7 @@
 internal import CColumnKernels
 internal import Columns
 
-/// An arithmetic operator for given operand types.
+/// The implementation of an arithmetic operator for specific operand types.
 ///
 /// Integers and decimals are computed in 64 bits without a branch per row. If any row overflows, the batch is
 /// recomputed in 128 bits, which also identifies the row that causes an error.
@@ -43,7 +43,7 @@ struct ArithmeticKernel {
                 values[row] = isRemainder ? first[row] &- quotient.partialValue &* second[row] : quotient.partialValue
             }
         }
-        // The precision of a decimal result is large enough for every 64-bit value that its operands can produce.
+        // A decimal result always has enough precision for any 64-bit value that the operation can produce.
         return fits && (self.type.isDecimal || result.isWithin(self.type.storedRange)) ? result : nil
     }
 
@@ -77,7 +77,7 @@ struct ArithmeticKernel {
         case .divide: for row in 0..<count { values[row] = first[row] / second[row] }
         case .remainder: for row in 0..<count { values[row] = fmod(first[row], second[row]) }
         }
-        // Adding one to the exponent carries into the top bit exactly if the value is infinite or NaN.
+        // Adding one to the exponent carries into the top bit if and only if the value is infinite or NaN.
         var carries: UInt64 = 0
         for row in 0..<count { carries |= (values[row].bitPattern & 0x7FF0_0000_0000_0000) &+ 0x0010_0000_0000_0000 }
         guard carries >> 63 == 1 else { return result }
@@ -162,7 +162,8 @@ extension Interval {
         )
     }
 
-    /// Multiplies or divides each part, and carries fractions of months into days and of days into the time.
+    /// Multiplies or divides each component of the interval, carrying fractional months into days and fractional days
+    /// into the time.
     func scaled(by factor: Double, isDivision: Bool) -> Interval? {
         func scale(_ part: Double) -> Double { isDivision ? part / factor : part * factor }
         let months = scale(Double(self.months))

@@ -17,14 +17,14 @@ extension Bytes {
 
     func continues(at offset: Int) -> Bool { self[offset] & 0xC0 == 0x80 }
 
-    /// Returns the offset after the character at an offset.
+    /// Returns the byte offset of the next character after the one at `offset`.
     func after(_ offset: Int) -> Int {
         var end = offset &+ 1
         while end < self.count, self.continues(at: end) { end &+= 1 }
         return end
     }
 
-    /// Returns the offset of the character before an offset.
+    /// Returns the byte offset of the character that precedes `offset`.
     func before(_ offset: Int) -> Int {
         var start = offset &- 1
         while start > 0, self.continues(at: start) { start &-= 1 }

@@ -45,7 +45,7 @@ struct CastKernel {
         return try CastKernel(from: type, to: self.to, isLenient: true).run(middle)
     }
 
-    /// Throws the error for the first value that a lenient conversion turned into NULL, unless this cast is lenient.
+    /// Throws an error for the first value that failed to convert and became NULL, unless this is a lenient cast.
     private func checked(_ result: Column, _ input: Column) throws(QueryError) -> Column {
         guard !self.isLenient, let nulls = result.nullFlags else { return result }
         for row in 0..<input.count where nulls[row] == 1 && !input.isNull(row) { throw self.error(input, row) }
@@ -108,7 +108,7 @@ struct CastKernel {
         var result = Column(.double, count: column.count)
         let (doubles, scale) = (result.doubles, self.from.scale)
         result.nulls = column.nulls
-        // One division is correctly rounded if both of its operands are exact.
+        // A single division is correctly rounded if both operands are exact.
         if column.storage == .int64, scale == 0 || (scale <= 22 && column.isWithin(-(1 << 53)...1 << 53)) {
             let (values, divisor) = (column.int64s, Double(PowersOfTen.wide(scale)))
             for row in 0..<column.count { doubles[row] = Double(values[row]) }
@@ -127,8 +127,8 @@ struct CastKernel {
                 return range.contains(Int128(value)) ? value : nil
             }
         }
-        // The result must equal the rounded decimal text of the double. A multiplication gives that unless the value is
-        // large or near a tie.
+        // The result must be the same as if the double were formatted as text and then rounded. Multiplication achieves
+        // this unless the value is large or close to a rounding tie.
         let factor = Double(PowersOfTen.wide(self.to.scale))
         let plain = try CastKernel(from: .double, to: self.to, isLenient: true).map(column, .int64) { row -> Int64? in
             let scaled = values[row] * factor

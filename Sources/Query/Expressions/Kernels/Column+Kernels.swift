@@ -37,7 +37,9 @@ extension Column {
         return result
     }
 
-    /// Returns the column with the storage of a type, in which its values must fit.
+    /// Converts the column to the storage used by the given type.
+    ///
+    /// All values must fit.
     func stored(as type: SQLType) -> Column {
         guard self.storage != type.storage else { return self }
         guard self.storage == .int128 else { return self.widened }
@@ -48,7 +50,7 @@ extension Column {
         return result
     }
 
-    /// Combines parts that together cover all rows.
+    /// Creates a column by merging partial columns, which together must cover all rows.
     ///
     /// If parts overlap, the later part takes precedence.
     init(merging parts: [(rows: Selection, values: Column)], count: Int, _ type: SQLType) {
@@ -65,7 +67,7 @@ extension Column {
         }
     }
 
-    /// Copies values and their null flags to rows of a column that is being created.
+    /// Scatters values and their null flags into the given rows of this column, which must still be under construction.
     mutating func scatter(_ values: Column, to rows: Selection) {
         switch self.storage.width {
         case 1: Self.scatter(values.values.cells(UInt8.self), rows, self.values.cells())
@@ -85,7 +87,7 @@ extension Column {
         for index in 0..<selection.count { to[Int(rows[index])] = from[index] }
     }
 
-    /// Returns a copy of the null flags, in which more rows can be marked.
+    /// Returns a mutable copy of the null flags.
     func copyOfNulls() -> Buffer {
         let copy = Buffer(byteCount: self.count, isZeroed: true)
         if let nulls = self.nulls { unsafe copy.base.copyMemory(from: nulls.base, byteCount: self.count) }
@@ -101,7 +103,7 @@ extension Column {
 }
 
 extension Scalar {
-    /// The value as a 64-bit integer if it is a 128-bit integer that fits, and otherwise the unchanged value.
+    /// The value narrowed from 128 to 64 bits if it fits, or otherwise unchanged.
     var narrowed: Scalar {
         guard case .int128(let wide) = self, let narrow = Int64(exactly: wide) else { return self }
         return .int64(narrow)

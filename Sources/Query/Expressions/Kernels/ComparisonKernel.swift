@@ -12,7 +12,7 @@ enum ComparisonKernel {
         return result
     }
 
-    /// Compares a 64-bit column with a constant, as a test for a range or its complement.
+    /// Compares a 64-bit column with a constant by testing whether each value is inside or outside a range.
     static func compare(_ comparison: Expression.Comparison, _ column: Column, _ constant: Scalar) -> Column {
         guard case .int64(let value) = constant else { preconditionFailure("the constant must be stored in 64 bits") }
         let (lower, upper, invert): (Int64, Int64, UInt8) =
@@ -31,7 +31,7 @@ enum ComparisonKernel {
     }
 
     static func isSame(_ left: Column, _ right: Column, _ type: SQLType) -> Column {
-        // A NULL has a zero value, so two rows are the same if their values and their null flags are equal.
+        // NULLs are stored as zero, so it is enough to compare the values and the null flags.
         let result = self.ignoringNulls(.equal, left, right, type)
         guard left.nulls != nil || right.nulls != nil else { return result }
         let nulls = (left.copyOfNulls(), right.copyOfNulls())

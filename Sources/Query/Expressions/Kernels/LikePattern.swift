@@ -13,7 +13,7 @@ final class LikePattern {
         var end: Int
     }
 
-    /// The pieces of one segment.
+    /// The part of the pattern between two `%` wildcards, as a range of pieces.
     private struct Segment: BitwiseCopyable {
         let start: Int
         let end: Int
@@ -73,7 +73,7 @@ final class LikePattern {
     func matches(_ column: Column) -> Column {
         var result = Column(.byte, count: column.count)
         let (texts, flags, program) = (column.texts, result.flags, self.program)
-        // Most rows are decided by the first four bytes, which are in the view.
+        // Most rows can be decided from the four-byte prefix that is stored inline in the text view.
         let first = program.pieces[0]
         let known = first.skipped == 0 ? min(first.end, 4) : 0
         let mask = ((UInt64(1) << (8 * known)) - 1) << 32
@@ -92,7 +92,7 @@ final class LikePattern {
         return result
     }
 
-    /// Matches a pattern without `_`, in which each segment is one piece.
+    /// Matches a pattern that has no `_` wildcards, so that each segment is a single literal.
     @inline(__always) private static func matchesPlain(_ text: Bytes, _ program: Program) -> Bool {
         let (literals, pieces) = (program.literals, program.pieces)
         guard pieces.count > 1 else { return text.equals(literals) }
@@ -131,7 +131,7 @@ final class LikePattern {
         return true
     }
 
-    /// Returns the end of the pieces if they match at an offset.
+    /// Matches the pieces at the given offset and returns the end offset, or nil if they do not match.
     private static func match(_ pieces: Range<Int>, _ text: Bytes, at start: Int, _ program: Program) -> Int? {
         var offset = start
         for index in pieces {
@@ -153,7 +153,7 @@ final class LikePattern {
         return offset
     }
 
-    /// Returns the end of the leftmost match of a segment.
+    /// Returns the end offset of a segment's leftmost match.
     private static func search(_ segment: Segment, _ text: Bytes, from start: Int, _ program: Program) -> Int? {
         let first = program.pieces[segment.start]
         let literal = program.literals[first.start..<first.end]

@@ -33,7 +33,7 @@ final class ValueSet {
         self.slots = buffer
     }
 
-    /// Returns values in a form in which equal numbers have equal bits.
+    /// Normalises values so that equal numbers have identical bit patterns.
     private static func keys(_ column: Column, _ type: SQLType) -> Column {
         guard column.storage == .byte || column.storage == .double else {
             return type == .interval ? ComparisonKernel.lengths(column) : column.stored(as: type)

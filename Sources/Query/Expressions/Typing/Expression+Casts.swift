@@ -19,7 +19,7 @@ extension Expression {
                 let result = try CastKernel(from: value.type, to: type, isLenient: isLenient).run(column)
                 return Expression(.literal(result.stored(as: type)[0]), type: type, at: range)
             } catch {
-                // Any other constant may be in a branch that is never evaluated.
+                // Defer the error for any other constant, because it may be in a branch that is never evaluated.
                 if value.isUntypedText { throw QueryError(error.code, error.message, help: error.help, at: range) }
             }
         }
@@ -84,7 +84,7 @@ extension Expression {
         return try Self.makeCast(self, to: isPlain ? .decimal(wholeDigits: whole, scale: digits - whole) : .double)
     }
 
-    /// The literal that the expression evaluates to if it reads no columns, and otherwise the expression itself.
+    /// The expression folded to a literal if it reads no columns, or otherwise unchanged.
     var foldedIfConstant: Expression {
         self.arguments.isEmpty || self.readsColumn ? self : self.folded()
     }

@@ -20,7 +20,9 @@ extension Expression {
         Expression(.isSame, try self.comparable(left, right, at: range), type: .boolean, at: range)
     }
 
-    /// Returns `value IN (items)`, in which each item that is not a suitable constant becomes an equality.
+    /// Returns the expression `value IN (items)`.
+    ///
+    /// Items that cannot be stored in the constant list become separate equality tests.
     package static func makeInList(
         _ value: Expression,
         _ items: [Expression],

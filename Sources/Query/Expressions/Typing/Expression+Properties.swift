@@ -7,7 +7,7 @@ extension Expression {
     /// Whether the expression can give different results for the same row.
     package var isVolatile: Bool { self.contains { $0.isVolatileItself } }
 
-    /// Whether this node is NULL if any of its arguments is.
+    /// Whether this operation is strict, meaning that it returns NULL if any argument is NULL.
     package var isStrict: Bool {
         switch self.kind {
         case .not, .compare, .arithmetic, .cast: true

@@ -16,12 +16,12 @@ extension SQLType {
         return (left, right) == (.text, .json) || (left, right) == (.json, .text) ? .text : nil
     }
 
-    /// Returns a decimal type whose precision is capped at the limit.
+    /// Returns a decimal type whose precision is capped at the supported maximum.
     static func decimal(wholeDigits: Int, scale: Int) -> SQLType {
         .decimal(precision: max(1, min(wholeDigits + scale, self.precisionLimit)), scale: scale)
     }
 
-    /// The number of digits before the point that an integer or decimal type can have.
+    /// The maximum number of digits before the decimal point, for an integer or decimal type.
     var wholeDigits: Int {
         if case .decimal(let precision, let scale) = self { precision - scale } else { self == .integer ? 10 : 19 }
     }
@@ -30,7 +30,7 @@ extension SQLType {
     var isTimestamp: Bool { self == .timestamp || self == .timestamptz }
     var isPointInTime: Bool { self == .date || self.isTimestamp }
 
-    /// The stored values that an integer, decimal or date type allows.
+    /// The valid range of stored values for an integer, decimal or date type.
     var storedRange: ClosedRange<Int128> {
         switch self {
         case .decimal(let precision, _): 1 - PowersOfTen.wide(precision)...PowersOfTen.wide(precision) - 1
@@ -39,7 +39,7 @@ extension SQLType {
         }
     }
 
-    /// Whether `CAST` accepts the two types.
+    /// Returns whether `CAST` supports converting this type to the target type.
     func canBeCast(to target: SQLType) -> Bool {
         if self == target || self == .null { return true }
         if target == .null { return false }
@@ -49,7 +49,7 @@ extension SQLType {
         return (self, target) == (.time, .interval) || (self, target) == (.interval, .time)
     }
 
-    /// Whether some value of this type cannot be converted to the target.
+    /// Returns whether a cast from this type to the target type can fail for some value.
     func canFailCast(to target: SQLType) -> Bool {
         if self == target || self == .null || target == .text { return false }
         switch self {

@@ -16,7 +16,7 @@ struct DeltaSequence {
     /// The offset after the current miniblock.
     private var offset = 0
 
-    /// The offsets of the widths of the current block's remaining miniblocks.
+    /// The byte range that holds the bit widths of the current block's remaining miniblocks.
     private var widths = 0..<0
     private var minimumDelta: Int64 = 0
     private var width = 0
@@ -35,7 +35,9 @@ struct DeltaSequence {
         self.last = Int64(first)
     }
 
-    /// Returns the bytes that follow the sequence, which must not have been read yet.
+    /// Returns the bytes that follow the sequence.
+    ///
+    /// It must be called before any value is read.
     func rest() throws(QueryError) -> Bytes {
         var copy = self
         copy.left -= 1
@@ -134,7 +136,7 @@ final class DeltaStringDecoder: ValueDecoder {
 
     private let values: EncodedValues
 
-    /// The number of bytes that each value shares with the preceding one, if the encoding has them.
+    /// The length of the prefix that each value shares with the previous value, or nil if the encoding has no prefixes.
     private var prefixLengths: DeltaSequence?
     private var suffixLengths: DeltaSequence
     private var suffixes: Bytes
@@ -195,7 +197,7 @@ final class DeltaStringDecoder: ValueDecoder {
         return Int(total)
     }
 
-    /// Joins prefixes and suffixes, and returns the buffer that the views of the selected values point into.
+    /// Reconstructs values from their prefixes and suffixes, and returns the buffer that holds the selected values.
     private func expand(
         _ suffixes: Bytes,
         _ count: Int,

@@ -1,11 +1,11 @@
 internal import Columns
 
-/// The positions, in ascending order, to select from a run of values.
+/// A sorted selection of positions within a sequence of encoded values.
 struct Picks {
     let rows: Cells<UInt32>
     let count: Int
 
-    /// The value in `rows` that corresponds to the first value of the run.
+    /// The row number, as used in `rows`, of the first value in the sequence.
     let base: Int
 
     @inline(__always) subscript(index: Int) -> Int { Int(self.rows[index]) &- self.base }
@@ -26,7 +26,7 @@ struct HybridDecoder {
     /// The number of values that are left in the current run.
     private var left = 0
 
-    /// The value of a repeated run, or nil for a bit-packed run.
+    /// The repeated value of an RLE run, or nil for a bit-packed run.
     private var repeated: UInt32?
 
     /// The position of the next value of a bit-packed run, in bits.
@@ -74,7 +74,7 @@ struct HybridDecoder {
         self.bit &+= count &* self.width
     }
 
-    /// Skips the next `count` values if they lie in one repeated run of `value`, and returns whether they were skipped.
+    /// Skips the next `count` values if they are all in one RLE run of `value`, and returns whether it did.
     mutating func take(_ count: Int, ifAll value: Int) throws(QueryError) -> Bool {
         if self.left == 0 { try self.startRun() }
         guard self.left >= count, self.repeated == UInt32(value) else { return false }
@@ -134,7 +134,9 @@ struct HybridDecoder {
         return UInt32(truncatingIfNeeded: word & ((1 &<< UInt64(truncatingIfNeeded: width)) &- 1))
     }
 
-    /// Unpacks the next values of a bit-packed run, and may overwrite seven cells after them.
+    /// Unpacks the next values of a bit-packed run.
+    ///
+    /// It may overwrite up to seven elements past the end of the output.
     private func unpack(_ count: Int, into values: Cells<UInt32>) {
         var (bit, done) = (self.bit, 0)
         while done < count, bit & 7 != 0 || self.width > 20 {

@@ -8,7 +8,7 @@ extension Leaf {
 
     /// Converts stored numbers and writes them to a column, starting at `offset`.
     ///
-    /// Numbers of 8 bytes may be converted in place.
+    /// 8-byte numbers may be converted in place.
     func convert(numbers source: Bytes, into column: Column, at offset: Int) throws(QueryError) {
         let count = source.count / self.width
         switch (self.physicalType, column.storage) {
@@ -117,7 +117,7 @@ extension Leaf {
         default:
             guard self.physicalType == .int96 else { return }
             for index in 0..<count {
-                // Spark computes the day with wrapping arithmetic, which this reverses for the most distant years.
+                // Spark's day calculation wraps around for extreme years, so undo that here.
                 let bytes = views.bytes(at: index)
                 let days = Int64(bytes.load(Int32.self, at: 8)) - Self.epochJulianDay
                 let time = Self.microseconds(roundingDown: bytes.load(Int64.self, at: 0))
@@ -169,7 +169,7 @@ extension Leaf {
     }
 
     private static func double(integer bytes: Bytes) -> Double {
-        // The leading bytes are collected exactly, so that the value is rounded only once.
+        // Accumulate the leading bytes as an exact integer, so that the value is rounded only once.
         var (leading, factor): (Int128, Double) = (bytes.count > 0 && bytes[0] >= 0x80 ? -1 : 0, 1)
         for offset in 0..<bytes.count {
             if leading.magnitude >> 112 == 0 { leading = leading << 8 | Int128(bytes[offset]) } else { factor *= 256 }

@@ -47,7 +47,7 @@ final class PlainStringDecoder: ValueDecoder {
 
     init(_ values: EncodedValues) { self.values = values }
 
-    /// Returns the position `count` values after `start`, which is beyond the end if the bytes are too short.
+    /// Skips `count` values from `start` and returns the new offset, which is past the end if the input is truncated.
     @inline(__always) private static func advance(_ bytes: Bytes, from start: Int, by count: Int) -> Int {
         var (position, left) = (start, count)
         while left > 0, position <= bytes.count {
@@ -79,7 +79,7 @@ final class PlainStringDecoder: ValueDecoder {
         }
         self.position = position
         try self.skip(count - consumed)
-        // Lengths below 128 are ASCII too, so the whole span can usually be checked at once.
+        // Length prefixes below 128 are valid ASCII, so the whole span can usually be validated as UTF-8 in one pass.
         try self.values.finishViews(
             wanted,
             span: bytes[start..<position],

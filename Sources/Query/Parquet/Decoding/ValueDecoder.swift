@@ -1,7 +1,7 @@
 internal import Columns
 internal import Compression
 
-/// The temporary memory that all columns of one reader share.
+/// Scratch memory shared by all columns of a reader.
 final class Workspace {
     let decompressor = BlockDecompressor()
     var compressed: Buffer?
@@ -24,12 +24,16 @@ struct EncodedValues {
 
     static var truncated: QueryError { .damaged("a page has fewer values than its header states") }
 
-    /// Returns the destination for views of stored byte strings, which is the column itself if they need no conversion.
+    /// Returns the memory in which to write text views for the decoded byte strings.
+    ///
+    /// This is the column's own memory if the strings need no conversion.
     func views(for column: Column, at offset: Int) -> Cells<TextView> {
         self.leaf.keepsBytes ? column.texts.dropping(offset) : self.workspace.views.cells()
     }
 
-    /// Converts the views in ``views(for:at:)``, which point into the part `span` of `owner`.
+    /// Converts the text views that were written to ``views(for:at:)`` to the column's type.
+    ///
+    /// The views point into `span`, which is part of `owner`.
     func finishViews(
         _ count: Int,
         span: Bytes,
@@ -43,7 +47,9 @@ struct EncodedValues {
         if self.leaf.keepsBytes, column.owners.last !== owner { column.owners.append(owner) }
     }
 
-    /// Converts the fixed-width values in `source`, which is part of `owner`, or only the selected ones.
+    /// Converts the fixed-width values in `source`, or only the selected ones, to the column's type.
+    ///
+    /// `owner` is the buffer that contains `source`.
     func finishFixed(
         _ source: Bytes,
         _ picks: Picks?,
@@ -71,7 +77,7 @@ struct EncodedValues {
         try self.leaf.convert(numbers: numbers.prefix(picks.count * width), into: column, at: offset)
     }
 
-    /// Returns the decoder for an encoding that uses no dictionary.
+    /// Returns the decoder for a non-dictionary encoding.
     func decoder(for encoding: Encoding) throws(QueryError) -> any ValueDecoder {
         switch (encoding, self.leaf.physicalType) {
         case (.plain, .boolean): return BooleanDecoder(self, HybridDecoder(packed: self.bytes, width: 1))

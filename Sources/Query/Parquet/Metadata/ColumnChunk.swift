@@ -7,7 +7,9 @@ enum Encoding: Int {
     var usesDictionary: Bool { self == .plainDictionary || self == .rleDictionary }
 }
 
-/// The statistics of a column chunk, in which a value is a range of the footer's bytes.
+/// The statistics of a column chunk.
+///
+/// The minimum and maximum are stored as byte ranges in the footer.
 struct ChunkStatistics {
     var minimum: Range<Int>?
     var maximum: Range<Int>?
@@ -42,9 +44,11 @@ struct ChunkStatistics {
     }
 }
 
-/// The location and description of one leaf's pages in one row group.
+/// The metadata of a column chunk, which holds one leaf column's pages in one row group.
 struct ColumnChunk {
-    /// The offset of the first page, which the reader of the chunk checks.
+    /// The offset of the first page.
+    ///
+    /// It is validated when the chunk is read.
     private(set) var offset = 0
     private(set) var compressedBytes = 0
     private(set) var uncompressedBytes = 0
@@ -58,7 +62,7 @@ struct ColumnChunk {
     /// The total length of the variable-length values, if the writer recorded it.
     private(set) var valueBytes: Int?
 
-    /// Whether some data page is known not to use the dictionary.
+    /// Whether the chunk is known to contain a data page that is not dictionary-encoded.
     private(set) var hasPlainPages = false
     private(set) var isEncrypted = false
     private(set) var isInOtherFile = false
@@ -122,7 +126,7 @@ struct ColumnChunk {
     }
 }
 
-/// Consecutive rows of a file, with one chunk for each leaf.
+/// A Parquet row group, which has one column chunk for each leaf column.
 struct RowGroup {
     /// The maximum number of rows, beyond which the file is considered corrupt.
     static let rowLimit = 1 << 32

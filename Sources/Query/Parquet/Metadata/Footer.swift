@@ -47,7 +47,7 @@ final class Footer: Sendable {
     let schema: Schema
     let rowGroups: [RowGroup]
 
-    /// The identifier of each leaf's `ColumnOrder`, or an empty list if the writer recorded none.
+    /// The `ColumnOrder` ID of each leaf column, or an empty list if the file does not record them.
     let columnOrders: [Int]
     let createdBy: String
 
@@ -71,7 +71,7 @@ final class Footer: Sendable {
             groups[index].firstRow = firstRow
             firstRow += groups[index].rowCount
         }
-        // Some old writers leave the total at 0.
+        // Some old writers leave the total row count at 0.
         if rowCount > firstRow { reader.fail("its row groups contain fewer rows than the total that it states") }
         do throws(QueryError) {
             if let failure = reader.failure { throw .damaged("the footer is invalid because \(failure)") }
@@ -86,7 +86,7 @@ final class Footer: Sendable {
         for index in groups.indices { try self.check(rowGroup: index, fileName: fileName) }
     }
 
-    /// The offset at which the pages end.
+    /// The file offset at which the data ends and the footer starts.
     var dataEnd: Int { self.source.fileSize - 8 - self.source.buffer.byteCount }
 
     /// An estimate of the memory that the footer occupies, in bytes.

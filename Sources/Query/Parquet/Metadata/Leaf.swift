@@ -1,6 +1,6 @@
 internal import Columns
 
-/// A leaf of the schema, which is stored as one column chunk in each row group.
+/// A leaf column of a Parquet schema, stored as one column chunk per row group.
 struct Leaf {
     /// The maximum precision of a decimal, which keeps its value within the range of a double.
     private static let decimalDigitLimit = 300
@@ -21,7 +21,7 @@ struct Leaf {
     let definitionLevel: Int
     let repetitionLevel: Int
 
-    /// Whether a stored value is a number of 4 or 8 bytes.
+    /// Whether the values are stored as 4-byte or 8-byte numbers.
     let isNumber: Bool
 
     init(_ element: SchemaElement, _ physical: PhysicalType, definition: Int, repetition: Int) throws(QueryError) {
@@ -55,7 +55,7 @@ struct Leaf {
         self.type = annotated ?? Self.type(of: physical)
     }
 
-    /// Whether the decoded values are the stored bytes themselves.
+    /// Whether the stored bytes are used as the decoded values without conversion.
     var keepsBytes: Bool { self.type.storage == .bytes && self.annotation != .uuid }
 
     private static func type(of physical: PhysicalType) -> SQLType {

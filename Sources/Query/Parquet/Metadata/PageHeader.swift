@@ -10,13 +10,15 @@ struct PageHeader {
     private(set) var compressedBytes = -1
     private(set) var checksum: UInt32?
 
-    /// The number of entries of a data page, or of values of a dictionary page.
+    /// The number of entries in a data page, or the number of values in a dictionary page.
     private(set) var entryCount = -1
     private(set) var encoding = -1
     private(set) var definitionEncoding = Encoding.rle.rawValue
     private(set) var repetitionEncoding = Encoding.rle.rawValue
 
-    /// The sizes of the levels of a version 2 page, which precede the values and are not compressed.
+    /// The byte lengths of the definition and repetition levels in a version 2 data page.
+    ///
+    /// The levels precede the values and are not compressed.
     private(set) var definitionBytes = 0
     private(set) var repetitionBytes = 0
     private(set) var isCompressed = true

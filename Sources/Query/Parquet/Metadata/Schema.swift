@@ -1,6 +1,6 @@
 internal import Columns
 
-/// The shape of a value that is assembled from one or more leaves.
+/// A node of a Parquet schema, which describes a value that is assembled from one or more leaf columns.
 struct SchemaNode: Sendable {
     enum Kind {
         case leaf
@@ -25,7 +25,7 @@ struct SchemaNode: Sendable {
     var children: [SchemaNode] = []
 }
 
-/// The columns of one file.
+/// The schema of a Parquet file.
 struct Schema: Sendable {
     /// The maximum nesting depth of groups, beyond which the file is rejected.
     static let depthLimit = 100
@@ -66,7 +66,7 @@ struct Schema: Sendable {
         return self.leaves[leaf].isAlwaysNull ? .null : self.leaves[leaf].type
     }
 
-    /// Returns the structure of the JSON text that a node is read as.
+    /// Returns the nested type of the JSON values that are produced when this node is read.
     func nestedType(of node: SchemaNode, depth: Int = 0) -> NestedType {
         let shape: NestedType.Shape
         switch node.kind {
@@ -87,7 +87,7 @@ struct Schema: Sendable {
         self.columns[index].kind == .leaf ? self.columns[index].leaves.lowerBound : nil
     }
 
-    /// Returns the column for each field name, or nil if the file has no such column.
+    /// Returns the file's column index for each field name, with nil for missing columns.
     ///
     /// A name without an exact match is matched to the first unmatched column that differs from it only in case.
     func match(_ fieldNames: [String]) -> [Int?] {
@@ -125,7 +125,7 @@ struct Schema: Sendable {
                 repetition: repetition,
                 depth: depth + 1
             )
-            // A group without leaves stores nothing.
+            // A group without leaf columns stores no data.
             if !child.leaves.isEmpty { children.append(child) }
         }
         let leaves = first..<self.leaves.count
@@ -138,13 +138,14 @@ struct Schema: Sendable {
         )
     }
 
-    /// Returns the node of a field, which is a list if the field is repeated.
+    /// Returns the schema node for a field, wrapped in a list if the field is repeated.
     private static func node(_ tree: Tree) -> SchemaNode {
         guard tree.element.repetition == .repeated else { return self.value(tree) }
         return self.collection(.list, named: tree.element.name, repeated: tree, [self.value(tree)])
     }
 
-    /// Returns the node of one occurrence of a field, following the compatibility rules of `LogicalTypes.md`.
+    /// Returns the schema node for a single value of a field, following the compatibility rules in Parquet's
+    /// `LogicalTypes.md`.
     private static func value(_ tree: Tree) -> SchemaNode {
         let (name, annotation) = (tree.element.name, tree.element.annotation)
         if tree.children.count == 1, let inner = tree.children.first, inner.element.repetition == .repeated {

@@ -1,6 +1,6 @@
 internal import Columns
 
-/// The type in which values are stored.
+/// A Parquet physical type.
 enum PhysicalType: Int {
     case boolean, int32, int64, int96, float, double, byteArray, fixedLengthByteArray
 }
@@ -11,7 +11,7 @@ enum TimeUnit: Int {
     case microseconds, nanoseconds
 }
 
-/// The meaning of stored values or of a group, from a logical type or from the older converted type.
+/// The type annotation of a Parquet column or group, taken from its logical type or its legacy converted type.
 ///
 /// Source: `LogicalTypes.md` in the Apache Parquet format repository.
 enum Annotation: Equatable {
@@ -41,7 +41,9 @@ enum Annotation: Equatable {
             }
     }
 
-    /// Reads a `LogicalType`, and returns `.none` for one that is unknown.
+    /// Reads a `LogicalType`.
+    ///
+    /// Unknown types become `.none`.
     init(_ reader: inout ThriftReader) {
         self = .none
         var field: Int?
@@ -84,7 +86,7 @@ enum Annotation: Equatable {
     }
 }
 
-/// One node of the schema, as the footer lists it.
+/// An element of the flattened schema in a Parquet footer.
 struct SchemaElement {
     enum Repetition: Int {
         case required, optional, repeated

@@ -13,7 +13,7 @@ enum ThriftType: UInt8 {
 ///
 /// Source: `thrift-compact-protocol.md` in the Apache Thrift repository.
 struct ThriftReader {
-    /// The maximum nesting of values that are skipped.
+    /// The maximum nesting depth when skipping values.
     private static let depthLimit = 32
 
     let bytes: Bytes
@@ -98,7 +98,7 @@ struct ThriftReader {
         return self.bytes[range].string
     }
 
-    /// Reads a union whose members have no fields of interest, and returns the identifier of the member.
+    /// Reads a union and returns the field ID of its member, skipping the member's contents.
     mutating func union() -> Int {
         var (field, member): (Int?, Int) = (nil, 0)
         while self.next(&field) {
@@ -124,7 +124,9 @@ struct ThriftReader {
         }
     }
 
-    /// Returns the type of the elements of a collection, in which a boolean takes a byte.
+    /// Decodes the element type of a collection.
+    ///
+    /// Inside collections, each boolean occupies one byte.
     private mutating func elementType(_ code: UInt8) -> ThriftType {
         let type = self.type(code)
         return type == .true || type == .false ? .byte : type

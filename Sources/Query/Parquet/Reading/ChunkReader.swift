@@ -6,7 +6,7 @@ final class PageBuffers {
     var dictionary: Buffer?
 }
 
-/// A reader that moves forwards through one column chunk, and decodes only the pages and values that are requested.
+/// A forward-only reader for a column chunk, which decodes only the pages and values that are requested.
 ///
 /// An entry is a value, a NULL or an empty list. In a column that is not repeated, each row has one entry.
 final class ChunkReader {
@@ -16,7 +16,7 @@ final class ChunkReader {
     private let buffers: PageBuffers
     private var pages: PageStream
 
-    /// The next entry to decode, and the first entry after the current page.
+    /// The index of the next entry to decode, and the end index of the current page.
     private var position = 0
     private var pageEnd = 0
     private var dictionaryHeader: PageHeader?
@@ -44,7 +44,7 @@ final class ChunkReader {
         self.buffers = buffers
     }
 
-    /// Returns the rows of a range, or only the selected ones.
+    /// Reads a range of rows, or only the selected rows in that range.
     ///
     /// The range must not start before the end of a previously read range.
     func read(rows: Range<Int>, _ selection: Selection?) throws(QueryError) -> Column {
@@ -78,7 +78,9 @@ final class ChunkReader {
         return column
     }
 
-    /// Reads up to `limit` entries of a nested column with their levels, and returns no rows at the end of the chunk.
+    /// Reads up to `limit` entries of a nested column, with their repetition and definition levels.
+    ///
+    /// Returns an empty column at the end of the chunk.
     func readEntries(limit: Int, repetitions: Cells<UInt32>, definitions: Cells<UInt32>) throws(QueryError) -> Column {
         guard self.position < self.entryCount else { return Column(self.leaf.type.storage, count: 0) }
         try self.seek(to: self.position)
@@ -173,7 +175,7 @@ final class ChunkReader {
         }
     }
 
-    /// Moves to an entry, and skips the pages before it without reading their bodies.
+    /// Seeks to an entry, skipping the bodies of the preceding pages.
     private func seek(to entry: Int) throws(QueryError) {
         precondition(entry >= self.position, "a column must be read only once for each batch")
         while entry >= self.pageEnd {
@@ -232,7 +234,7 @@ final class ChunkReader {
         let levels = bytes.slice(at: start, count: size)
         bytes = bytes.dropping(start + size)
         guard encoding == .bitPacked, width > 0 else { return HybridDecoder(levels, width: width) }
-        // The deprecated encoding starts at the most significant bit, both in each byte and in each level.
+        // The deprecated `BIT_PACKED` encoding stores bits most significant first, within both bytes and levels.
         let repacked = Buffer(byteCount: size, isZeroed: true)
         let to = repacked.cells(UInt8.self)
         for bit in 0..<header.entryCount * width where levels[bit / 8] & (0x80 >> UInt8(bit % 8)) != 0 {

@@ -1,8 +1,10 @@
 internal import Columns
 
-/// A position in the entries of one leaf of a nested column.
+/// A cursor over the entries of one leaf column of a nested column.
 final class LeafCursor {
-    /// The amount of text that is converted to JSON at a time, because a dictionary can repeat a very long value.
+    /// The maximum amount of text to convert to JSON at a time.
+    ///
+    /// A limit is needed because dictionary encoding can repeat a very long value many times.
     private static let conversionByteLimit = 1 << 20
 
     private let reader: ChunkReader
@@ -11,7 +13,9 @@ final class LeafCursor {
     private let definitions: Buffer
     private var values: Column
 
-    /// Some of the values as JSON text, which is computed on first use so that skipped rows cost little.
+    /// A slice of the values converted to JSON text.
+    ///
+    /// Conversion is lazy, so skipped rows are cheap.
     private var json = Column(.bytes, count: 0)
     private var jsonEntries = 0..<0
     private var index = 0
@@ -76,7 +80,7 @@ final class NestedReader {
         let cursors: Range<Int>
         var children = 0..<0
 
-        /// The position in `names` of the node's name as a JSON string.
+        /// The byte range in `names` that holds the node's JSON-quoted name.
         let name: Range<Int>
     }
 
@@ -92,7 +96,7 @@ final class NestedReader {
     }
 
     init(_ root: SchemaNode, readers: [ChunkReader], rowCount: Int) throws(QueryError) {
-        // A structure with many fields decodes fewer entries of each at a time, which limits its memory.
+        // To bound memory use, decode fewer entries per field if the structure has many fields.
         let limit = min(max(65_536 / readers.count, 64), ColumnBatch.rowLimit)
         self.cursors = try readers.map { reader throws(QueryError) in try LeafCursor(reader, limit: limit) }
         self.rowCount = rowCount
@@ -116,7 +120,7 @@ final class NestedReader {
         }
     }
 
-    /// Returns the rows of a range, or only the selected ones.
+    /// Reads a range of rows, or only the selected rows in that range.
     ///
     /// The range must not start before the end of a previously read range.
     func read(rows: Range<Int>, _ selection: Selection?) throws(QueryError) -> Column {
@@ -158,7 +162,9 @@ final class NestedReader {
         self.row = row
     }
 
-    /// Writes one value of a node, whose entries must have at least the definition level of its parent.
+    /// Writes the next value of a node.
+    ///
+    /// The definition level of its entries must be at least `parentLevel`.
     private func write(_ index: Int, parentLevel: Int) throws(QueryError) {
         let node = self.nodes[index]
         let cursor = self.cursors[node.cursors.lowerBound]
@@ -196,7 +202,7 @@ final class NestedReader {
         }
     }
 
-    /// Moves past the one entry that each leaf has for a NULL or an empty collection.
+    /// Skips a NULL or an empty collection, which occupies one entry in each leaf column.
     private func skipEntry(of node: Node) throws(QueryError) {
         let level = self.cursors[node.cursors.lowerBound].definition
         for index in node.cursors {

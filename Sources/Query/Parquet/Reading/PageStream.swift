@@ -9,10 +9,13 @@ struct PageStream {
     /// The maximum size of a page header, which may contain long statistics.
     private static let headerByteLimit = 16 << 20
 
-    /// The number of bytes that are read for a header, which may also cover several small pages.
+    /// The number of bytes to read ahead for a page header.
+    ///
+    /// One such read may also cover several small pages.
     private static let windowBytes = 4 << 10
 
-    /// The amount by which early versions of parquet-mr understate the size of a chunk with a dictionary.
+    /// The number of bytes by which early versions of parquet-mr may under-report the size of a dictionary-encoded
+    /// chunk.
     private static let sizeToleranceBytes = 100
 
     private let file: any ByteRangeFile
@@ -53,7 +56,7 @@ struct PageStream {
             }
     }
 
-    /// Reads the next header, and moves past the body of its page.
+    /// Reads the next page header and skips the page's body.
     mutating func next() throws(QueryError) -> PageHeader {
         guard self.offset < self.end else { throw .damaged("the column chunk has fewer values than the footer states") }
         var wanted = Self.windowBytes
@@ -128,7 +131,7 @@ struct PageStream {
         }
     }
 
-    /// Reads a page as it is stored, and verifies its checksum.
+    /// Reads a page without decompressing it, and verifies its checksum.
     private func stored(_ header: PageHeader, reusing slot: inout Buffer?) throws(QueryError) -> Buffer {
         let (start, count) = (header.bodyOffset, header.compressedBytes)
         let buffer = Buffer.reusing(&slot, byteCount: count)

@@ -1,6 +1,6 @@
 internal import Columns
 
-/// Statistics of a column that are derived from the metadata and the dictionary header of one column chunk.
+/// Column statistics estimated from the metadata and dictionary page header of one column chunk.
 struct ChunkSample {
     let rowCount: Int
     private(set) var averageBytes: Double?
@@ -13,7 +13,7 @@ struct ChunkSample {
         self.rowCount = chunk.entryCount
         self.range = range
         self.valueCount = max(Double(chunk.entryCount) - max(Double(chunk.statistics.nullCount ?? 0), 0), 1)
-        // An error is left for the query that reads the column.
+        // Ignore errors here. They are reported if a query reads the column.
         var pages = try? PageStream(chunk, in: file, dataEnd: footer.dataEnd)
         let dictionary = (try? pages?.next()).flatMap { $0.kind == .dictionary && $0.entryCount > 0 ? $0 : nil }
         if let count = chunk.statistics.distinctCount, count > 0 {

@@ -1,15 +1,15 @@
 internal import Columns
 
-/// A scan request applied to one file, which decides which row groups can be skipped.
+/// The scan of one Parquet file, which decides which row groups can be skipped.
 struct FileScan {
     let footer: Footer
 
-    /// The file's column for each field of the table, or nil if the file lacks it.
+    /// The file's column index for each table field, with nil for fields that are missing from the file.
     let matches: [Int?]
     private let fields: [Field]
     private let bounds: [ColumnBound]
 
-    /// The leaves of the requested columns.
+    /// The indexes of the leaf columns that store the requested columns.
     private let leaves: [Int]
 
     init(_ footer: Footer, named name: String, fields: [Field], _ request: ScanRequest) throws(QueryError) {
@@ -48,7 +48,7 @@ struct FileScan {
         }
     }
 
-    /// Returns false if the footer proves that no row of a row group meets all bounds.
+    /// Returns false if the footer's statistics prove that no row in the row group can satisfy the scan's filters.
     func mayMatch(rowGroup index: Int) -> Bool {
         self.footer.rowGroups[index].rowCount > 0 && !self.bounds.contains { self.excludes($0, rowGroup: index) }
     }
@@ -66,7 +66,7 @@ struct FileScan {
         guard let lower = bound.lower, limits.maximum.isLess(than: lower) else { return false }
         switch (limits.maximum, lower) {
         case (.double, _):
-            // The maximum ignores NaN, which is greater than every other value and so fails only an upper bound.
+            // The stored maximum ignores NaN. NaN sorts above all other values, so only an upper bound can exclude it.
             if case .double(let upper) = bound.upper, !upper.isNaN { return true }
             return statistics.nanCount == 0
         case (.bytes(let maximum), .bytes(let lower)):

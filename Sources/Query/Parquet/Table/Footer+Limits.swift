@@ -3,7 +3,7 @@ internal import Columns
 extension Footer {
     /// Returns the smallest and the largest value of a chunk as the given type, if its statistics can be trusted.
     ///
-    /// The limits of text may be truncated, and those of doubles ignore NaN.
+    /// Text values may be truncated, and NaN is ignored for doubles.
     func limits(ofLeaf index: Int, rowGroup: Int, as type: SQLType) -> (minimum: Scalar, maximum: Scalar)? {
         let (leaf, statistics) = (self.schema.leaves[index], self.rowGroups[rowGroup].chunks[index].statistics)
         guard self.isOrdered(leaf: index, isDeprecated: statistics.isDeprecated),
@@ -14,12 +14,12 @@ extension Footer {
         return (minimum, maximum)
     }
 
-    /// Returns whether the writer compared the values of a leaf in the order of their SQL type.
+    /// Returns whether a leaf column's min/max statistics use the same sort order as its SQL type.
     private func isOrdered(leaf index: Int, isDeprecated: Bool) -> Bool {
         let leaf = self.schema.leaves[index]
         let order = isDeprecated || self.columnOrders.isEmpty ? nil : self.columnOrders[index]
         guard leaf.physicalType != .int96, leaf.type != .interval, leaf.type != .json else { return false }
-        // Order 1 is that of the type, and order 2 is the total order of IEEE 754.
+        // Column order 1 is the type-defined order, and 2 is the IEEE 754 total order.
         guard order == nil || order == 1 || (order == 2 && leaf.type == .double) else { return false }
         if leaf.isNumber || leaf.physicalType == .boolean { return leaf.annotation != .unsigned || order != nil }
         guard case .decimal = leaf.annotation else { return order != nil }
@@ -51,7 +51,9 @@ extension Footer {
 }
 
 extension Scalar {
-    /// Returns whether this value is certainly less than another, which is false for NaN and for different storages.
+    /// Returns whether this value is known to be less than another.
+    ///
+    /// The result is false if either is NaN or their storage types differ.
     func isLess(than other: Scalar) -> Bool {
         switch (self, other) {
         case (.boolean(let left), .boolean(let right)): !left && right
@@ -68,7 +70,7 @@ extension Scalar {
         switch self {
         case .boolean(let value): value ? 1 : 0
         case .int64(let value): Double(value)
-        // The conversion of a 128-bit integer is generic, and takes microseconds.
+        // Converting a 128-bit integer directly uses a generic path that takes microseconds.
         case .int128(let value): Int64(exactly: value).map { Double($0) } ?? Double(value)
         case .double(let value): value.isFinite ? value : nil
         case .null, .bytes: nil

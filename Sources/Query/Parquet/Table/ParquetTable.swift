@@ -18,13 +18,16 @@ package final class ParquetTable: Table {
     package let fields: [Field]
     package let statistics: TableStatistics
 
-    /// The files in the order of their rows, from which another process can create the same table.
+    /// The table's files, in row order.
+    ///
+    /// Another process can recreate the table from this list.
     package let files: [ParquetFileVersion]
     private let versions: [String: ParquetFileVersion]
     private let opener: ByteRangeOpener
     private let cache: Mutex<FooterCache>
 
-    /// A cache of as many of the first files' footers as fit, plus the most recently used footer.
+    /// A footer cache that keeps the footers of the first files, up to its capacity, plus the most recently used
+    /// footer.
     ///
     /// Scans visit the files in order, so evicting the oldest footer would evict each one before its next use.
     private struct FooterCache {
@@ -53,7 +56,7 @@ package final class ParquetTable: Table {
     {
         var (table, cache) = (TableSummary(), FooterCache())
         var files = paths.map { ParquetFileVersion(path: $0) }
-        // The second pass is needed only if a file has names that differ only in case.
+        // The second pass is needed only if a file has column names that differ only in case.
         for pass in 0..<2 where pass == 0 || table.isStale {
             table = TableSummary(names: table.fields.map(\.name))
             for (index, path) in paths.enumerated() {

@@ -13,7 +13,7 @@ struct TableSummary {
         var isNullable = false
         var nested: NestedType?
 
-        /// The range of the values, divided by the unit of their type so that it remains valid if the type is widened.
+        /// The range of the values, normalised by the type's unit so that it remains valid if the type is widened.
         var range: ClosedRange<Double>?
         var isRangeKnown = true
         var sample: ChunkSample?
@@ -28,7 +28,7 @@ struct TableSummary {
     /// A field that is added later may replace such a match.
     private var hasInexactMatch = false
 
-    /// Whether the matches of earlier files may have changed, so that the files must be added to a new summary.
+    /// Whether the column matching for earlier files may be out of date, so that the summary must be rebuilt.
     private(set) var isStale = false
 
     init(names: [String] = []) { self.entries = names.map { Entry(name: $0) } }
@@ -118,7 +118,7 @@ struct TableSummary {
             if range == nil { entry.isRangeKnown = false }
             if group.rowCount > largest.rowCount { largest = (index, group.rowCount, range) }
         }
-        // Taking a sample requires a read, so an existing sample is replaced only by a much larger one.
+        // Sampling requires a read, so replace an existing sample only with a much larger one.
         if largest.rowCount > 2 * (entry.sample?.rowCount ?? 0) {
             entry.sample = ChunkSample(footer, leaf: leaf, rowGroup: largest.index, range: largest.range, file)
         }

@@ -1,8 +1,8 @@
 internal import Columns
 
-/// The conversions that give a column one type in all files of a table.
+/// The type promotions that unify a column's type across all files of a table.
 ///
-/// Each of them preserves the order of values, so it applies to statistics too.
+/// They preserve sort order, so they can also be applied to statistics.
 enum Widening {
     /// Returns the narrowest type that both types convert to, or nil if they conflict.
     static func common(_ first: SQLType, _ second: SQLType) -> SQLType? {

@@ -1,7 +1,7 @@
 internal import Columns
 
 extension ByteSink {
-    /// The minimum length of a repeated run that justifies interrupting a bit-packed run.
+    /// The minimum number of repeated values for which it is worth switching from bit-packing to RLE.
     private static var shortestRepeatedRun: Int { 16 }
 
     /// Appends values in the encoding that ``HybridDecoder`` reads.

@@ -1,12 +1,14 @@
 internal import Columns
 
-/// A writer of one column in one row group, which holds the compressed pages until the row group is complete.
+/// A writer for one column chunk, which buffers the compressed pages until the row group is complete.
 final class ChunkWriter {
-    /// The size at which a page is completed.
+    /// The number of rows at which a page is closed.
     private static let pageRowCount = 32_768
     private static let pageBytes = 1 << 20
 
-    /// The size of a dictionary beyond which further values are written in the plain encoding.
+    /// The maximum dictionary size.
+    ///
+    /// Once it is exceeded, the writer falls back to plain encoding.
     private static let dictionaryByteLimit = 1 << 20
 
     private let name: String
@@ -24,11 +26,13 @@ final class ChunkWriter {
     /// The total length of the variable-length values.
     private var textBytes = 0
 
-    /// The rows of the current page, whose definition levels are stored only if one of them is NULL.
+    /// The number of rows in the current page.
+    ///
+    /// Definition levels are buffered only if the page contains a NULL.
     private var pendingRowCount = 0
     private var levels = ByteSink()
 
-    /// The values of the current page: 32-bit indexes or booleans, or else plain values.
+    /// The buffered values of the current page, either plain-encoded or as 32-bit dictionary indexes or booleans.
     private var values = ByteSink()
 
     init(_ field: Field, _ pageWriter: PageWriter) {
@@ -155,8 +159,7 @@ final class ChunkWriter {
             writer.body.appendPacked(self.values.buffer.cells(), count: self.values.count / 4, width: 1)
         } else {
             writer.body.append(self.values.bytes)
-            // Some readers do not expect a dictionary page after a plain page, such as a first page that has only
-            // NULLs.
+            // Some readers do not expect a dictionary-encoded page after a plain page, such as an all-NULL first page.
             self.dictionary = nil
         }
         self.pages.append(try self.compress(.data, entryCount: self.pendingRowCount, encoding: encoding))

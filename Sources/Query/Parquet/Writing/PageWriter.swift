@@ -1,7 +1,7 @@
 internal import Columns
 internal import Compression
 
-/// A writer of single pages, which all columns of one file share.
+/// A page writer, shared by all columns of a file.
 final class PageWriter {
     /// The identifier of the codec in the footer.
     let codec: Int

@@ -2,7 +2,7 @@ package import Columns
 
 /// An encoder that writes batches as one Parquet file, and holds one row group in memory.
 package final class ParquetEncoder: TableEncoder {
-    /// The codec for pages.
+    /// The compression codec for pages.
     package enum Codec: String, CaseIterable, Hashable, Sendable {
         case zstd, snappy, gzip, none
     }
@@ -33,7 +33,9 @@ package final class ParquetEncoder: TableEncoder {
         }
     }
 
-    /// The amount of text in a batch beyond which it is encoded in parts, so that pages stay small.
+    /// The maximum amount of text to encode at a time.
+    ///
+    /// Larger batches are split, so that pages stay small.
     private static let batchByteLimit = 2 << 20
 
     private let fields: [Field]
@@ -44,7 +46,7 @@ package final class ParquetEncoder: TableEncoder {
     private var rowCount = 0
     private var offset = 0
 
-    /// The descriptions of the completed row groups.
+    /// The encoded metadata of the completed row groups.
     private var groups = ThriftWriter()
     private var groupCount = 0
 
@@ -167,7 +169,7 @@ package final class ParquetEncoder: TableEncoder {
         footer.int64(3, self.rowCount)
         footer.list(4, of: .structure, count: self.groupCount)
         footer.append(self.groups)
-        // Some readers ignore the statistics of text unless they can parse a version here.
+        // Some readers ignore string statistics unless they can parse a version number from this field.
         footer.binary(6, Array("weir-parquet version 1.0.0".utf8))
         footer.list(7, of: .structure, count: self.fields.count)
         for _ in self.fields { footer.structure { $0.structure(1) } }

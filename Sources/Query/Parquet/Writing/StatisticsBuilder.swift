@@ -29,7 +29,7 @@ struct StatisticsBuilder {
                 if Self.isLess(texts, row, low) { low = row }
                 if Self.isLess(texts, high, row) { high = row }
             }
-            // One byte beyond the limit shows that the value is truncated.
+            // Keep one extra byte, so that truncation can be detected.
             self.include((texts.bytes(at: low), texts.bytes(at: high))) {
                 .bytes($0.slice(at: 0, count: min($0.count, Self.limitBytes + 1)).array)
             }
@@ -58,7 +58,7 @@ struct StatisticsBuilder {
     func describe(_ stored: StoredType, distinctCount: Int?, to writer: inout ThriftWriter) {
         writer.int64(3, self.nullCount)
         if let distinctCount { writer.int64(4, distinctCount) }
-        // Some readers skip rows with NaN if limits are present, so a chunk that contains NaN has none.
+        // Some readers skip NaN rows if min/max statistics are present, so omit them if the chunk contains NaN.
         if self.nanCount == 0, stored.type != .interval, stored.type != .json,
             let maximum = Self.encode(self.maximum, stored, isMaximum: true),
             let minimum = Self.encode(self.minimum, stored, isMaximum: false)
@@ -91,9 +91,9 @@ struct StatisticsBuilder {
         return (stored.physicalType == .fixedLengthByteArray ? bytes.reversed() : bytes, true)
     }
 
-    /// Returns a short lower or upper bound for a long value, or nil if there is none.
+    /// Truncates a long value to a short lower or upper bound, or returns nil if no such bound exists.
     ///
-    /// The bound of a text value is valid UTF-8.
+    /// For text, the result is valid UTF-8.
     private static func truncate(_ bytes: [UInt8], isText: Bool, isMaximum: Bool) -> [UInt8]? {
         for length in (1...self.limitBytes).reversed() where !isText || bytes[length] & 0xC0 != 0x80 {
             guard isMaximum else { return Array(bytes[..<length]) }

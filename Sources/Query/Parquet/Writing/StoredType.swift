@@ -62,7 +62,9 @@ struct StoredType {
         }
     }
 
-    /// Converts wide decimals and intervals, none of which is NULL, to their stored bytes.
+    /// Converts 128-bit decimals or intervals to fixed-length byte arrays.
+    ///
+    /// The column must not contain NULLs.
     func fixedBytes(_ column: Column) throws(QueryError) -> Column {
         var result = Column(.bytes, count: column.count)
         var block = ByteSink()
@@ -93,7 +95,9 @@ struct StoredType {
         return result
     }
 
-    /// Appends values in the plain encoding, from a column of 8-byte numbers or of bytes that has no NULL.
+    /// Appends a column's values in plain encoding.
+    ///
+    /// The column must hold 8-byte numbers or byte strings, and no NULLs.
     func appendPlain(_ column: Column, to output: inout ByteSink) {
         guard column.storage == .bytes else {
             guard self.width == 4 else { return output.append(column.values.prefix(column.count * 8)) }

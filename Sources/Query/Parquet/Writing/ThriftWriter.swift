@@ -1,6 +1,8 @@
 internal import Columns
 
-/// A writer of Thrift's compact protocol, whose fields are written in ascending order.
+/// A writer for Thrift's compact protocol.
+///
+/// Fields must be written in ascending order of ID.
 struct ThriftWriter {
     private(set) var output = ByteSink()
     private var lastField = 0

@@ -24,7 +24,7 @@ struct ValueDictionary {
     /// The allocated memory in bytes.
     var byteCount: Int { self.values.buffer.byteCount + self.arena.byteCount + self.slots.byteCount }
 
-    /// Adds the values of a column without NULLs, and stores the index of each.
+    /// Inserts a column's values, which must not be NULL, and writes their dictionary indexes to `indexes`.
     mutating func insert(_ column: Column, indexes: Cells<UInt32>) {
         var row = 0
         while row < column.count {

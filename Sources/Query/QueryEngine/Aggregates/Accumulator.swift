@@ -1,7 +1,7 @@
 package import Columns
 package import Expressions
 
-/// The values of one ``AggregateState`` for every group of a table.
+/// An accumulator that holds one ``AggregateState`` for each group in a hash table.
 package protocol Accumulator: AnyObject {
     var byteCount: Int { get }
 
@@ -10,20 +10,23 @@ package protocol Accumulator: AnyObject {
     /// The number of groups grows to `groupCount`, and each new group must occur in at least one row.
     func merge(_ states: [Column], into groups: Selection?, groupCount: Int) throws(QueryError)
 
-    /// Returns the merged states of consecutive groups, after the last merge.
+    /// Returns the final states for a range of groups.
+    ///
+    /// Call it only after the last merge.
     func states(of groups: Range<Int>) -> [Column]
 }
 
 /// An accumulator that also computes running states, which window frames need.
 protocol ScanningAccumulator: Accumulator {
-    /// Returns for each row the merged states from the start of its segment, or to its end if `isBackward` is true.
+    /// Computes the running state for each row, from the start of its segment or, if `isBackward` is true, from the
+    /// end.
     ///
-    /// A segment starts at each row in which `starts` is true. The groups are not changed.
+    /// A segment starts at each row in which `starts` is true. The per-group states are not modified.
     func scan(_ states: [Column], starts: Column, isBackward: Bool) throws(QueryError) -> [Column]
 }
 
 extension AggregateState {
-    /// Returns an empty accumulator, or nil if the state is holistic.
+    /// Returns an empty accumulator, or nil if the aggregate is holistic (needs all values of a group).
     package func makeAccumulator() -> (any Accumulator)? {
         let storages = self.types.map(\.storage)
         return switch self.kind {
@@ -84,7 +87,7 @@ final class ChoiceAccumulator: ScanningAccumulator {
         return states.map { $0.gatheredOrNull(rows) }
     }
 
-    /// Updates the best key of each group, and returns the rows that replaced a key together with their groups.
+    /// Updates the best key for each group, and returns the winning rows and their groups.
     private func improve<Element: OrderedCell>(
         _ best: Column,
         _ key: Column,

@@ -2,7 +2,7 @@ package import Columns
 package import Expressions
 
 extension AggregateCall {
-    /// Computes the results of a function that is not holistic from the columns of its merged states.
+    /// Computes the final results of a non-holistic aggregate from its merged states.
     package func result(from states: [Column]) throws(QueryError) -> Column {
         defer { extendLifetime(states) }
         let count = states[0].count

@@ -2,18 +2,18 @@ package import Columns
 internal import Expressions
 package import QueryPlan
 
-/// The second phase of a grouping, which merges the states of one partition and outputs keys with results.
+/// The final phase of a hash aggregation, which merges one partition's partial states and outputs the keys and results.
 ///
-/// If the groups do not fit in the operator's memory, the partition is split with a different hash, and its parts are
-/// grouped one at a time.
+/// If the groups do not fit in the operator's memory, the input is repartitioned with a different hash, and the parts
+/// are aggregated one at a time.
 package final class FinalAggregate {
-    /// The maximum depth of splitting.
+    /// The maximum depth of recursive repartitioning.
     ///
-    /// At this depth, a partition is grouped in memory regardless of its size.
+    /// At this depth, a partition is aggregated in memory regardless of its size.
     private static let depthLimit = 12
     private static let fanOutLimit = 32
 
-    /// The number of groups up to which a table is never split, because that would free little memory.
+    /// The group count at or below which a hash table is never split, because splitting would free little memory.
     private static let splitGroupMinimum = 64
 
     /// The number of groups at which a table is split regardless of the memory limit, so that group numbers fit in a
@@ -58,7 +58,9 @@ package final class FinalAggregate {
         while !next.isSatisfied, let part = parts.popLast() { try self.group(part, depth: depth + 1, into: next) }
     }
 
-    /// Outputs the groups and returns nil, or returns the number of rows at which the table became too large.
+    /// Aggregates the input in memory and outputs the groups.
+    ///
+    /// Returns nil on success, or the number of rows consumed if the hash table grew too large.
     private func groupInMemory(
         _ rows: HeldRows,
         maySplit: Bool,
@@ -71,7 +73,7 @@ package final class FinalAggregate {
         var rowCount = 0
         while let batch = try cursor.next() {
             try self.context.checkCancellation()
-            // The table may double with the next batch.
+            // The next batch may double the size of the hash table.
             let isFull = 2 * (table.byteCount + states.byteCount) > self.context.memory.operatorBytes
             let isWorthSplitting = table.count > Self.splitGroupMinimum && rows.rowCount > ColumnBatch.rowLimit
             if maySplit, (isFull && isWorthSplitting) || table.count >= Self.groupLimit { return rowCount }

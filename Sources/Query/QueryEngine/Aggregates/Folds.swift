@@ -3,22 +3,23 @@ package import Expressions
 
 /// A fixed-size aggregate state with a commutative merge operation, whose identity element is all zero bytes.
 ///
-/// Its fields are the columns of the state, and all have the same storage.
+/// Its fields correspond to the state's columns and all have the same storage type.
 protocol Fold: BitwiseCopyable {
     static var storage: Storage { get }
 
-    /// Whether a group without values has a NULL state, rather than the identity.
+    /// Whether an empty group yields NULL rather than the identity element.
     static var isNullable: Bool { get }
 
     /// Merges another state into this one, and returns whether that overflowed.
     mutating func merge(_ other: Self) -> Bool
 
-    /// Merges each row into the total of its group, or into the first total, and returns whether that overflowed.
+    /// Merges each row into the total of its group, or into the first total if `groups` is nil, and returns whether an
+    /// overflow occurred.
     ///
     /// The loops are protocol requirements so that the compiler specialises them for each state.
     static func merge(_ states: [Column], into totals: Buffer, _ groups: Selection?) -> Bool
 
-    /// Computes running states as ``ScanningAccumulator`` describes them, and returns whether that overflowed.
+    /// Computes running states as described in ``ScanningAccumulator``, and returns whether an overflow occurred.
     static func scan(_ states: Buffer, into totals: Buffer, starts: Column, isBackward: Bool) -> Bool
 }
 
@@ -206,7 +207,9 @@ final class FoldAccumulator<State: Fold>: ScanningAccumulator {
 }
 
 extension Column {
-    /// Clears the null flag of each group that receives a value, for a table that is adding the groups `added`.
+    /// Marks each group that receives a value as non-NULL.
+    ///
+    /// `added` is the range of newly created groups.
     fileprivate func markPresent(in flags: inout GrowingCells<UInt8>?, _ groups: Selection?, growing added: Range<Int>)
     {
         if flags == nil, self.nulls != nil {
@@ -219,7 +222,7 @@ extension Column {
         for row in 0..<self.count { isEmpty[Int(numbers?[row] ?? 0)] &= nulls?[row] ?? 0 }
     }
 
-    /// Returns a flag for each row, which is set if a scan of its segment has found only NULLs up to that row.
+    /// Returns the null flags of a running aggregate, which stay set until the first non-NULL value in each segment.
     fileprivate func runningNulls(starts: Column, isBackward: Bool) -> Buffer? {
         guard let nulls = self.nullFlags else { return nil }
         let result = Buffer(byteCount: self.count)
@@ -231,8 +234,9 @@ extension Column {
         return result
     }
 
-    /// Calls `stops` with each row and the previously visited row of its segment, or -1 for the first row, until it
-    /// returns true.
+    /// Visits each row, together with the previously visited row in its segment (-1 for the first row).
+    ///
+    /// Stops early if `stops` returns true.
     @inline(__always) fileprivate func scanSegments(isBackward: Bool, _ stops: (Int, Int) -> Bool) -> Bool {
         let (starts, step) = (self.flags, isBackward ? -1 : 1)
         for index in 0..<self.count {
@@ -257,7 +261,7 @@ extension Column {
         return result
     }
 
-    /// Returns some rows of interleaved values as columns.
+    /// Splits a range of row-major values back into columns.
     fileprivate static func fields(
         _ count: Int,
         of values: Buffer,

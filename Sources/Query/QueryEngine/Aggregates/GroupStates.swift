@@ -1,11 +1,11 @@
 package import Columns
 package import Expressions
 
-/// All states of a layout for every group of a table.
+/// The aggregate states for all groups in a hash table.
 package final class GroupStates {
     private let layout: AggregateLayout
 
-    /// The accumulator of each state, or nil for a holistic state, which has a collector instead.
+    /// The accumulator for each state, with nil for holistic states, which use a collector instead.
     private let accumulators: [(any Accumulator)?]
     private var collectors: [Int: ValueCollector] = [:]
 
@@ -19,7 +19,7 @@ package final class GroupStates {
         }
     }
 
-    /// The memory that grows with the number of groups.
+    /// The size in bytes of the per-group memory.
     package var byteCount: Int {
         self.accumulators.reduce(0) { $0 + ($1?.byteCount ?? 0) }
             + self.collectors.values.reduce(0) { $0 + $1.byteCount }
@@ -37,12 +37,14 @@ package final class GroupStates {
         }
     }
 
-    /// Returns the merged states of consecutive groups, for a layout without holistic states.
+    /// Returns the merged states for a range of groups.
+    ///
+    /// The layout must have no holistic states.
     package func states(of groups: Range<Int>) -> [Column] {
         self.accumulators.flatMap { $0?.states(of: groups) ?? [] }
     }
 
-    /// Ends the input, and returns the results of the calls for the groups in order.
+    /// Finishes the input and returns the aggregate results, in group order.
     package func results(groupCount: Int) throws(QueryError) -> BatchSequence {
         var readers: [Int: HolisticReader] = [:]
         for (index, call) in self.layout.calls.enumerated() {

@@ -1,26 +1,26 @@
 package import Columns
 
-/// A table that assigns consecutive numbers to distinct keys, starting at zero.
+/// A hash table that maps distinct grouping keys to consecutive group IDs, starting at zero.
 package protocol GroupTable: AnyObject {
     var count: Int { get }
     var byteCount: Int { get }
 
-    /// The keys of the groups, in the order of their numbers.
+    /// The grouping keys, ordered by group ID.
     var keys: ColumnBatch { get }
 
-    /// Returns the group of each row, and adds the groups that are new.
+    /// Returns the group ID of each row, inserting new groups as needed.
     ///
-    /// The result is nil if there are no keys, so that all rows are in group 0.
+    /// Returns nil if there are no grouping keys, in which case all rows are in group 0.
     func groups(of keys: ColumnBatch) -> Selection?
 }
 
-/// Returns an empty table of the most efficient kind for the given key storages.
+/// Returns an empty group table of the most efficient kind for the given key storage types.
 package func makeGroupTable(_ storages: [Storage]) -> any GroupTable {
     guard !storages.isEmpty else { return SingleGroupTable() }
     return storages == [.int64] ? IntegerGroupTable() : HashGroupTable(storages)
 }
 
-/// The table of a grouping without keys.
+/// The group table for a global aggregation, which has no keys and only one group.
 private final class SingleGroupTable: GroupTable {
     private(set) var count = 0
     var byteCount: Int { 0 }
@@ -34,8 +34,8 @@ private final class SingleGroupTable: GroupTable {
 
 /// The slots of a hash table with linear probing, which is at most half full.
 ///
-/// A slot holds the high half of a hash as a tag in its high bits, and the group's number plus one in its low bits. The
-/// position also derives from the tag, so the table grows without hashing its keys again.
+/// Each slot holds a tag (the high half of the hash) in its high bits, and the group ID plus one in its low bits. The
+/// slot index is also derived from the tag, so the table can grow without rehashing its keys.
 private struct GroupSlots {
     /// The hash seed.
     ///
@@ -72,7 +72,7 @@ private struct GroupSlots {
         slots[position] = entry
     }
 
-    /// Loads the first slot of each hash in a loop without branches, in which the cache misses overlap.
+    /// Prefetches the first slot for each hash, in a branch-free loop so that the cache misses overlap.
     mutating func prefetch(_ hashes: Cells<UInt64>) {
         guard self.buffer.byteCount > Self.cachedBytesLimit else { return }
         let (slots, shift) = (self.cells, self.shift)
@@ -82,7 +82,7 @@ private struct GroupSlots {
     }
 }
 
-/// A table for any keys, which finds candidates by their tags and then verifies them column by column.
+/// A group table for keys of any type, which finds candidates by hash tag and then compares the keys column by column.
 private final class HashGroupTable: GroupTable {
     private var builder: BatchBuilder
     private var slots = GroupSlots()
@@ -204,7 +204,7 @@ private final class IntegerGroupTable: GroupTable {
         return heads.count == key.count ? self.find(key) : self.find(heads).selecting(runs)
     }
 
-    /// Returns the groups of the rows, or nil if a key is less than the one before it.
+    /// Assigns group IDs on the fast path for ascending keys, or returns nil if the keys are out of order.
     private func appendAscending(_ key: Column) -> Selection? {
         var result = Selection(capacity: key.count)
         let (values, stored, groups) = (key.int64s, self.stored.cells, result.rows)

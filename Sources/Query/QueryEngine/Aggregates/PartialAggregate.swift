@@ -2,8 +2,8 @@ package import Columns
 internal import Expressions
 package import QueryPlan
 
-/// The first phase of a grouping, which pre-aggregates rows in a small hash table and outputs the keys with their
-/// partial states.
+/// The partial phase of a hash aggregation, which pre-aggregates rows in a small hash table and outputs the keys with
+/// their partial states.
 package final class PartialAggregate: BatchConsumer {
     /// The maximum size of the hash table, beyond which pre-aggregation is too slow to pay off.
     private static let tableBytesLimit = 16 << 20
@@ -11,7 +11,8 @@ package final class PartialAggregate: BatchConsumer {
     /// The number of groups at which pre-aggregation is suspended if almost every row has created a new group.
     private static let trialGroupCount = 32 << 10
 
-    /// The number of rows that bypass pre-aggregation after an unsuccessful trial, as a multiple of the trial's rows.
+    /// The number of rows that bypass pre-aggregation after an unsuccessful trial, as a multiple of the number of rows
+    /// in the trial.
     private static let bypassFactor = 16
 
     private let layout: AggregateLayout
@@ -24,7 +25,7 @@ package final class PartialAggregate: BatchConsumer {
     private var table: any GroupTable
     private var states: GroupStates
 
-    /// The number of rows in the current table.
+    /// The number of input rows aggregated into the current hash table.
     private var rowCount = 0
     private var bypassCount = 0
 
@@ -57,7 +58,7 @@ package final class PartialAggregate: BatchConsumer {
         self.rowCount += batch.count
         let share = Double(self.table.count) / Double(self.rowCount)
         let failsTrial = wasOnTrial && self.table.count >= Self.trialGroupCount && share > 0.97
-        // The table may double with the next batch.
+        // The next batch may double the size of the hash table.
         let limitBytes = min(self.context.memory.operatorBytes / 2, Self.tableBytesLimit)
         guard failsTrial || (groups != nil && self.table.byteCount + self.states.byteCount > limitBytes) else { return }
         if share > 0.8 { self.bypassCount = Self.bypassFactor * self.rowCount }

@@ -1,12 +1,12 @@
 internal import Columns
 internal import Expressions
 
-/// The rule by which a quantile function computes its result from two adjacent values in sorted order.
+/// The method by which a quantile function derives its result from the two nearest values in sorted order.
 struct Quantile {
     private let fraction: Double
     private let interpolates: Bool
 
-    /// Returns the rule of a call, or nil if its function is not a quantile.
+    /// Creates the method for an aggregate call, or returns nil if the call is not a quantile function.
     init?(_ call: AggregateCall) throws(QueryError) {
         guard call.function != "median" else {
             self.fraction = 0.5
@@ -31,7 +31,9 @@ struct Quantile {
         return (Int(place), Int(place.rounded(.up)), place - place.rounded(.down))
     }
 
-    /// Returns the quantile of each set, given the size of each set and a column with its two adjacent values.
+    /// Computes the quantile for each set of values.
+    ///
+    /// `counts` holds the size of each set, and `pairs` holds the two values nearest to its quantile.
     func results(pairs: Column, counts: [Int]) -> Column {
         let result = pairs.gathered(Selection(rows: counts.indices.map { 2 * $0 })).droppingUnusedNulls
         guard self.interpolates else { return result }

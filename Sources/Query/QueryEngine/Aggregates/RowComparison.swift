@@ -2,7 +2,7 @@ package import Columns
 
 /// Comparisons of keys with the semantics of `GROUP BY`: NULL equals NULL, `0.0` equals `-0.0`, and all NaNs are equal.
 enum RowComparison {
-    /// Sets the flag at each position of the selections at which the selected values differ.
+    /// Compares two selections of values pairwise, and sets a flag for each pair that differs.
     static func markDifferences(
         _ left: Column,
         _ leftRows: Selection,
@@ -31,7 +31,7 @@ enum RowComparison {
     }
 }
 
-/// A detector of the rows in a sequence whose keys differ from those of the previous row.
+/// A detector of key changes between consecutive rows.
 package struct KeyChanges {
     private var last: [Column]?
 

@@ -2,17 +2,17 @@ internal import Columns
 
 /// The HyperLogLog sketches of `approx_count_distinct`.
 ///
-/// A sketch is a binary value. Up to ``hashLimit`` distinct values, it lists their 64-bit hashes in ascending order. After
-/// that it has ``registerCount`` registers of one byte, which give a standard error of 1.6%.
+/// A sketch is a binary value. For up to ``hashLimit`` distinct values, it is a sorted list of their 64-bit hashes.
+/// Above that, it consists of ``registerCount`` one-byte registers, which give a standard error of 1.6%.
 final class SketchAccumulator: Accumulator {
     private static let indexBits = 12
     private static let registerCount = 1 << indexBits
     private static let hashLimit = 256
     private static let seed: UInt64 = 0x2545_F491_4F6C_DD1D
 
-    /// The sketches.
+    /// The sketch for each group.
     ///
-    /// A list of hashes has a capacity that is a power of two, and is moved when it is full.
+    /// A hash list has a power-of-two capacity and is reallocated when it is full.
     private var sketches = GrowingCells<TextView>()
     private var arena = TextArena()
 

@@ -1,6 +1,6 @@
 package import Columns
 
-/// A growing array of trivial values that are updated in place.
+/// A growable array of trivial values that are updated in place.
 struct GrowingCells<Element: BitwiseCopyable> {
     private(set) var buffer = Buffer(byteCount: 0)
     var count = 0
@@ -16,7 +16,7 @@ struct GrowingCells<Element: BitwiseCopyable> {
         self.buffer = larger
     }
 
-    /// Appends values whose bytes are all `byte` until there are `count`.
+    /// Grows the array to `count` elements, filling the new bytes with `byte`.
     mutating func resize(_ count: Int, filling byte: UInt8 = 0) {
         guard count > self.count else { return }
         self.reserve(count)
@@ -61,7 +61,7 @@ struct StateColumn {
         self.nulls.resize(count, filling: 1)
     }
 
-    /// Stores each selected row of a column in the corresponding target group.
+    /// Copies each selected source row to its corresponding target group.
     ///
     /// If a group occurs twice, the later row wins.
     mutating func assign(_ source: Column, _ selection: Selection, to targets: Selection) {
@@ -107,7 +107,7 @@ extension Column {
         return union != 0
     }
 
-    /// The column without its null flags if none is set, which allows faster loops.
+    /// The column with its null mask removed if it contains no NULLs, which allows faster loops.
     package var droppingUnusedNulls: Column {
         guard let nulls = self.nulls, !Column(.byte, count: self.count, values: nulls).isAnyTrue else { return self }
         var copy = self
@@ -122,7 +122,9 @@ extension Column {
         return .computed(.int128, count: self.count, nulls: self.nulls) { Int128(narrow[$0]) }
     }
 
-    /// Returns a column of computed values, with zero in the rows whose null flag is set.
+    /// Builds a column by computing each row's value.
+    ///
+    /// NULL rows are set to zero.
     @inline(__always) static func computed<Element: BitwiseCopyable>(
         _ storage: Storage,
         count: Int,

@@ -11,7 +11,7 @@ package final class StateEvaluator {
         let columnIDs: Set<Int>
         let evaluator: Evaluator
 
-        /// For each state, the indexes in `expressions` of its arguments followed by its sort keys.
+        /// For each state, the indexes in `expressions` of its arguments and then its sort keys.
         let inputs: [[Int]]
     }
 
@@ -54,7 +54,9 @@ package final class StateEvaluator {
         }
     }
 
-    /// Returns the columns of the layout, in which an exact sum may have 64-bit storage.
+    /// Computes the state columns for a batch.
+    ///
+    /// Exact sums may be returned in 64-bit storage.
     package func evaluateNarrow(_ batch: ColumnBatch) throws(QueryError) -> ColumnBatch {
         var states = [[Column]](repeating: [], count: self.layout.states.count)
         for set in self.sets {
@@ -84,13 +86,13 @@ package final class StateEvaluator {
         return ColumnBatch(Array(states.joined()), count: batch.count)
     }
 
-    /// Returns the columns of the layout, with the storages of their types.
+    /// Computes the state columns for a batch, each in the standard storage for its type.
     package func evaluate(_ batch: ColumnBatch) throws(QueryError) -> ColumnBatch {
         let columns = zip(try self.evaluateNarrow(batch).columns, self.layout.types).map { $0.extended(to: $1.storage) }
         return ColumnBatch(columns, count: batch.count)
     }
 
-    /// Returns for each row its position in a selection, or `noRow`.
+    /// Inverts a selection, mapping each row to its position in the selection or to `noRow` if it is not selected.
     private static func inverse(of selection: Selection, count: Int) -> Selection {
         var result = Selection(capacity: count)
         let (rows, places) = (selection.rows, result.rows)

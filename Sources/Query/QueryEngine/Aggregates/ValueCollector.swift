@@ -1,9 +1,9 @@
 package import Columns
 internal import Expressions
 
-/// The values of a holistic state, which are sorted by group and can spill.
+/// A collector for the input values of a holistic aggregate, which sorts them by group and can spill to disk.
 final class ValueCollector {
-    /// The size of the concatenated values at which no more groups are added to a batch of results.
+    /// The size limit for the concatenated values in one result batch.
     private static let resultBytesLimit = 1 << 20
 
     private let state: AggregateState
@@ -46,7 +46,7 @@ final class ValueCollector {
         try self.sort.append(batch)
     }
 
-    /// Returns the longest prefix of the groups whose concatenated results fit the size limit, but at least one group.
+    /// Returns as many leading groups as fit within the result size limit, and always at least one.
     func fittingPrefix(of groups: Range<Int>) -> Range<Int> {
         guard case .pieces = self.state.kind, self.valueCount > 0 else { return groups }
         var remaining = Self.resultBytesLimit / (self.textBytes / self.valueCount) + 1
@@ -58,7 +58,7 @@ final class ValueCollector {
         return groups
     }
 
-    /// Ends the input, and returns a reader that computes one function over the values.
+    /// Finishes the input and returns a reader that computes the given aggregate over the collected values.
     func makeReader(for call: AggregateCall) throws(QueryError) -> HolisticReader {
         let sorted = if let sorted = self.sorted { sorted } else { try self.sort.finish() }
         self.sorted = sorted
@@ -67,7 +67,7 @@ final class ValueCollector {
     }
 }
 
-/// A reader that computes a holistic function over the sorted values of consecutive groups.
+/// A reader that computes a holistic aggregate, such as a median, from each group's sorted values.
 final class HolisticReader {
     private let call: AggregateCall
     private let counts: GrowingCells<Int>
@@ -100,7 +100,7 @@ final class HolisticReader {
         }
     }
 
-    /// Returns the results of the groups that follow those of the previous call.
+    /// Returns the results for the next range of groups, which must directly follow the previous range.
     func results(of groups: Range<Int>) throws(QueryError) -> Column {
         let counts = self.counts.cells
         let spans = groups.map { group in

@@ -1,7 +1,7 @@
 package import Columns
 package import QueryPlan
 
-/// The build side of a `probe` operator, which is prepared once in a process and shared by its subtasks.
+/// The build side of a broadcast join, which is prepared once per process and shared by all its subtasks.
 package struct BroadcastBuild: Sendable {
     enum Contents: Sendable {
         case table(JoinTable)
@@ -32,7 +32,7 @@ package struct BroadcastBuild: Sendable {
         )
     }
 
-    /// Whether the probe rows are held until the operator is flushed.
+    /// Whether probe rows are buffered until the operator is flushed.
     var defersRows: Bool { if case .partitions = self.contents { true } else { false } }
 
     func makeOperator(
@@ -47,7 +47,7 @@ package struct BroadcastBuild: Sendable {
     }
 }
 
-/// An operator that joins each batch with a shared table.
+/// An operator that probes a shared join hash table with each input batch.
 private final class TableProbe: BatchConsumer {
     private let probe: JoinProbe
     private let next: any BatchConsumer
@@ -66,7 +66,9 @@ private final class TableProbe: BatchConsumer {
     func flush() throws(QueryError) { try self.next.flush() }
 }
 
-/// An operator that buffers its input, partitioned like a large build side, and performs the join when it is flushed.
+/// A probe operator for a build side that does not fit in memory.
+///
+/// It partitions and buffers its input, and performs the join when it is flushed.
 private final class DeferredProbe: BatchConsumer {
     private let partitions: [HeldRows]
     private let writer: PartitionWriter

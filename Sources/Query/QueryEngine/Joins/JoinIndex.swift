@@ -1,14 +1,14 @@
 internal import Columns
 
-/// A map from each distinct key of a join's build rows to the first row with that key.
+/// An index from each distinct join key to the first build row with that key.
 ///
-/// Rows are inserted from the last to the first, so that each chain is in the order of the build rows.
+/// Rows are inserted in reverse, so that each chain of duplicates is in build order.
 ///
 /// A search loads from the index in one loop and selects rows in another. In a combined loop, the address of each store
 /// would depend on a load that may miss the cache, and some processors then delay all later loads.
 enum JoinIndex: Sendable {
     case empty
-    /// A join without keys, in which all rows form one chain.
+    /// The index for a join without keys, in which all rows form one chain.
     case all
     case direct(DirectIndex)
     case ranked(RankedIndex)
@@ -38,7 +38,7 @@ enum JoinIndex: Sendable {
         }
     }
 
-    /// Returns the probe rows whose key is in the index, each with the first build row that has it.
+    /// Looks up a batch of probe keys, and pairs each matching probe row with its first matching build row.
     func find(_ keys: [Column], count: Int) -> RowPairs {
         var pairs = RowPairs(capacity: count)
         switch self {
@@ -59,11 +59,11 @@ enum JoinIndex: Sendable {
     }
 }
 
-/// An array with an entry for every value in the range of a dense `int64` key.
+/// A direct-addressed index for dense `int64` keys, with one array entry for every value in the key range.
 struct DirectIndex: Sendable {
     private let range: KeyRange
 
-    /// The first row for each offset, followed by an empty entry for all keys outside of the range.
+    /// The first build row for each key offset, plus a final empty entry that all out-of-range keys map to.
     private let firsts: Buffer
 
     init(_ key: Column, _ range: KeyRange, chains: inout JoinChains) {
@@ -89,13 +89,14 @@ struct DirectIndex: Sendable {
     }
 }
 
-/// A bitmap of the values of a sparse `int64` key, in which the rank of a bit is the position of its entry.
+/// A bitmap index for sparse `int64` keys, in which the rank of a key's bit gives the position of its entry.
 ///
 /// It needs two bits for each value in the range, so it stays in the cache even when a hash table would not.
 struct RankedIndex: Sendable {
     private let range: KeyRange
 
-    /// For every 32 offsets, their bits in the low half and the number of earlier bits in the high half.
+    /// One word for every 32 key offsets, with their presence bits in the low half and the number of preceding set bits
+    /// in the high half.
     private let words: Buffer
     private let firsts: Buffer
 
@@ -144,7 +145,7 @@ struct RankedIndex: Sendable {
     }
 }
 
-/// A hash table with linear probing for keys of any type, which is at most half full.
+/// A linear-probing hash table for keys of any type, with a load factor of at most one half.
 struct HashedIndex: Sendable {
     /// The hash seed, which differs from all partitioning seeds.
     private static let seed: UInt64 = 1
@@ -155,14 +156,14 @@ struct HashedIndex: Sendable {
     private let keys: [Column]
     private let matchesNull: [Bool]
 
-    /// For each key, the low half of its hash and the index of its first row plus one.
+    /// The slots, each holding the low half of a key's hash and the index of its first row plus one.
     ///
     /// An empty slot is zero.
     private let slots: Buffer
 
-    /// An 8-bit filter for each slot, with one bit set for each key whose search starts there.
+    /// An 8-bit filter per slot, with a bit set for each key that hashes to that slot.
     ///
-    /// It ends most unsuccessful searches early.
+    /// It rejects most missing keys without probing.
     private let summaries: Buffer
 
     init(_ keys: [Column], matchesNull: [Bool], chains: inout JoinChains) {
@@ -191,7 +192,7 @@ struct HashedIndex: Sendable {
 
     @inline(__always) private static func bit(of hash: UInt64) -> UInt8 { 1 &<< UInt8(truncatingIfNeeded: hash &>> 29) }
 
-    /// Returns the first slot from `start` on that is empty or has the tag of the hash.
+    /// Probes from `start` and returns the first slot that is empty or has a matching hash tag.
     @inline(__always) private static func seek(_ hash: UInt64, from start: Int, in slots: Cells<UInt64>) -> Int {
         var slot = start
         while true {
@@ -201,10 +202,10 @@ struct HashedIndex: Sendable {
         }
     }
 
-    /// Returns the row of a slot, which is `Selection.noRow` for an empty one.
+    /// Returns the build row stored in a slot, or `Selection.noRow` if the slot is empty.
     @inline(__always) private static func row(of entry: UInt64) -> UInt32 { UInt32(truncatingIfNeeded: entry) &- 1 }
 
-    /// Returns the slot that has the key of a row, or the empty slot in which it belongs.
+    /// Returns the slot that contains the row's key, or the empty slot where the key should be inserted.
     private static func slot(of row: Int, _ hash: UInt64, _ slots: Cells<UInt64>, _ keys: KeyComparison) -> Int {
         var slot = self.seek(hash, from: self.home(of: hash, in: slots), in: slots)
         while slots[slot] != 0, !keys.isEqual(row, Int(self.row(of: slots[slot]))) {
@@ -254,8 +255,7 @@ struct HashedIndex: Sendable {
         self.verify(keys, hashes, &pairs)
     }
 
-    /// Assigns to each pair the first build row whose tag matches its probe row, and removes the pairs without such a
-    /// row.
+    /// Finds the first build row with a matching hash tag for each probe row, and drops probe rows that have none.
     private func seek(_ hashes: RowHashes, _ pairs: inout RowPairs) {
         let (values, slots) = (hashes.values, self.slots.cells(UInt64.self))
         let (probe, build) = (pairs.probe.rows, pairs.build.rows)
@@ -276,7 +276,7 @@ struct HashedIndex: Sendable {
         pairs.removeMisses()
     }
 
-    /// Compares the keys of pairs whose tags are equal, and searches again for those that differ.
+    /// Compares the actual keys of candidate pairs, and repeats the search for those that were tag collisions.
     private func verify(_ keys: [Column], _ hashes: RowHashes, _ pairs: inout RowPairs) {
         let (probe, build, slots) = (pairs.probe.rows, pairs.build.rows, self.slots.cells(UInt64.self))
         if !self.matchesNull.contains(true), keys.allSatisfy({ $0.storage == .int64 }) {
@@ -297,7 +297,7 @@ struct HashedIndex: Sendable {
 }
 
 extension Cells where Element == UInt32 {
-    /// Replaces flags of 0 and 1 with the positions of those that are 1, and returns their number.
+    /// Converts 0/1 flags in place to the indexes of the set flags, and returns their count.
     func replaceFlagsWithRows(count: Int) -> Int {
         var (row, selected) = (0, 0)
         // Loading four flags before storing their rows shortens the chain of dependent instructions.
@@ -333,7 +333,7 @@ extension RowPairs {
         self.count = count
     }
 
-    /// Removes the pairs whose probe row has a flag of 1.
+    /// Removes the pairs whose probe row is flagged.
     mutating func removeProbeRows(flagged buffer: Buffer?) {
         guard let flags = buffer?.cells(UInt8.self) else { return }
         let (probe, build) = (self.probe.rows, self.build.rows)

@@ -1,8 +1,8 @@
 internal import Columns
 
-/// A comparison of the keys of two sets of rows, in which NULL equals NULL and NaN equals NaN.
+/// A comparator for the keys of two sets of rows, which treats NULL as equal to NULL and NaN as equal to NaN.
 ///
-/// It does not keep the columns alive.
+/// It does not retain the columns.
 @safe struct KeyComparison {
     @safe private struct Pair {
         let storage: Storage
@@ -65,13 +65,15 @@ struct KeyRange: Sendable {
 
     var isEmpty: Bool { self.lower > self.upper }
 
-    /// The distance between the limits, which does not overflow.
+    /// The difference between the maximum and the minimum, unsigned so that it cannot overflow.
     var span: UInt64 { self.offset(of: self.upper) }
 
-    /// Returns the distance from the lower limit, which exceeds ``span`` for every key outside of the range.
+    /// Returns a key's offset from the minimum.
+    ///
+    /// The offset exceeds ``span`` for any out-of-range key.
     @inline(__always) func offset(of key: Int64) -> UInt64 { UInt64(bitPattern: key &- self.lower) }
 
-    /// Extends the range to the values of a column that are not NULL.
+    /// Extends the range to include a column's non-NULL values.
     mutating func include(_ column: Column) {
         var (lower, upper) = (self.lower, self.upper)
         let (keys, nulls) = (column.int64s, column.nullFlags)
@@ -83,7 +85,7 @@ struct KeyRange: Sendable {
     }
 }
 
-/// Pairs of a probe row and a build row, in ascending order of the probe rows.
+/// A list of (probe row, build row) pairs, sorted by probe row.
 struct RowPairs {
     var probe: Selection
     var build: Selection

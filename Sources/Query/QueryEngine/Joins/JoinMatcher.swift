@@ -2,16 +2,16 @@ internal import Columns
 internal import Expressions
 internal import QueryPlan
 
-/// The search for the pairs of rows that have equal keys and meet the residual condition of a join.
+/// A matcher that finds the row pairs that have equal keys and satisfy a join's residual condition.
 ///
-/// At most `ColumnBatch.rowLimit` pairs are tested at once, however many rows share a key.
+/// At most `ColumnBatch.rowLimit` pairs are tested at a time, no matter how many rows share a key.
 final class JoinMatcher {
     private static let cachedLinkBytes = 256 << 10
     private static let preloadedLinks = 4
 
     private let residual: RowFilter?
 
-    /// The positions, among the probe and build columns, of the columns that the residual condition reads.
+    /// The columns that the residual condition reads, as indexes into the combined probe and build columns.
     private let residualColumns: [Int]
     private let probeWidth: Int
     private let context: OperatorContext
@@ -62,7 +62,7 @@ final class JoinMatcher {
         withExtendedLifetime(scratch) {}
     }
 
-    /// Returns the next pairs of the chains in `found`, and advances those chains past them.
+    /// Returns the next candidate pairs from the chains in `found`, and advances those chains.
     private static func follow(_ links: Buffer, from found: RowPairs, position: inout Int) -> RowPairs {
         var pairs = RowPairs(capacity: ColumnBatch.rowLimit)
         let (probe, build, next) = (pairs.probe.rows, pairs.build.rows, links.cells(UInt32.self))
@@ -92,7 +92,8 @@ final class JoinMatcher {
             return active.probe
         }
         let matched = Buffer(byteCount: batch.count, isZeroed: true)
-        // Each round tests more rows of the chains without a match, so at most half of the work is wasted.
+        // Each round tests more candidates for the probe rows that are still unmatched, so at most half of the work is
+        // wasted.
         var quota = 1
         while active.count > 0 {
             try self.context.checkCancellation()
@@ -165,7 +166,8 @@ final class JoinMatcher {
         }
     }
 
-    /// Whether the rows of one chain can match independently of each other.
+    /// Returns whether matched rows should be unlinked from their chains, which applies if rows with the same key can
+    /// match independently.
     func removesLinks(of table: JoinTable) -> Bool { self.residual != nil && table.next != nil }
 
     private static func follow(

@@ -1,7 +1,9 @@
 package import Columns
 package import QueryPlan
 
-/// A join of probe batches with one hash table at a time, which supports every kind of join.
+/// The probe phase of a hash join, for all join types.
+///
+/// It probes one hash table at a time.
 package final class JoinProbe {
     private let step: JoinStep
     private let matcher: JoinMatcher
@@ -9,7 +11,7 @@ package final class JoinProbe {
     private let next: any BatchConsumer
     private var table: JoinTable
 
-    /// A flag for each build row that has had a match, if the kind of join needs them.
+    /// The match flag for each build row, or nil if the join type does not need them.
     private var matchedBuildRows: Buffer?
     private var remainingLinks: Buffer?
 
@@ -53,7 +55,9 @@ package final class JoinProbe {
         (self.matchedBuildRows, self.remainingLinks) = (nil, nil)
     }
 
-    /// Joins a batch with a table that contains all build rows that the batch can match.
+    /// Probes the hash table with a batch.
+    ///
+    /// The table must contain all build rows that the batch can match.
     package func join(_ batch: ColumnBatch) throws(QueryError) {
         switch self.step.kind {
         case .inner, .buildOuter: try self.emitMatches(batch, flagging: nil)
@@ -74,10 +78,11 @@ package final class JoinProbe {
         }
     }
 
-    /// Joins a batch with one block of the build rows, and returns the rows that the later blocks must see.
+    /// Joins a batch with one block of build rows, and returns the probe rows that must also be joined with later
+    /// blocks.
     ///
-    /// The kind of join must be one that ``JoinStep/Kind/tracksProbeRows``. The result has one more column, which says
-    /// whether a row has had a match, and the batch has that column too unless this is the first block.
+    /// ``JoinStep/Kind/tracksProbeRows`` must be true for the join type. The result has an extra column that records
+    /// whether each row has matched. The input batch has that column too, except for the first block.
     func joinBlock(_ batch: ColumnBatch) throws(QueryError) -> ColumnBatch {
         let width = self.step.probeTypes.count
         let matched =
@@ -96,7 +101,7 @@ package final class JoinProbe {
         return flagged.gathered(Selection(0..<batch.count, whose: matched, is: 0))
     }
 
-    /// Emits the rows without a match in a batch that ``joinBlock(_:)`` returned for the last block.
+    /// Emits the unmatched rows of a batch that ``joinBlock(_:)`` returned for the last block.
     func finishBlocks(_ batch: ColumnBatch) throws(QueryError) {
         let matched = batch.columns[self.step.probeTypes.count].values
         try self.emitUnmatched(batch, Selection(0..<batch.count, whose: matched, is: 0))
@@ -122,7 +127,7 @@ package final class JoinProbe {
         }
     }
 
-    /// Emits each probe row with its only match or with NULLs, so that the probe columns need no copy.
+    /// Emits each probe row exactly once, with its single match or with NULLs, which avoids copying the probe columns.
     private func emitEachRowOnce(_ batch: ColumnBatch) throws(QueryError) {
         var partners = Selection(capacity: batch.count)
         partners.count = batch.count
@@ -173,7 +178,9 @@ package final class JoinProbe {
         )
     }
 
-    /// Emits the output columns, with NULL for a side that is nil.
+    /// Emits the output columns.
+    ///
+    /// If a side of the join is nil, its columns are filled with NULL.
     private func emit(
         count: Int,
         probe: ((Int) -> Column)?,
@@ -195,10 +202,10 @@ package final class JoinProbe {
 }
 
 extension JoinStep.Kind {
-    /// Whether the output depends on which build rows have had a match.
+    /// Whether the output depends on which build rows have matched.
     var tracksBuildRows: Bool { self == .buildOuter || self == .full || self == .buildSemi || self == .buildAnti }
 
-    /// Whether the output depends on which probe rows have had a match.
+    /// Whether the output depends on which probe rows have matched.
     var tracksProbeRows: Bool { self != .inner && self != .buildOuter && self != .buildSemi && self != .buildAnti }
 
     var needsOnlyFirstMatch: Bool { self == .probeSemi || self == .probeAnti || self == .mark }
@@ -211,7 +218,7 @@ extension JoinStep.Kind {
 }
 
 extension Selection {
-    /// Whether each entry equals its position.
+    /// Whether this is the identity selection: 0, 1, 2 and so on.
     fileprivate var isIdentity: Bool {
         let rows = self.rows
         for index in 0..<self.count where rows[index] != UInt32(truncatingIfNeeded: index) { return false }

@@ -1,14 +1,15 @@
 package import Columns
 package import QueryPlan
 
-/// The build rows of a join, with an index from each distinct key to the chain of its rows.
+/// The hash table of a join, which holds the build rows and maps each distinct key to a chain of rows.
 ///
-/// A chain has only equal keys, so following it needs no comparison. The table is immutable, and threads may share it.
+/// All rows in a chain have the same key, so following it needs no comparisons. The table is immutable, and threads may
+/// share it.
 package final class JoinTable: Sendable {
     /// The maximum memory per row for the index and the match flags.
     package static let indexBytesPerRow = 26
 
-    /// The maximum number of rows, for which slot numbers still fit in 32 bits.
+    /// The maximum number of rows, chosen so that slot numbers fit in 32 bits.
     package static let rowLimit = 1 << 30
 
     let rows: ColumnBatch
@@ -19,13 +20,13 @@ package final class JoinTable: Sendable {
     private let index: JoinIndex
     private let reservation: Reservation?
 
-    /// Returns the memory that a table of the rows needs.
+    /// Returns the number of bytes needed to build a join table from the given rows.
     package static func byteCount(of rows: HeldRows) -> Int {
         rows.rowCount > self.rowLimit ? .max / 2 : rows.byteCount + rows.rowCount * self.indexBytesPerRow
     }
 
     init(_ rows: ColumnBatch, keys: [JoinStep.Key], reservation: Reservation? = nil) {
-        // If no build key is NULL, a NULL probe key has no match in either case.
+        // If the build side has no NULL keys, a NULL probe key cannot match even under null-safe equality.
         self.keys = keys.map {
             JoinStep.Key(
                 probe: $0.probe,
@@ -58,7 +59,7 @@ package final class JoinTable: Sendable {
         self.init(builder.batch, keys: keys, reservation: reservation)
     }
 
-    /// Returns the probe rows whose key is in the table, each with the first row of its chain.
+    /// Looks up a batch, and pairs each matching probe row with the first build row in its chain.
     func find(_ batch: ColumnBatch) -> RowPairs {
         self.index.find(self.keys.map { batch.columns[$0.probe] }, count: batch.count)
     }
@@ -72,7 +73,7 @@ struct JoinChains {
 
     init(rowCount: Int) { self.rowCount = rowCount }
 
-    /// Puts a row in front of the chain that starts at `first`, which may be `Selection.noRow`.
+    /// Prepends a row to the chain that starts at `first`, which may be `Selection.noRow`.
     @inline(__always) mutating func link(_ row: Int, to first: UInt32) {
         if self.links == nil {
             guard first != Selection.noRow else { return }

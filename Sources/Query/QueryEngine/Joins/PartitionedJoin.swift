@@ -1,24 +1,24 @@
 package import Columns
 package import QueryPlan
 
-/// A join of pairs of buffered partitions of any size, which stays within the memory limit of one operator.
+/// A grace hash join over buffered partitions of any size, which stays within one operator's memory limit.
 ///
-/// A build side that is too large is split again together with its probe side. If that does not make it smaller,
-/// because most of its rows share a key or the join has no keys, it is joined in blocks.
+/// If a build partition is too large, it is repartitioned together with its probe partition. If that does not help,
+/// because of key skew or because the join has no keys, it is joined one block at a time.
 package final class PartitionedJoin {
     struct Pair {
         var probe: HeldRows
         var build: HeldRows
 
-        /// The number of times that the rows have been split, which selects the seed of the next split.
+        /// The number of times that the rows have been repartitioned, which determines the next hash seed.
         var depth = 0
     }
 
-    /// The depth from which a partition is joined in blocks.
+    /// The repartitioning depth at which the join falls back to processing one block at a time.
     static let depthLimit = 8
     private static let fanOutLimit = 32
 
-    /// The smallest average number of rows that a split may leave in a partition.
+    /// The minimum average number of rows per partition after repartitioning.
     private static let minimumPartitionRows = 128
 
     private let step: JoinStep
@@ -45,7 +45,7 @@ package final class PartitionedJoin {
 
     package func add(probe: HeldRows, build: HeldRows) { self.add(Pair(probe: probe, build: build)) }
 
-    /// Joins or splits one pair, or returns false if none is left.
+    /// Joins or repartitions the next pair of partitions, or returns false if none remain.
     package func advance() throws(QueryError) -> Bool {
         guard var pair = self.pending.popLast() else { return false }
         let kind = self.step.kind
@@ -95,7 +95,9 @@ package final class PartitionedJoin {
         return max(count, 1)
     }
 
-    /// Returns the hash seed for a split at the given depth, which differs from the seeds of edges and hash tables.
+    /// Returns the hash seed for repartitioning at the given depth.
+    ///
+    /// It differs from the seeds used for shuffles and hash tables.
     static func seed(atDepth depth: Int) -> UInt64 { UInt64(depth + 2) }
 
     static func split(
@@ -120,7 +122,8 @@ package final class PartitionedJoin {
         let (keys, depth, total) = (self.step.keys, pair.depth, pair.build.rowCount)
         let builds = try Self.split(pair.build, keys: keys.map(\.build), into: count, depth: depth, self.context)
         pair.build = HeldRows(pair.build.storages)
-        // Rows with a NULL key would all share a partition, and be read again for each block of such build rows.
+        // Separate the rows with NULL keys. They would all land in one partition and be reread for each block of build
+        // rows.
         let unmatchable = HeldRowsWriter(pair.probe.storages, self.context)
         let probes = try Self.split(pair.probe, keys: keys.map(\.probe), into: count, depth: depth, self.context) {
             batch throws(QueryError) in
@@ -167,8 +170,9 @@ package final class PartitionedJoin {
         return try writer.finish()
     }
 
-    /// Loads at least one batch, and stops at half of the operator's memory limit, because the builder may double in
-    /// size.
+    /// Loads a block of at least one batch.
+    ///
+    /// It stops at half of the operator's memory limit, because the builder may double in size.
     private func loadBlock(_ cursor: HeldRows.Cursor, _ storages: [Storage]) throws(QueryError) -> JoinTable {
         var builder = BatchBuilder(storages)
         while let batch = try cursor.next() {
@@ -182,7 +186,9 @@ package final class PartitionedJoin {
 }
 
 extension JoinTable {
-    /// Creates a table of at most one row if a join depends only on whether build rows exist, and returns nil otherwise.
+    /// Creates a table with at most one row, for a join that only tests whether the build side is empty.
+    ///
+    /// Returns nil for any other join.
     convenience init?(testingExistenceOf build: HeldRows, _ step: JoinStep) {
         let needsNoValues = step.kind.needsOnlyFirstMatch && step.keys.isEmpty && step.residual == nil
         guard needsNoValues || build.rowCount == 0 else { return nil }

@@ -17,7 +17,7 @@ package protocol BatchConsumer: AnyObject {
 }
 
 extension BatchConsumer {
-    /// Passes on a batch with any number of rows, in pieces of the allowed size.
+    /// Consumes a batch of any size by splitting it into batches within the row limit.
     package func consume(all batch: ColumnBatch) throws(QueryError) {
         for start in stride(from: 0, to: batch.count, by: ColumnBatch.rowLimit) where !self.isSatisfied {
             try self.consume(batch[start..<min(start + ColumnBatch.rowLimit, batch.count)])

@@ -1,8 +1,9 @@
 package import Columns
 
-/// An immutable sequence of batches that is kept in memory, on disk, or partly in each.
+/// An immutable sequence of batches, stored in memory, on disk or both.
 ///
-/// Any number of threads may read the rows at once. Their memory and disk space are freed with the last reference.
+/// Any number of threads may read the rows concurrently. Their memory and disk space are freed when the last reference
+/// is released.
 package final class HeldRows: Sendable {
     enum Segment: Sendable {
         case memory([ColumnBatch], Reservation?)
@@ -33,7 +34,9 @@ package final class HeldRows: Sendable {
         )
     }
 
-    /// Holds batches of 1 to `ColumnBatch.rowLimit` rows, whose memory the caller accounts for.
+    /// Wraps batches of 1 to `ColumnBatch.rowLimit` rows.
+    ///
+    /// The caller is responsible for their memory accounting.
     package convenience init(_ storages: [Storage], batches: [ColumnBatch]) {
         self.init(
             storages,
@@ -43,7 +46,7 @@ package final class HeldRows: Sendable {
         )
     }
 
-    /// Returns a copy of the rows that is on disk.
+    /// Writes the rows to disk and returns the on-disk copy.
     package func spilled(_ context: OperatorContext) throws(QueryError) -> HeldRows {
         let (run, cursor) = (try context.spill.makeRun(), self.makeCursor())
         while let batch = try cursor.next() {
@@ -99,7 +102,7 @@ package final class HeldRows: Sendable {
     }
 }
 
-/// Memory that has been reserved from the pool, and is released with the last reference.
+/// A reservation from the memory pool, which is returned on deinitialisation.
 final class Reservation: Sendable {
     private let memory: MemoryBudget
     private let byteCount: Int
@@ -109,7 +112,7 @@ final class Reservation: Sendable {
         self.byteCount = byteCount
     }
 
-    /// Reserves memory, or returns nil if the pool has too little.
+    /// Reserves memory, or returns nil if the pool does not have enough.
     convenience init?(_ byteCount: Int, from memory: MemoryBudget) {
         guard memory.reserve(byteCount) else { return nil }
         self.init(adopting: byteCount, of: memory)

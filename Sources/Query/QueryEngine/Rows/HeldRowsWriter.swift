@@ -1,8 +1,8 @@
 package import Columns
 
-/// A writer that copies rows into compact batches, which it keeps in the pool's memory or spills.
+/// A writer that copies rows into compact batches, and either keeps them in memory or spills them to disk.
 package final class HeldRowsWriter {
-    /// The size at which a batch is ended although it has fewer than `ColumnBatch.rowLimit` rows.
+    /// The size in bytes at which a batch is closed, even if it has fewer than `ColumnBatch.rowLimit` rows.
     static let batchBytesLimit = 512 << 10
 
     private let storages: [Storage]
@@ -16,10 +16,10 @@ package final class HeldRowsWriter {
     /// The number of rows that have been appended since the last ``finish()``.
     package private(set) var rowCount = 0
 
-    /// The memory of the complete batches, which is reserved from the pool.
+    /// The bytes reserved from the memory pool for completed batches.
     private(set) var reservedBytes = 0
 
-    /// The memory of the incomplete batch, which is not reserved.
+    /// The size of the current batch in bytes, which is not yet reserved from the pool.
     private(set) var bufferedBytes = 0
 
     /// The owning ``PartitionWriter``, if this writer writes one of its partitions.
@@ -48,7 +48,7 @@ package final class HeldRowsWriter {
         }
     }
 
-    /// Returns the rows, and leaves the writer empty so that it can be used again.
+    /// Returns the rows written so far, and resets the writer for reuse.
     package func finish() throws(QueryError) -> HeldRows {
         try self.endBatch()
         var segments: [HeldRows.Segment] = []
@@ -63,7 +63,7 @@ package final class HeldRowsWriter {
         return rows
     }
 
-    /// Whether a batch can be kept as it is, because a copy would not be much smaller.
+    /// Returns whether a batch is compact enough to keep without copying.
     private static func isCompact(_ batch: ColumnBatch) -> Bool {
         batch.count >= ColumnBatch.rowLimit / 2 && batch.count <= ColumnBatch.rowLimit
             && batch.columns.allSatisfy {
@@ -71,7 +71,7 @@ package final class HeldRowsWriter {
             }
     }
 
-    /// Appends rows whose text is known to be small.
+    /// Appends rows that are known to contain little string data.
     func copy(_ batch: ColumnBatch, _ selection: Selection?) throws(QueryError) {
         let count = selection?.count ?? batch.count
         var start = 0
@@ -87,7 +87,7 @@ package final class HeldRowsWriter {
         }
     }
 
-    /// Moves the incomplete batch into the pool's memory or to disk.
+    /// Closes the current batch, and either reserves pool memory for it or spills it.
     func endBatch() throws(QueryError) {
         guard let batch = self.builder?.batch else { return }
         self.builder = nil
@@ -138,14 +138,16 @@ package final class HeldRowsWriter {
 extension MemoryBudget {
     /// Reserves memory unless that would leave less than a third of the pool for join tables.
     fileprivate func reserveForHeldRows(_ byteCount: Int) -> Bool {
-        // Small results, such as that of a scalar subquery, are not worth a spill run.
+        // Small results, such as that of a scalar subquery, are not worth spilling.
         let limit = byteCount <= 4 << 10 ? self.poolBytes - self.poolBytes / 4 : self.poolBytes - self.poolBytes / 3
         return self.reservedBytes + byteCount <= limit && self.reserve(byteCount)
     }
 }
 
 extension Selection {
-    /// Returns a range of a selection's entries, or that range of rows if there is no selection.
+    /// Returns a slice of a selection.
+    ///
+    /// A nil selection stands for all rows.
     static func part(_ range: Range<Int>, of selection: Selection?) -> Selection {
         guard let selection else { return Selection(range: range) }
         var part = Selection(capacity: range.count)
@@ -172,9 +174,9 @@ extension ColumnBatch {
         return total
     }
 
-    /// Divides the selected rows into ranges with at most the given amount of text.
+    /// Splits the selected rows into ranges that each contain at most `textBytesLimit` bytes of text.
     ///
-    /// A single row may exceed that amount.
+    /// A single row may exceed the limit.
     func ranges(_ selection: Selection?, textBytesLimit: Int) -> [Range<Int>] {
         let texts = self.columns.filter { $0.storage == .bytes }.map(\.texts)
         let count = selection?.count ?? self.count

@@ -7,13 +7,13 @@ package final class MemorySpillStore: BatchSpillStore {
     private let stored = Atomic<Int>(0)
     private let written = Atomic<Int>(0)
 
-    /// Creates a store that fails as a full disk does if its runs exceed `capacityBytes`.
+    /// Creates a store that simulates a full disk once its runs exceed `capacityBytes`.
     package init(capacityBytes: Int = .max) { self.capacityBytes = capacityBytes }
 
     /// The size of the runs that have not been released.
     package var storedBytes: Int { self.stored.load(ordering: .relaxed) }
 
-    /// The size of all records that were ever appended.
+    /// The total size of all records written, including those already released.
     package var writtenBytes: Int { self.written.load(ordering: .relaxed) }
 
     package func makeRun() throws(QueryError) -> any BatchRunWriter { Run(self) }

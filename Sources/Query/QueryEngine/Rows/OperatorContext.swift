@@ -1,12 +1,12 @@
 package import Columns
 internal import Synchronization
 
-/// The resources that the operators of one subtask use.
+/// The resources available to a subtask's operators.
 package struct OperatorContext: Sendable {
     package let memory: MemoryBudget
     package let spill: any BatchSpillStore
 
-    /// A function that long loops poll, to stop with `QueryError.cancelled`.
+    /// A cancellation check, which long-running loops poll before throwing `QueryError.cancelled`.
     package let isCancelled: @Sendable () -> Bool
 
     package init(
@@ -24,18 +24,18 @@ package struct OperatorContext: Sendable {
     }
 }
 
-/// The memory that the queries of a process may use.
+/// The memory budget for the queries in a process.
 ///
-/// Held rows and shared join tables reserve their memory from a common pool and spill if it is exhausted. In addition,
-/// each running subtask may use ``operatorBytes`` for the table or sort buffer of its source, and the same amount for
-/// that of its last operator. Those allowances are always available, so a full pool never stops progress.
+/// Buffered rows and shared join tables reserve memory from a common pool, and spill if it is exhausted. In addition,
+/// each running subtask has an allowance of ``operatorBytes`` for its source's hash table or sort buffer, and another
+/// for its last operator. These allowances are always available, so a full pool never blocks progress.
 package final class MemoryBudget: Sendable {
     /// The size of the pool, which is half of the limit.
     package let poolBytes: Int
     package let operatorBytes: Int
     private let reserved = Atomic<Int>(0)
 
-    /// Divides a limit among `threadCount` threads.
+    /// Divides a memory limit among `threadCount` threads.
     ///
     /// `tableBytes` caps the pool and each allowance, so that tests can force spilling. An operator always accepts one
     /// batch, however small its allowance is.
@@ -56,19 +56,23 @@ package final class MemoryBudget: Sendable {
     package var reservedBytes: Int { self.reserved.load(ordering: .relaxed) }
 }
 
-/// Disk space for encoded batches, which a job provides from its spill store.
+/// Temporary disk storage for spilled batches, provided by the job.
 package protocol BatchSpillStore: Sendable {
     func makeRun() throws(QueryError) -> any BatchRunWriter
 }
 
-/// A writer of one spilled run, whose disk space is freed if it is released unfinished.
+/// A writer for one spilled run.
+///
+/// If it is released before the run is finished, the disk space is freed.
 package protocol BatchRunWriter: AnyObject {
     /// Appends a record of any size.
     func append(_ record: Bytes) throws(QueryError)
     func finish() throws(QueryError) -> any BatchRun
 }
 
-/// A complete spilled run, whose disk space is freed with its last reference.
+/// A completed spilled run.
+///
+/// Its disk space is freed when the last reference is released.
 package protocol BatchRun: AnyObject, Sendable {
     /// Opens the run at its start.
     ///

@@ -1,9 +1,9 @@
 package import Columns
 
-/// A writer that divides rows into partitions by the hash of their keys, and keeps their order within each.
+/// A writer that hash-partitions rows by key, preserving their order within each partition.
 ///
-/// The incomplete batches of all partitions use at most half of an operator's allowance. If the pool is exhausted, the
-/// partition that holds the most memory is spilled first.
+/// The incomplete batches of all partitions use at most half of an operator's memory allowance. If the pool is
+/// exhausted, the partition that holds the most memory is spilled first.
 package final class PartitionWriter {
     /// The minimum memory for incomplete batches, below which spilled records would be too small to be efficient.
     private static let minimumBufferBytes = 64 << 10
@@ -22,7 +22,7 @@ package final class PartitionWriter {
 
     /// Creates a writer.
     ///
-    /// Edges use seed 0. Splitting a partition again needs a seed that has not been used for its rows.
+    /// Shuffles between stages use seed 0. Repartitioning requires a seed that has not yet been used for the same rows.
     package init(_ storages: [Storage], keys: [Int], partitionCount: Int, seed: UInt64, _ context: OperatorContext) {
         self.storages = storages
         self.keys = keys
@@ -57,7 +57,7 @@ package final class PartitionWriter {
         if self.writers.count > 1 { try self.limitBuffers() }
     }
 
-    /// Returns the rows of each partition, and leaves the writer empty so that it can be used again.
+    /// Returns the rows of each partition, and resets the writer for reuse.
     package func finish() throws(QueryError) -> [HeldRows] {
         // Once a partition is finished, it can no longer be spilled to free memory for a smaller one.
         for writer in self.writers { try writer?.endBatch() }
@@ -94,7 +94,7 @@ package final class PartitionWriter {
         }
     }
 
-    /// Returns the rows in the order of their partitions, and the end of each partition in that order.
+    /// Sorts the rows by partition, and returns that order together with the end offset of each partition.
     private static func sort(_ hashes: RowHashes, count: Int, partitionCount: Int) -> (Selection, [Int]) {
         let buffer = Buffer(byteCount: partitionCount * 8, isZeroed: true)
         let order = Selection(capacity: count)

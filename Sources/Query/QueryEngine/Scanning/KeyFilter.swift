@@ -13,7 +13,7 @@ package final class KeyFilter: Sendable {
     private let words: Buffer
     private let reservation: Reservation
 
-    /// Creates a filter for one column of the rows, or returns nil if the pool has no memory for it.
+    /// Creates a filter from one key column, or returns nil if the pool does not have enough memory.
     package init?(_ rows: HeldRows, key: Int, _ context: OperatorContext) throws(QueryError) {
         guard rows.storages[key] == .int64, rows.rowCount <= JoinTable.rowLimit else { return nil }
         let bloomWords = rows.rowCount / 4 + 1
@@ -23,7 +23,7 @@ package final class KeyFilter: Sendable {
             range.include(batch.columns[key])
             return true
         }
-        // The bitmap has one more bit, which stays clear and stands for all keys outside of the range.
+        // The bitmap has one extra bit, which is always clear and represents all out-of-range keys.
         let bitmapWords = range.isEmpty ? 1 : range.span / 64 + 2
         let smallWords = min(Self.smallBitmapBytes / 8, 1_024 * UInt64(rows.rowCount + 1))
         self.isExact = bitmapWords <= max(smallWords, 4 * UInt64(bloomWords))
@@ -39,7 +39,7 @@ package final class KeyFilter: Sendable {
         }
     }
 
-    /// Returns the word and the four bits in it that stand for a key in the Bloom filter.
+    /// Returns the Bloom filter position of a key: a word index and a mask of four bits.
     @inline(__always) private static func bits(of key: Int64, wordCount: Int) -> (word: Int, mask: UInt64) {
         let hash = RowHashes.mix(0x1319_8A2E_0370_7344, UInt64(bitPattern: key))
         let word = ((hash &>> 32) &* UInt64(truncatingIfNeeded: wordCount)) &>> 32
@@ -62,7 +62,9 @@ package final class KeyFilter: Sendable {
         }
     }
 
-    /// Returns a superset of the rows whose value is one of the keys.
+    /// Returns the rows whose value may match a key.
+    ///
+    /// The result may include false positives.
     func select(_ column: Column) -> Selection {
         var selection = Selection(capacity: column.count)
         guard !self.range.isEmpty else { return selection }

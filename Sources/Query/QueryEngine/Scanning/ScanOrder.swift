@@ -2,7 +2,7 @@ internal import Columns
 internal import Expressions
 internal import QueryPlan
 
-/// One filtering step of a scan, with the fraction of recent rows that passed it.
+/// A filter in a scan, together with its recently observed pass rate.
 final class ScanCondition {
     enum Kind {
         case filter(RowFilter)
@@ -11,7 +11,7 @@ final class ScanCondition {
 
     let kind: Kind
 
-    /// The positions in the request of the columns that the condition reads, in the order in which it expects them.
+    /// The columns that the condition reads, as indexes into the scan request, in the order that the condition expects.
     let columns: [Int]
 
     /// The relative cost of decoding and testing one row.
@@ -25,7 +25,8 @@ final class ScanCondition {
         self.cost = cost
     }
 
-    /// Groups the filters of a scan so that each group reads a column that the previous group does not read.
+    /// Groups a scan's filters, starting a new group whenever a filter needs a column that the current group does not
+    /// read.
     static func filters(of step: ScanStep) throws(QueryError) -> [ScanCondition] {
         var groups: [(columns: [Int], conditions: [Expression])] = []
         for condition in step.filters.flatMap(\.conjuncts) {
@@ -53,7 +54,7 @@ final class ScanCondition {
 
     /// The cost per rejected row.
     ///
-    /// Conditions are cheapest to evaluate in ascending order of this value.
+    /// Evaluating conditions in ascending order of this value minimises the total cost.
     var rank: Double { self.cost / max(1 - self.passRate, 0.001) }
 
     func select(_ batch: ColumnBatch) throws(QueryError) -> Selection {
@@ -68,15 +69,17 @@ final class ScanCondition {
     }
 }
 
-/// The order in which a scan tests its conditions, which adapts to their pass rates.
+/// An adaptive evaluation order for a scan's conditions, based on their pass rates.
 ///
-/// Filters keep their order, because an earlier one may protect a later one from an error. Key filters are placed where
-/// they are cheapest, and are skipped while they reject few rows.
+/// The query's own filters keep their relative order, because an earlier one may guard a later one against errors. Join
+/// key filters are placed where they are cheapest, and are skipped while they reject few rows.
 struct ScanOrder {
     /// The pass rate above which a key filter costs more than it saves.
     private static let passRateLimit = 0.7
 
-    /// The number of batches after which the order is chosen again, following one batch that tries all key filters.
+    /// The number of batches between reorderings.
+    ///
+    /// Each reordering is preceded by one batch that runs all key filters.
     private static let periodBatches = 16
 
     private let filters: [ScanCondition]
@@ -86,7 +89,8 @@ struct ScanOrder {
 
     private(set) var conditions: [ScanCondition] = []
 
-    /// For each column of the request, the index of the last condition that reads it, or `Int.max` for an output.
+    /// For each requested column, the index of the last condition that reads it, or `Int.max` if it is an output
+    /// column.
     private(set) var lastUses: [Int]
 
     init(filters: [ScanCondition], keyFilters: [ScanCondition], output: [Int], columnCount: Int) {
@@ -97,7 +101,7 @@ struct ScanOrder {
         self.arrange(keyFilters)
     }
 
-    /// Prepares the order for the next batch.
+    /// Updates the evaluation order for the next batch.
     mutating func advance() {
         guard !self.keyFilters.isEmpty else { return }
         switch self.batchCount % Self.periodBatches {

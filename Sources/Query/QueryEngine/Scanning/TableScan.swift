@@ -1,7 +1,8 @@
 internal import Columns
 internal import QueryPlan
 
-/// A source that reads splits, and decodes each column only for the rows that have passed the preceding conditions.
+/// A table scan with late materialisation, which decodes each column only for the rows that have passed the preceding
+/// filters.
 final class TableScan {
     let reader: any TableReader
     private let output: [Int]
@@ -9,16 +10,18 @@ final class TableScan {
     private let hasNoKeys: Bool
     private var order: ScanOrder
 
-    /// The decoded columns of the current rows, by their position in the request.
+    /// The decoded columns for the current rows, indexed as in the scan request.
     private var columns: [Column?]
 
     /// The reader's rows that have passed the conditions so far, or nil if all have.
     private var selection: Selection?
 
-    /// The number of rows that have been read, before any condition.
+    /// The number of rows read, before filtering.
     private(set) var rowCount = 0
 
-    /// Creates a scan with one entry in `keyFilters` for each of the step's key filters, or with none.
+    /// Creates a scan.
+    ///
+    /// `keyFilters` is either empty or has one entry for each key filter in `step`.
     init(_ step: ScanStep, keyFilters: [KeyFilter?], next: any BatchConsumer) throws(QueryError) {
         var request = step.request
         var conditions: [ScanCondition] = []
@@ -43,10 +46,12 @@ final class TableScan {
         self.columns = Array(repeating: nil, count: request.columns.count)
     }
 
-    /// Whether no further row is needed.
+    /// Whether the scan can stop because no more rows are needed.
     var isSatisfied: Bool { self.hasNoKeys || self.next.isSatisfied }
 
-    /// Processes the next rows of the open split, or returns false if it has ended or is not needed.
+    /// Processes the next batch of the open split.
+    ///
+    /// Returns false if the split is exhausted or no more rows are needed.
     func advance() throws(QueryError) -> Bool {
         guard !self.isSatisfied else { return false }
         let count = try self.reader.advance()

@@ -3,9 +3,11 @@ package import Columns
 /// A function that returns the next batch of a sequence, or nil at its end.
 package typealias BatchSequence = () throws(QueryError) -> ColumnBatch?
 
-/// A stable sort of any number of rows, which spills sorted runs if they exceed its memory limit.
+/// A stable external merge sort, which spills sorted runs to disk if the rows exceed its memory limit.
 package final class ExternalSort {
-    /// The number of runs that are merged at once, which depends on the memory limit.
+    /// The allowed range for the merge fan-in.
+    ///
+    /// The actual value depends on the memory limit.
     private static let fanInRange = 4...64
 
     /// The memory that a merge should have available for each run.
@@ -18,7 +20,7 @@ package final class ExternalSort {
     private let context: OperatorContext
     private var buffer: SortBuffer
 
-    /// The spilled runs in input order, each with the number of merges that produced it.
+    /// The spilled runs in input order, each with its merge level.
     private var runs: [(run: any BatchRun, level: Int)] = []
     private var recordRowLimit = ColumnBatch.rowLimit
 
@@ -42,7 +44,7 @@ package final class ExternalSort {
         self.buffer.append(batch)
     }
 
-    /// Ends the input.
+    /// Finishes the input and returns the sorted rows.
     package func finish() throws(QueryError) -> SortedRows {
         guard !self.runs.isEmpty else {
             let sorted = self.buffer.removeSorted()
@@ -97,7 +99,7 @@ package enum SortedRows {
     case memory(ColumnBatch, order: Selection)
     case runs([any BatchRun], SortSchema, limit: Int)
 
-    /// Starts reading the columns at the given positions.
+    /// Returns a reader for the given columns of the sorted rows.
     package func read(_ columns: [Int], batchRowLimit: Int = ColumnBatch.rowLimit) throws(QueryError) -> BatchSequence {
         var position = 0
         switch self {

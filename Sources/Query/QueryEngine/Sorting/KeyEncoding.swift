@@ -1,7 +1,7 @@
 package import Columns
 package import Expressions
 
-/// The direction of one key of an ordering.
+/// The sort direction and NULL placement of one sort key.
 package struct KeyOrder: Hashable {
     package var isDescending = false
     package var areNullsFirst = false
@@ -11,7 +11,7 @@ package struct KeyOrder: Hashable {
         self.areNullsFirst = areNullsFirst
     }
 
-    /// The bits by which a value's encoding differs from its ascending encoding.
+    /// The XOR mask that inverts the encoding of a descending key.
     var mask: UInt64 { self.isDescending ? .max : 0 }
 
     /// The first byte of a NULL's encoding.
@@ -37,10 +37,10 @@ extension Column {
 
 /// An order-preserving binary encoding of keys.
 ///
-/// Each key has a marker byte, which determines the position of NULL, followed by its value, which is inverted in a
-/// descending key. A number is big-endian and unsigned, with a single encoding for zero and for NaN, which sorts as the
-/// greatest double. Text ends with a zero byte, and its bytes 0 and 1 are written as `01 01` and `01 02`. No encoding
-/// is a prefix of another.
+/// Each key has a marker byte, which determines the position of NULL, followed by its value, which is inverted for
+/// descending order. A number is big-endian and unsigned, with a single encoding for zero and for NaN, which sorts as
+/// the greatest double. Text ends with a zero byte, and its bytes 0 and 1 are written as `01 01` and `01 02`. No
+/// encoding is a prefix of another.
 package enum KeyEncoding {
     @inline(__always) static func word(_ value: Int64) -> UInt64 { UInt64(bitPattern: value) ^ (1 << 63) }
 
@@ -131,7 +131,7 @@ package enum KeyEncoding {
     }
 }
 
-/// A stored value that is ordered as ``KeyEncoding`` orders it.
+/// A stored value whose comparison order matches that of ``KeyEncoding``.
 protocol OrderedCell: BitwiseCopyable {
     func sortsBefore(_ other: Self) -> Bool
 }

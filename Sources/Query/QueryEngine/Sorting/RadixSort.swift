@@ -1,6 +1,6 @@
 package import Columns
 
-/// A stable sort of rows in memory, whose time is linear in the size of their keys.
+/// A stable in-memory radix sort, whose running time is linear in the total size of the keys.
 ///
 /// The rows are sorted by the first 64 bits of their keys. Each run of ties is then sorted by the next 64 bits.
 package struct RadixSort {
@@ -11,9 +11,9 @@ package struct RadixSort {
     private static let digitBitsLimit = 11
     private static let digitBitsMinimum = 4
 
-    /// A range that has been sorted by one word of one key.
+    /// A range of rows that has been sorted by one 64-bit word of a key.
     ///
-    /// Its runs of ties at or after `next` still have to be sorted.
+    /// Ties at or after `next` have yet to be resolved.
     private struct Step {
         var next: Int
         let end: Int
@@ -74,7 +74,7 @@ package struct RadixSort {
         return Step(next: range.lowerBound, end: range.upperBound, key: key, part: part)
     }
 
-    /// Sorts a range by its words, most significant digit first.
+    /// Radix-sorts a range of entries by their key words, most significant digit first.
     private func sortWords(_ start: Int, _ end: Int, histogram base: Int) {
         let (entries, scratch, ends) = (self.entries, self.scratch, self.histograms)
         guard end &- start > Self.insertionLimit else { return self.insertionSort(start, end) }
@@ -101,7 +101,7 @@ package struct RadixSort {
         }
         unsafe (entries.base + start).update(from: scratch.base + start, count: end - start)
         guard shift > 0 else { return }
-        // Consecutive small buckets share one insertion sort, which moves no entry out of its bucket.
+        // Sort consecutive small buckets with a single insertion sort, which never moves an entry out of its bucket.
         var (unsorted, lower) = (start, start)
         for digit in base..<top {
             let upper = Int(ends[digit])
@@ -129,7 +129,7 @@ package struct RadixSort {
     }
 }
 
-/// A row with one word of its key, in 12 bytes.
+/// A 12-byte sort entry that holds a row index and one 64-bit word of the row's key.
 struct SortEntry: BitwiseCopyable {
     private var low: UInt32
     private var high: UInt32
@@ -144,7 +144,7 @@ struct SortEntry: BitwiseCopyable {
     }
 }
 
-/// A view of a key column as sequences of words that compare as ``KeyEncoding`` does.
+/// A view of a key column that presents each value as a sequence of 64-bit words, in the same order as ``KeyEncoding``.
 ///
 /// Part -1 is the NULL marker. Each part of a string consists of seven bytes followed by the remaining length, capped
 /// at 8.
@@ -162,13 +162,13 @@ struct SortWords {
 
     var firstPart: Int { self.nulls == nil ? 0 : -1 }
 
-    /// Whether rows that agree up to this word may still differ in this key.
+    /// Returns whether the key has more words after this one, so that tied rows may still differ.
     func continues(after part: Int, word: UInt64) -> Bool {
         guard part >= 0 else { return word == 1 }
         return self.storage == .bytes ? (word ^ self.order.mask) & 0xFF == 8 : self.storage == .int128 && part == 0
     }
 
-    /// Sets the word of each entry in a range from the entry's row.
+    /// Loads the given key word into each entry in a range.
     func load(part: Int, into entries: Cells<SortEntry>, _ range: Range<Int>) {
         let mask = self.order.mask
         guard part >= 0 else {

@@ -1,6 +1,6 @@
 internal import Columns
 
-/// A reader of rows by their position in a sequence of batches, which holds one batch and only moves forwards.
+/// A forward-only cursor that accesses rows by position in a sequence of batches, keeping one batch in memory.
 final class RowCursor {
     private let storages: [Storage]
     private let context: OperatorContext
@@ -20,7 +20,7 @@ final class RowCursor {
         self.init(rows.storages, context, rows.makeCursor().next)
     }
 
-    /// Moves to the batch that contains a position.
+    /// Advances to the batch that contains the given row position.
     func seek(_ position: Int) throws(QueryError) {
         precondition(position >= self.base, "a cursor cannot move backwards")
         while position >= self.base + self.batch.count {
@@ -37,7 +37,8 @@ final class RowCursor {
         }
     }
 
-    /// Passes each batch that overlaps some positions to `body`, with the overlapping rows and the batch's position.
+    /// Calls `body` for each batch that overlaps a range of positions, passing the overlapping rows and the batch's
+    /// position.
     func read(
         _ positions: Range<Int>,
         _ body: (ColumnBatch, Range<Int>, _ base: Int) throws(QueryError) -> Void
@@ -51,7 +52,7 @@ final class RowCursor {
         }
     }
 
-    /// Returns the rows at consecutive positions.
+    /// Returns the rows in a range of positions.
     func rows(_ positions: Range<Int>) throws(QueryError) -> ColumnBatch {
         try self.seek(positions.lowerBound)
         if positions.upperBound <= self.base + self.batch.count {
@@ -119,7 +120,7 @@ final class RowBuffer {
     private let storages: [Storage]
     private var builder: BatchBuilder
 
-    /// The position of the first row that is held.
+    /// The position of the first buffered row.
     private(set) var base = 0
 
     init(_ rows: HeldRows, _ context: OperatorContext) {
@@ -128,7 +129,7 @@ final class RowBuffer {
         self.builder = BatchBuilder(rows.storages)
     }
 
-    /// Returns the rows in memory, which start at ``base`` and include those at the given positions.
+    /// Loads the rows in the given range and returns all buffered rows, starting at ``base``.
     func load(_ positions: Range<Int>) throws(QueryError) -> ColumnBatch {
         let obsolete = positions.lowerBound - self.base
         if obsolete > max(self.builder.count / 2, ColumnBatch.rowLimit) {

@@ -1,10 +1,10 @@
 internal import Columns
 
-/// A merge of sorted runs that uses a loser tree.
+/// A k-way merge of sorted runs using a loser tree.
 ///
-/// The earlier run wins a tie.
+/// Ties are resolved in favour of the earlier run.
 final class RunMerge {
-    /// The position of a run in its current record.
+    /// The read position within a run's current record.
     @safe private struct Head: BitwiseCopyable {
         /// The encoded keys of the record.
         var views: UnsafeMutableRawPointer
@@ -33,7 +33,7 @@ final class RunMerge {
     private var records: [(rows: ColumnBatch, keys: Column)]
     private let heads: Buffer
 
-    /// The overall winner, followed by the loser at each inner node.
+    /// The loser tree: the overall winner, followed by the loser at each internal node.
     private let tree: Buffer
     private let noNulls = Buffer(byteCount: ColumnBatch.rowLimit, isZeroed: true)
 
@@ -116,7 +116,7 @@ final class RunMerge {
 
     @inline(__always) private static func precedes(_ left: Int, _ right: Int, _ heads: Cells<Head>) -> Bool {
         guard heads[left].prefix == heads[right].prefix else { return heads[left].prefix < heads[right].prefix }
-        // Only a finished run has the greatest prefix, because a key starts with a marker.
+        // Only an exhausted run can have the maximum prefix, because every real key starts with a marker byte.
         guard heads[left].count > 0 else { return false }
         let order = heads[left].key.compare(heads[right].key)
         return order == 0 ? left < right : order < 0

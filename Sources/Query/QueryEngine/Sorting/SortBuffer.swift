@@ -21,12 +21,13 @@ package struct SortSchema {
 
 /// Rows in memory that are waiting to be sorted.
 ///
-/// With a limit, the buffer repeatedly drops all but the first rows, and rejects any row that sorts after them.
+/// For a top-N sort, the buffer periodically discards all but the first N rows, and rejects new rows that sort after
+/// them.
 struct SortBuffer {
     /// The number of rows at which the buffer is full, regardless of its memory limit.
     private static let rowLimit = 1 << 30
 
-    /// The minimum number of surplus rows that justifies a sort in order to drop them.
+    /// The minimum number of rows beyond the limit at which it is worth sorting the buffer to discard them.
     private static let surplusMinimum = 256
 
     private let schema: SortSchema
@@ -51,7 +52,7 @@ struct SortBuffer {
 
     var count: Int { self.rows.count }
 
-    /// The size of the rows without the memory for sorting them.
+    /// The size of the rows in bytes, excluding the sort's working memory.
     var contentBytes: Int { self.count * self.fixedRowBytes + self.textBytes }
 
     var isFull: Bool {
@@ -75,7 +76,7 @@ struct SortBuffer {
         self.store(sorted.rows.gathered(sorted.order))
     }
 
-    /// Empties the buffer, and returns its rows with the order of those that are within the limit.
+    /// Empties the buffer, and returns its rows together with their sorted order, truncated to the limit.
     mutating func removeSorted() -> (rows: ColumnBatch, order: Selection) {
         let rows = self.rows.batch
         let keys = self.schema.keys.map { rows.columns[$0] }
@@ -95,14 +96,14 @@ struct SortBuffer {
     }
 }
 
-/// The last row within a limit.
+/// The cut-off row of a top-N sort.
 ///
-/// A later row is needed only if it sorts before this one.
+/// A new row is needed only if it sorts before this one.
 private struct SortBoundary {
     private let schema: SortSchema
     private let encoded: Column
 
-    /// The NULL marker and the first word of the first key, which reject most rows without encoding them.
+    /// The NULL marker and first word of the leading sort key, used to reject most rows without encoding their keys.
     private let marker: UInt8
     private let word: UInt64
 

@@ -1,7 +1,7 @@
 package import Columns
 package import Expressions
 
-/// The operator that sorts one partition, and keeps the order of rows with equal keys.
+/// The operator that performs a stable sort of one partition.
 package final class Sorter {
     private let input: SortInput
     private let limit: Int?
@@ -14,7 +14,7 @@ package final class Sorter {
         self.context = context
     }
 
-    /// Passes the sorted rows to a consumer, without flushing it.
+    /// Sorts the input and passes the rows to `next`, without flushing `next`.
     package func run(_ input: [HeldRows], into next: any BatchConsumer) throws(QueryError) {
         let batches = try self.sort(input).read(self.input.columns)
         while !next.isSatisfied, let batch = try batches() {
@@ -26,7 +26,7 @@ package final class Sorter {
     /// The positions of the keys in the result of ``sort(_:)``.
     var keyPositions: [Int] { self.input.schema.keys }
 
-    /// Returns the sorted rows, with an additional column for each key that is computed.
+    /// Returns the sorted rows, with an additional column for each computed sort key.
     func sort(_ input: [HeldRows]) throws(QueryError) -> SortedRows {
         let sort = ExternalSort(
             self.input.schema,

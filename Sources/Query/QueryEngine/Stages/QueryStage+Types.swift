@@ -3,7 +3,7 @@ internal import Expressions
 internal import QueryPlan
 
 extension QueryStage {
-    /// The number of leading operators whose errors refer to the rows of the scan's current batch.
+    /// The number of leading operators whose errors can be traced back to a row in the scan's current batch.
     var locatedOperatorCount: Int {
         guard case .scan = self.source else { return 0 }
         for (index, step) in self.operators.enumerated() {
@@ -11,7 +11,7 @@ extension QueryStage {
             case .project: continue
             case .filter, .expand, .unnest: return index + 1
             case .partialAggregate(let aggregate):
-                // The arguments of a call with a filter are evaluated for a subset of the batch.
+                // An aggregate with a FILTER clause evaluates its arguments on only a subset of the batch.
                 return aggregate.calls.allSatisfy { $0.filter == nil } ? index + 1 : index
             default: return index
             }
@@ -19,7 +19,7 @@ extension QueryStage {
         return self.operators.count
     }
 
-    /// Returns the types of the input of the operator at an index.
+    /// Returns the input column types of the operator at the given index.
     func types(before index: Int) -> [SQLType] {
         self.operators[..<index].reduce(self.sourceTypes) { types, step in
             switch step {
@@ -55,7 +55,7 @@ extension JoinStep {
 }
 
 extension Storage {
-    /// An arbitrary type with this storage.
+    /// A representative SQL type for this storage type.
     ///
     /// It is used for literal rows, because a stage does not record their actual types.
     fileprivate var plainType: SQLType {

@@ -27,7 +27,7 @@ package final class FilterOperator: BatchConsumer {
     package func flush() throws(QueryError) { try self.next.flush() }
 }
 
-/// An operator that outputs one batch for each of its lists of expressions.
+/// A projection operator that outputs one batch per expression list.
 ///
 /// A plain projection has a single list.
 package final class ProjectOperator: BatchConsumer {
@@ -50,7 +50,7 @@ package final class ProjectOperator: BatchConsumer {
     package func flush() throws(QueryError) { try self.next.flush() }
 }
 
-/// An operator that passes on the rows that an external operator computes.
+/// An operator that applies an externally implemented row transform.
 package final class TransformOperator: BatchConsumer {
     package let kernel: any RowTransformKernel
     private let arguments: Evaluator
@@ -103,15 +103,15 @@ final class LimitOperator: BatchConsumer {
 
     func flush() throws(QueryError) { try self.next.flush() }
 
-    /// Allows `count` more rows to pass.
+    /// Resets the limit, so that another `count` rows may pass.
     func restart() { self.passed = 0 }
 }
 
-/// The connection between two operators, which counts the rows that pass.
+/// A link between two operators that counts the rows passing through it.
 final class OperatorLink: BatchConsumer {
     private let next: any BatchConsumer
 
-    /// Whether the row of an error from the next operator is also a row of the scan's current batch.
+    /// Whether the row index in a downstream error also identifies a row in the scan's current batch.
     private let keepsErrorRow: Bool
     private(set) var rowCount = 0
 

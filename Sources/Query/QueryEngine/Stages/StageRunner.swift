@@ -6,7 +6,7 @@ package struct StageInputs {
     /// The build side of each `probe` operator, in the order of the operators.
     package var builds: [BroadcastBuild]
 
-    /// An entry for each key filter of a scan, or no entries if the hints are ignored.
+    /// The join key filters for the scan, one per hint, or an empty array if the hints are ignored.
     package var keyFilters: [KeyFilter?]
 
     /// A function that returns a partition of one of the stage's partitioned inputs.
@@ -25,15 +25,15 @@ package struct StageInputs {
     }
 }
 
-/// The source and the operators of one subtask of a stage.
+/// The executor for one subtask of a stage, which drives its source and operators.
 ///
-/// ## Order of calls
-/// For a scan, call `open` for each split, followed by `step` until it returns false. For any other source, call `step`
-/// until it returns false. Call `flush` at the end, and between splits if their results must be separate.
+/// ## Order of calls For a scan, call `open` for each split, followed by `step` until it returns false. For any other
+/// source, call `step` until it returns false. Call `flush` at the end, and between splits if their results must be
+/// separate.
 ///
 /// Isolation: one thread.
 package final class StageRunner {
-    /// The number of batches that one step reads from a split or an edge.
+    /// The number of batches that one step reads from a split or an upstream stage.
     private static let stepBatches = 16
 
     private let stage: QueryStage
@@ -51,8 +51,9 @@ package final class StageRunner {
     private var lastPosition = 0
     private var isSplitOpen = false
 
-    /// Whether a join buffers rows until the next flush and then reads its whole build side, in which case flushes
-    /// should be rare.
+    /// Whether a join buffers its probe rows and reads the entire build side on each flush.
+    ///
+    /// If so, flushes should be infrequent.
     package let defersRows: Bool
 
     package init(
@@ -112,16 +113,19 @@ package final class StageRunner {
     /// The number of rows that the source and each operator have produced.
     package var rowCounts: [Int] { self.links.map(\.rowCount) }
 
-    /// The totals of the bytes and rows that a scan has read, and of the rows that it skipped because of errors.
+    /// The total bytes and rows that the scan has read, and the number of rows skipped because of errors.
     package var input: (bytes: Int64, rows: Int64, rejected: Int64) {
         let rejected = self.transforms.reduce(0) { $0 + $1.kernel.rejectedCount }
         guard let scan = self.scan else { return (0, 0, rejected) }
         return (scan.reader.consumedBytes, Int64(scan.rowCount), scan.reader.rejectedCount + rejected)
     }
 
-    /// Starts the split with the given position in its table, unless none of its rows is needed.
+    /// Opens a split, unless none of its rows are needed.
+    ///
+    /// `position` is the split's index in its table.
     package func open(_ split: TableSplit, position: Int) throws(QueryError) {
-        // The rows of later splits must not use up a limit, or the result would not be the first rows of the table.
+        // Rows from later splits must not count towards the limit here, or the result would not be the table's first
+        // rows.
         if position < self.lastPosition { self.restartLimits() }
         self.isSplitOpen = false
         guard let scan = self.scan, !scan.isSatisfied else { return }
@@ -130,12 +134,15 @@ package final class StageRunner {
         self.isSplitOpen = true
     }
 
-    /// Makes the results of later splits independent of earlier ones, unless this is the only subtask.
+    /// Resets the limit operators so that each split's results are independent of earlier splits, unless this is the
+    /// only subtask.
     package func restartLimits() {
         if self.stage.parallelism > 1 { for limit in self.limits { limit.restart() } }
     }
 
-    /// Processes some input, and returns false if the open split or the subtask's partitions are complete.
+    /// Processes some input.
+    ///
+    /// Returns false once the open split or the subtask's partitions are exhausted.
     package func step() throws(QueryError) -> Bool {
         try self.context.checkCancellation()
         if let scan = self.scan {
@@ -157,7 +164,7 @@ package final class StageRunner {
         return true
     }
 
-    /// Passes on all rows that the operators still hold, and flushes the output.
+    /// Emits all rows that the operators have buffered, and flushes the output.
     package func flush() throws(QueryError) { try self.links[0].flush() }
 
     private func start(partition index: Int, into first: any BatchConsumer) throws(QueryError) {
@@ -169,7 +176,7 @@ package final class StageRunner {
             self.join?.add(.init(probe: self.partition(probe, index), build: self.partition(build, index)))
         case .aggregate(let edge, let step):
             let rows = self.partition(edge, index)
-            // An aggregate without keys has one result even if it has no input.
+            // A global aggregate produces one row even if its input is empty.
             guard rows.rowCount > 0 || (step.keys.isEmpty && edge.partitionCount == 1) else { return }
             try FinalAggregate(step, self.context).run([rows], into: first)
         case .sort(let edge, let keys, let limit):

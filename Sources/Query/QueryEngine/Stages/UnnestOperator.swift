@@ -4,7 +4,9 @@ package import Expressions
 /// An operator that outputs one row for each element of an array, with selected input columns, the element and its
 /// position.
 package final class UnnestOperator: BatchConsumer {
-    /// The size of the repeated text at which an output batch is emitted, because a consumer may copy that text.
+    /// The amount of repeated text, in bytes, at which an output batch is emitted.
+    ///
+    /// It is limited because the consumer may copy each repetition.
     private static let repeatedBytesLimit = 4 << 20
 
     /// An output batch that is being filled.
@@ -18,7 +20,9 @@ package final class UnnestOperator: BatchConsumer {
             self.parents.count == ColumnBatch.rowLimit || self.repeatedBytes >= UnnestOperator.repeatedBytesLimit
         }
 
-        /// Appends an element, or the row of an empty array if the position is 0.
+        /// Appends an output row for an array element.
+        ///
+        /// Position 0 denotes the placeholder row for an empty array.
         mutating func append(_ element: Bytes?, position: Int64, parent: Int) {
             let index = self.parents.count
             self.parents.count += 1
@@ -87,7 +91,7 @@ package final class UnnestOperator: BatchConsumer {
         if pending.parents.count > 0 { try self.emit(pending, kept, owners: arrays.owners) }
     }
 
-    /// Returns the elements of a row, or nil if it is NULL or `null`.
+    /// Returns the elements of the array in the given row, or nil if it is SQL NULL or JSON `null`.
     private func elements(of arrays: Column, at row: Int) throws(QueryError) -> JSONElements? {
         let text = arrays.texts.bytes(at: row)
         if let elements = JSONElements(text) { return elements }

@@ -1,7 +1,9 @@
 package import Columns
 package import Expressions
 
-/// The operations on the states of one call, available if all of those states can be computed cumulatively.
+/// A helper that computes running states for one aggregate call.
+///
+/// It is available only if all of the call's states can be computed cumulatively.
 package struct StateScanner {
     let layout: AggregateLayout
     private let accumulators: [any ScanningAccumulator]
@@ -27,8 +29,9 @@ package struct StateScanner {
     }
 }
 
-/// An aggregate over frames that start at the beginning of the partition, so each result is the running state at the
-/// frame's last row.
+/// A running aggregate, for window frames that start at the beginning of the partition.
+///
+/// Each result is the running state at the frame's last row.
 final class RunningAggregate: WindowFunction {
     private let scanner: StateScanner
     private let frames: FrameCursor
@@ -41,7 +44,7 @@ final class RunningAggregate: WindowFunction {
         var (position, last) = (0, ColumnBatch(states.storages.map { Column($0, [.null]) }, count: 1))
         self.running = RowCursor(states.storages, boundaries.context) { () throws(QueryError) in
             guard let batch = try cursor.next() else { return nil }
-            // The last running state of the previous batch is scanned as an additional first row.
+            // Carry over the previous batch's final running state by prepending it as an extra row.
             var rows = BatchBuilder(states.storages, capacity: batch.count + 1)
             rows.append(last)
             rows.append(batch)
@@ -59,10 +62,10 @@ final class RunningAggregate: WindowFunction {
     }
 }
 
-/// An aggregate over frames whose start moves, in linear time and without subtraction.
+/// An aggregate over sliding window frames, computed in linear time without needing an inverse operation.
 ///
-/// Pivots are chosen so that each frame contains one. The frame's state is then the backward running state from the pivot
-/// to its first row, merged with the forward running state from the pivot to its last row.
+/// Pivots are chosen so that each frame contains one. The frame's state is then the backward running state from the
+/// pivot to its first row, merged with the forward running state from the pivot to its last row.
 final class SlidingAggregate: WindowFunction {
     private let output: RowCursor
 
@@ -98,7 +101,7 @@ final class SlidingAggregate: WindowFunction {
     }
 }
 
-/// A quantile over moving frames, which counts the ranks of a frame's values in a Fenwick tree.
+/// A quantile over sliding window frames, which tracks the ranks of the current frame's values in a Fenwick tree.
 final class SlidingQuantile: WindowFunction {
     private let output: RowCursor
 
@@ -200,7 +203,7 @@ final class RecomputedAggregate: WindowFunction {
     private let isWholePartition: Bool
     private let context: OperatorContext
 
-    /// The last frame of the previous batch with its result.
+    /// The previous batch's last window frame and its result.
     private var last: (frame: Range<Int>, result: Column)
 
     init(
@@ -239,7 +242,7 @@ final class RecomputedAggregate: WindowFunction {
         var (positions, groups) = ([Int](), [Int]())
         func merge() throws(QueryError) {
             try self.context.checkCancellation()
-            // The rows of a partition are read once, whereas the next frame may overlap the current one.
+            // A whole-partition frame is read only once, but other frames may overlap, so their rows must be kept.
             let start = self.isWholePartition ? positions[0] : frames[groups[0]].lowerBound
             let (held, base) = (try self.states.load(start..<max(start, (positions.max() ?? 0) + 1)), self.states.base)
             let rows = Selection(rows: positions.map { $0 - base })

@@ -66,16 +66,16 @@ final class RankingFunction: WindowFunction {
 ///
 /// With `IGNORE NULLS`, only the non-NULL values are stored, and positions are translated to ranks among those values.
 final class ValueFunction: WindowFunction {
-    /// The target position that marks a NULL result, even if the call has a default.
+    /// A sentinel position that yields NULL, even if the call has a default value.
     private static let unknown = -2
 
-    /// The target position that marks a requested row that does not exist.
+    /// A sentinel position indicating that the requested row does not exist.
     private static let outside = -1
 
     private let call: AggregateCall
     private let isShift: Bool
 
-    /// The evaluator of the offset and the default.
+    /// The evaluator for the offset and default arguments.
     private let arguments: Evaluator
     private let frames: FrameCursor
     private let partitions: SegmentCursor
@@ -85,7 +85,7 @@ final class ValueFunction: WindowFunction {
     /// move backwards.
     private let buffer: RowBuffer?
 
-    /// For `IGNORE NULLS`, cursors over the ranks for the lower limits, the upper limits and the current rows.
+    /// For `IGNORE NULLS`, cursors over the non-NULL counts at the lower bound, the upper bound and the current row.
     private let ranks: [RowCursor]
 
     init(
@@ -127,7 +127,7 @@ final class ValueFunction: WindowFunction {
         )
     }
 
-    /// Returns the target position for each row, which may be outside the row's partition or frame.
+    /// Returns the position of the row that each row refers to, which may be outside its partition or frame.
     private func targets(
         _ offsets: Column?,
         _ lower: [Int],
@@ -163,7 +163,7 @@ final class ValueFunction: WindowFunction {
 }
 
 extension AggregateCall {
-    /// Checks the values of the call's last argument.
+    /// Throws unless the values of the call's last argument are positive.
     fileprivate func requirePositive(_ column: Column) throws(QueryError) {
         let (values, nulls) = (column.int64s, column.nullFlags)
         for row in 0..<column.count where values[row] <= 0 && nulls?[row] != 1 {
@@ -177,7 +177,7 @@ extension AggregateCall {
 }
 
 extension Selection {
-    /// Creates a selection that has ``Selection/noRow`` for each negative number.
+    /// Creates a selection from row numbers, mapping negative numbers to ``Selection/noRow``.
     package init(rows: [Int]) {
         self.init(capacity: rows.count)
         let entries = self.rows

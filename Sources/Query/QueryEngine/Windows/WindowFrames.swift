@@ -3,7 +3,7 @@ internal import Expressions
 
 /// The boundaries of the partitions and peer groups in sorted rows.
 ///
-/// The rows of a peer group also have equal sort keys.
+/// A peer group is a set of rows in a partition that have equal sort keys.
 struct WindowBoundaries {
     let rowCount: Int
 
@@ -16,7 +16,7 @@ struct WindowBoundaries {
     func peers() -> SegmentCursor { SegmentCursor(RowCursor(self.peerEnds, self.context)) }
 }
 
-/// A writer of the positions at which runs of rows with equal keys end.
+/// A writer that records the end position of each run of rows with equal keys.
 struct SegmentWriter {
     private let ends: HeldRowsWriter
     private var detector = KeyChanges()
@@ -43,7 +43,7 @@ struct SegmentWriter {
     }
 }
 
-/// A partition or a peer group.
+/// A window partition or a peer group.
 struct Segment {
     /// The number of segments before this one, in all partitions.
     var index = -1
@@ -51,7 +51,7 @@ struct Segment {
     var end = 0
 }
 
-/// A reader of the segment that each row belongs to.
+/// A cursor that returns the segment (partition or peer group) containing each row.
 final class SegmentCursor {
     private let ends: RowCursor
     private var current = Segment()
@@ -87,7 +87,7 @@ final class SegmentCursor {
     }
 }
 
-/// A reader of each row's frame, as a range of positions.
+/// A cursor that returns each row's window frame as a range of positions.
 ///
 /// The start and the end never move backwards from one row to the next, even for empty frames.
 final class FrameCursor {
@@ -99,7 +99,7 @@ final class FrameCursor {
 
     /// Creates a cursor.
     ///
-    /// `encodedBounds` contains the sort key, followed by the bounds that are given as values.
+    /// `encodedBounds` contains the sort key, followed by the value-based (`RANGE`) frame bounds.
     init(_ window: WindowCall, _ boundaries: WindowBoundaries, encodedBounds: HeldRows) {
         self.partitions = boundaries.partitions()
         self.start = BoundCursor(window.start, window.unit, isEnd: false, boundaries, encodedBounds)
@@ -138,7 +138,7 @@ extension [Range<Int>] {
     var extent: Range<Int> { (self.first?.lowerBound ?? 0)..<(self.last?.upperBound ?? 0) }
 }
 
-/// A reader of one end of each row's frame, before the frame is clipped to the partition.
+/// A cursor that returns the start or end of each row's window frame, before it is clipped to the partition.
 private final class BoundCursor {
     private enum Method {
         case unbounded
@@ -150,7 +150,7 @@ private final class BoundCursor {
     private let method: Method
     private let isEnd: Bool
 
-    /// The position that was last found for a bound that is given as a value.
+    /// The position that the previous search for a value-based (`RANGE`) bound reached.
     private var reached = 0
 
     init(
@@ -186,7 +186,7 @@ private final class BoundCursor {
         case .unbounded: return partitions.map { isEnd ? $0.end : $0.start }
         case .rows(let offset): return partitions.indices.map { position + $0 + offset + (isEnd ? 1 : 0) }
         case .groups(let offset, let peers, let ends, let groupCount):
-            // A group starts where the one before it ends.
+            // Each peer group starts where the previous one ends.
             let groups = try peers.next(partitions.count)
             guard offset != 0 else { return groups.map { isEnd ? $0.end : $0.start } }
             return try ends.integers(at: groups.map { min($0.index + offset - (isEnd ? 0 : 1), groupCount - 1) })
@@ -196,8 +196,10 @@ private final class BoundCursor {
         }
     }
 
-    /// Returns for each row the first position whose key is greater than the row's bound, or greater than or equal to
-    /// it for the start of a frame.
+    /// Finds the position of each row's frame bound.
+    ///
+    /// This is the first position whose key is greater than the bound or, for a frame start, greater than or equal to
+    /// it.
     private func search(_ cursor: RowCursor, for bounds: Column, _ partitions: [Segment]) throws(QueryError) -> [Int] {
         var result = [Int](repeating: 0, count: partitions.count)
         let (limits, isEnd) = (bounds.texts, self.isEnd)

@@ -1,7 +1,7 @@
 package import Columns
 package import Expressions
 
-/// The operator that appends the results of window functions to the rows of one partition of an edge.
+/// The operator that appends the results of window functions to the rows of one input partition.
 ///
 /// It sorts the rows and reads them twice. The first pass stores the ends of the partitions and peer groups and each
 /// call's input, all of which can spill. In the second pass, each function reads those with its own cursors, which may
@@ -27,7 +27,7 @@ package final class WindowOperator {
         self.sorter = try Sorter(specification.partition.map { SortKey($0) } + specification.order, nil, types, context)
     }
 
-    /// Passes the rows to a consumer in the order of the window, without flushing it.
+    /// Passes the result rows to `next` in window order, without flushing `next`.
     package func run(_ input: [HeldRows], into next: any BatchConsumer) throws(QueryError) {
         let sorted = try self.sorter.sort(input)
         let functions = try self.prepare(sorted)
@@ -42,7 +42,7 @@ package final class WindowOperator {
         }
     }
 
-    /// Runs the first pass.
+    /// Runs the first pass, which stores the partition boundaries and each call's input.
     private func prepare(_ sorted: SortedRows) throws(QueryError) -> [any WindowFunction] {
         let (keys, partitionKeyCount) = (self.sorter.keyPositions, self.specification.partition.count)
         let needed = Set(self.specification.calls.flatMap(\.expressions).flatMap(\.columnIDs)).union(keys).sorted()
@@ -72,7 +72,7 @@ package final class WindowOperator {
     }
 }
 
-/// The computation of one window call over sorted rows.
+/// A window function that is evaluated over sorted rows.
 protocol WindowFunction: AnyObject {
     /// Returns the results for the next batch, whose first row is at `position` among all rows.
     func results(for batch: ColumnBatch, at position: Int) throws(QueryError) -> Column
@@ -83,7 +83,7 @@ extension WindowCall {
 
     var isRanking: Bool { !self.isAggregate && (self.call.arguments.isEmpty || self.call.function == "ntile") }
 
-    /// Rejects unsupported options, and rewrites redundant options in terms of others.
+    /// Rejects unsupported window options, and rewrites the others to a canonical form.
     package mutating func normalise(order: [SortKey]) throws(QueryError) {
         let (name, range) = (self.call.function, self.call.arguments.first?.range)
         if ["min", "max", "bool_and", "bool_or", "bit_and", "bit_or"].contains(name) { self.call.isDistinct = false }
@@ -120,21 +120,20 @@ extension WindowCall {
     }
 }
 
-/// The values that the first pass stores for one call.
+/// The input values that the first pass stores for one window function call.
 private final class WindowInput {
     private let window: WindowCall
     private let order: [SortKey]
     private let rowStates: StateEvaluator?
 
-    /// The evaluator of the frame bounds that are given as values, followed by the argument of a function such as
-    /// `lag`.
+    /// The evaluator for value-based (`RANGE`) frame bounds and then the argument of a function such as `lag`.
     private let evaluator: Evaluator
     private let boundCount: Int
 
     /// The states of an aggregate function, or the values of a function such as `lag`.
     private let values: HeldRowsWriter
 
-    /// For `IGNORE NULLS`, the number of values that are not NULL up to each row.
+    /// For `IGNORE NULLS`, the running count of non-NULL values at each row.
     private let ranks: HeldRowsWriter
 
     /// For a `RANGE` frame with offsets, the encoded sort key followed by the encoded bounds.

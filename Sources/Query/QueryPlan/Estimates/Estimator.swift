@@ -9,7 +9,7 @@ struct Estimator {
     struct Profile {
         var distinctCount: Double
 
-        /// The number of rows of the operator that defines the column.
+        /// The estimated row count of the operator that produces the column.
         var rowCount: Double
         var range: ClosedRange<Double>?
         var byteCount: Double
@@ -29,7 +29,7 @@ struct Estimator {
     /// The number of distinct values that is assumed when a column without statistics is compared with a constant.
     private static let comparedDistinctLimit = 200.0
 
-    /// Returns the number of rows that an operator produces from its estimated inputs, and records its columns.
+    /// Estimates an operator's output row count from its inputs, and records statistics for its columns.
     mutating func rows(of plan: LogicalPlan, shared: SharedPlans) -> Double {
         let input = plan.inputs.first?.estimatedRows ?? 1
         switch plan.operation {
@@ -125,7 +125,7 @@ struct Estimator {
                 product *= self.selectivity(of: condition)
                 continue
             }
-            // The two ends of a range are not independent.
+            // The lower and upper bounds on the same column are not independent conditions.
             let index = ranges.firstIndex { $0.column == column } ?? ranges.count
             if index == ranges.count { ranges.append((column, 0, 1)) }
             if comparison == .less || comparison == .lessOrEqual {
@@ -139,7 +139,7 @@ struct Estimator {
         }
     }
 
-    /// Returns where a value lies in the range of a column, from 0 to 1.
+    /// Returns a value's relative position within a column's range, from 0 to 1.
     private func position(of value: Scalar, in column: Int) -> Double? {
         guard let range = self.profiles[column]?.range, range.upperBound > range.lowerBound else { return nil }
         let number: Double
@@ -184,16 +184,17 @@ struct Estimator {
             ?? Profile(distinctCount: 1, rowCount: 1, byteCount: 8)
     }
 
-    /// Estimates the size of the domain from which a set of equated keys draw their values.
+    /// Estimates the number of distinct values in the common domain of a set of equi-join keys.
     ///
     /// A unique key is assumed to be a primary key, which contains all values of the other keys.
     static func domainSize(of keys: [Profile]) -> Double {
         keys.filter(\.isUnique).map(\.distinctCount).min() ?? keys.map(\.distinctCount).max() ?? 1
     }
 
-    /// Returns the number of combinations of several keys between the same two tables.
+    /// Estimates the number of distinct values of a composite join key between two tables.
     ///
-    /// The parts of a composite key are not independent: there are no more combinations than the smaller table has rows.
+    /// The parts of a composite key are not independent: there are no more combinations than the smaller table has
+    /// rows.
     static func domainSize(ofPairs pairs: [(Profile, Profile)]) -> Double {
         let sizes = pairs.map { self.domainSize(of: [$0, $1]) }
         let rows = min(pairs.map(\.0.rowCount).max() ?? 1, pairs.map(\.1.rowCount).max() ?? 1)
@@ -222,7 +223,7 @@ struct Estimator {
 }
 
 extension Estimator.Profile {
-    /// Creates the profile of a computed column.
+    /// Creates the statistics for a computed column.
     fileprivate init(_ type: SQLType, distinctCount: Double, rowCount: Double) {
         let byteCount = Double(type.storage.width + (type.storage == .bytes ? 20 : 0))
         self.init(distinctCount: max(distinctCount, 1), rowCount: max(rowCount, 1), byteCount: byteCount)

@@ -32,9 +32,9 @@ final class JoinOrdering {
     }
 }
 
-/// The greedy search for the order of one region's joins.
+/// A greedy search for the join order of one group of inner joins.
 private struct JoinSearch {
-    /// Two partial results, each identified by the lowest index of its relations.
+    /// A pair of partial plans, each identified by its lowest relation index.
     private struct Pair: Hashable, Comparable {
         let first: Int
         let second: Int
@@ -53,7 +53,7 @@ private struct JoinSearch {
         let profile: Estimator.Profile
     }
 
-    /// The conditions that a join of two partial results would apply.
+    /// The conditions that a join of two partial plans would apply.
     private struct Link {
         var keys: [(Member, Member)] = []
         var selectivity = 1.0
@@ -62,17 +62,17 @@ private struct JoinSearch {
 
     private let estimator: Estimator
 
-    /// The partial results, with nil for those that have been merged into another result.
+    /// The partial plans, with nil for those that have been merged into another plan.
     private var plans: [LogicalPlan?]
 
-    /// The partial result that contains each relation.
+    /// For each relation, the index of the partial plan that contains it.
     private var homes: [Int]
 
-    /// The equivalence classes of columns, with one member for each partial result that has a column in the class.
+    /// The equivalence classes of columns, with one member for each partial plan that has a column in the class.
     private var classes: [[Member]] = []
     private var conditions: [(condition: Expression, relations: [Int], selectivity: Double)] = []
 
-    /// The maximum size of an equivalence class in which every pair of members is a join candidate.
+    /// The maximum size of an equivalence class for which all pairs of members are considered as join candidates.
     private static let pairedMemberLimit = 12
 
     init(_ region: JoinRegion, relations: [LogicalPlan], estimator: Estimator) {
@@ -145,7 +145,7 @@ private struct JoinSearch {
             guard homes.count == 2 else { continue }
             let pair = Pair(homes[0], homes[1])
             links[pair, default: Link()].selectivity *= selectivity
-            // A comparison with a single row is a filter, which is as cheap as a hash join.
+            // A join with a single row acts as a filter, so it is as cheap as a hash join.
             let isFilter = min(self.rows(of: pair.first), self.rows(of: pair.second)) <= 1
             if isFilter || condition.kind == .compare(.equal) || condition.kind == .isSame {
                 links[pair]?.hasEquality = true
@@ -158,7 +158,8 @@ private struct JoinSearch {
         var rows = self.rows(of: pair.first) * self.rows(of: pair.second) * link.selectivity
         var keys = link.keys
         while let (one, other) = keys.first {
-            // Keys whose columns come from tables of the same two sizes are taken to form one composite key.
+            // Assume that keys form one composite key if their columns come from tables with the same pair of row
+            // counts.
             func sizes(_ key: (Member, Member)) -> Set<Double> { [key.0.profile.rowCount, key.1.profile.rowCount] }
             let composite = keys.filter { sizes($0) == sizes((one, other)) }
             keys.removeAll { sizes($0) == sizes((one, other)) }

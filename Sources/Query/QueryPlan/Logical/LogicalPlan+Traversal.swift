@@ -56,9 +56,9 @@ extension LogicalPlan {
         return copy
     }
 
-    /// Returns the same operator with different inputs.
+    /// Returns a copy of this operator with different inputs.
     ///
-    /// If it passed its input columns through, it passes the new ones through.
+    /// If the operator passes its input columns through, its output columns are updated to match.
     package func over(_ inputs: [LogicalPlan]) -> LogicalPlan {
         var copy = self
         copy.inputs = inputs
@@ -88,7 +88,7 @@ extension LogicalPlan {
         return LogicalPlan(operation, [self], columns: keys.map(\.column) + calls.map(\.column))
     }
 
-    /// Calls `body` for this operator and all operators below it, without entering shared plans.
+    /// Calls `body` for this operator and all operators below it, without descending into shared plans.
     package func forEach(_ body: (LogicalPlan) -> Void) {
         body(self)
         for input in self.inputs { input.forEach(body) }
@@ -138,15 +138,16 @@ extension LogicalPlan {
 }
 
 extension PlanIdentifiers {
-    /// The number of columns beyond which the optimiser fails, because deeply nested subqueries can make a plan grow
-    /// exponentially.
+    /// The maximum number of columns in a plan.
+    ///
+    /// The optimiser fails if it is exceeded, because deeply nested subqueries can make a plan grow exponentially.
     private static let columnLimit = 500_000
 
     var isExhausted: Bool { self.names.count > Self.columnLimit }
 
     package func makeCopy(of column: PlanColumn) -> PlanColumn { self.makeColumn(self.names[column.id], column.type) }
 
-    /// Returns a new column for the value of an expression.
+    /// Creates a column to hold the result of an expression.
     package func makeColumn(for value: Expression) -> PlanColumn { self.makeColumn(self.text(value), value.type) }
 
     /// The maximum length of an expression in a displayed plan.

@@ -3,21 +3,22 @@ package import Expressions
 
 /// A column of a logical plan.
 package struct PlanColumn: Hashable, Sendable {
-    /// An identifier that exactly one operator of a statement defines.
+    /// The column's ID.
+    ///
+    /// Each ID is defined by exactly one operator in a statement.
     package let id: Int
     package let type: SQLType
 
     package var expression: Expression { .column(self.id, self.type) }
 }
 
-/// The source of identifiers for the columns and shared plans of a statement.
+/// An ID generator for the columns and shared plans of a statement.
 package final class PlanIdentifiers {
     /// The name of each column, which is used only to display plans.
     package private(set) var names: [String] = []
     private var sharedCount = 0
 
-    /// The declaration of each external table, which identifies the tables that different statements open from the same
-    /// declaration.
+    /// The declaration from which each external table was opened, used to recognise the same table across statements.
     package var declarations: [ObjectIdentifier: (table: any Table, key: AnyHashable)] = [:]
 
     package init() {}
@@ -39,44 +40,50 @@ package final class PlanIdentifiers {
 /// to columns that the left input of that join, or of an enclosing join, defines.
 package struct LogicalPlan: Sendable {
     package enum Operation: Sendable {
-        /// The given fields of a table.
+        /// A scan of the given fields of a table.
         case scan(any Table, fields: [Int])
-        /// Rows of expressions that refer to no column.
+        /// Literal rows, whose expressions refer to no columns.
         ///
         /// A `SELECT` without `FROM` reads one row without columns.
         case values([[Expression]])
         case filter(Expression)
-        /// One expression for each output column.
+        /// A projection with one expression per output column.
         ///
         /// An output column keeps the identifier of an input column only if its expression is that column.
         case project([Expression])
-        /// The input's columns followed by one column for each expression.
+        /// An operator that appends one computed column per expression to its input.
         ///
         /// The optimiser turns projections into this form.
         case extend([Expression])
-        /// One output row for each input row and each list of expressions, as grouping sets need.
+        /// An operator that outputs one row per expression list for each input row.
+        ///
+        /// It is used for grouping sets.
         case expand([[Expression]])
-        /// The rows that an external operator computes from the given arguments. It is never part of a subquery.
+        /// An external operator that computes rows from the given arguments.
+        ///
+        /// It never occurs in a subquery.
         case transform(any RowTransform, [Expression])
         case join(JoinKind, condition: Expression)
-        /// The keys followed by the aggregates.
+        /// An aggregation, which outputs the grouping keys followed by the aggregate results.
         ///
         /// Without keys, the result has one row even if the input has none.
         case aggregate(keys: [Expression], calls: [AggregateCall])
-        /// The input's columns followed by one column for each call.
+        /// A window operator, which appends one column per window function call to its input.
         case window(WindowSpecification)
-        /// The input's columns, repeated for each element of a JSON array and followed by the element and its position.
+        /// An operator that repeats each input row for each element of a JSON array, appending the element and its
+        /// position.
         ///
         /// If `keepsEmpty` is set, a row without elements is kept, with NULL in both columns.
         case unnest(Expression, keepsEmpty: Bool)
-        /// The input's columns followed by the start and the end of a window, once for each window that contains the row.
+        /// An operator that repeats each input row for each time window that contains it, appending the window's start
+        /// and end.
         ///
         /// In a batch query, the first pass of the optimiser replaces it with other operators.
         case timeWindow(TimeWindowing)
-        /// An ordering, which is preserved by the projections, filters and limits directly above it.
+        /// A sort, whose order is preserved by the projections, filters and limits directly above it.
         case sort([SortKey])
         case limit(count: Int?, offset: Int)
-        /// The rows of all inputs, whose columns match the output by position and type.
+        /// A `UNION ALL` of the inputs, whose columns must match the output by position and type.
         case unionAll
         /// A reference to a view or common table expression that is not correlated, with columns matched by position.
         case shared(SharedPlan)
@@ -88,7 +95,7 @@ package struct LogicalPlan: Sendable {
     /// The output columns.
     package var columns: [PlanColumn]
 
-    /// The bytes of the SQL text that the operator comes from, if they are known.
+    /// The operator's byte range in the SQL text, if known.
     package var range: Range<Int>?
 
     /// The view that defines the operator.
@@ -109,19 +116,19 @@ package struct LogicalPlan: Sendable {
     }
 }
 
-/// The rows that a join produces.
+/// The type of a join.
 package enum JoinKind: Hashable, Sendable {
     case inner
     case left
     case right
     case full
-    /// The left rows that have a match.
+    /// A semi join, which outputs the left rows that have a match.
     case semi
-    /// The left rows that have no match.
+    /// An anti join, which outputs the left rows that have no match.
     case anti
-    /// A left join for a scalar subquery, which fails if a left row has two matches.
+    /// A left join for a scalar subquery, which fails if a left row has more than one match.
     case single(Range<Int>?)
-    /// Each left row with a boolean column: the three-valued `OR` of `test` over its matches.
+    /// A mark join, which adds a boolean column to each left row: the three-valued `OR` of `test` over its matches.
     ///
     /// For `EXISTS`, the test is true. For `x IN (SELECT y …)`, it is `x = y`.
     case mark(PlanColumn, test: Expression)
@@ -133,7 +140,7 @@ package final class SharedPlan: Sendable {
     package let name: String
     package let plan: LogicalPlan
 
-    /// Whether the plan is computed once, or nil if the optimiser decides.
+    /// Whether the plan is materialised (computed only once), or nil to let the optimiser decide.
     package let isMaterialised: Bool?
 
     init(id: Int, name: String, plan: LogicalPlan, isMaterialised: Bool?) {
@@ -156,7 +163,7 @@ extension LogicalPlan {
         LogicalPlan(.project(outputs.map(\.value)), [self], columns: outputs.map(\.column))
     }
 
-    /// Returns a plan with only the given columns of this one, in their order.
+    /// Returns a projection of this plan onto the given columns, in the given order.
     package func selecting(_ columns: [PlanColumn]) -> LogicalPlan {
         columns == self.columns ? self : self.projected(columns.map { ($0, $0.expression) })
     }

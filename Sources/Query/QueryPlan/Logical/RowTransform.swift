@@ -11,11 +11,11 @@ package protocol RowTransform: AnyObject, Sendable {
     /// Whether the same input always gives the same rows.
     var isRepeatable: Bool { get }
 
-    /// Creates the state of one thread.
+    /// Creates a per-thread instance of the operator.
     func makeKernel(isCancelled: @escaping @Sendable () -> Bool) throws(QueryError) -> any RowTransformKernel
 }
 
-/// The instance of a ``RowTransform`` that one thread uses.
+/// A per-thread instance of a ``RowTransform``.
 package protocol RowTransformKernel: AnyObject {
     /// Passes the results for a batch of arguments to `output` in order, in batches of any size.
     func transform(_ batch: ColumnBatch, to output: (ColumnBatch) throws(QueryError) -> Void) throws(QueryError)

@@ -1,15 +1,17 @@
 package import Expressions
 
-/// The assignment of rows to windows of time, whose lengths are in microseconds.
+/// A specification of how rows are assigned to time windows.
 ///
-/// A row whose time is NULL is in no window.
+/// Lengths are in microseconds. A row whose time is NULL belongs to no window.
 package struct TimeWindowing: Hashable, Sendable {
     package enum Kind: Hashable, Sendable {
         /// Windows that start at `offset` plus each multiple of `slide`.
         ///
         /// The offset is less than the slide.
         case fixed(size: Int64, slide: Int64, offset: Int64)
-        /// Windows that end `gap` after their last row, so that a row at that time starts the next one.
+        /// Session windows, which end `gap` after their last row.
+        ///
+        /// A row at exactly that time starts a new session.
         case session(gap: Int64)
 
         package var isSession: Bool { if case .session = self { true } else { false } }

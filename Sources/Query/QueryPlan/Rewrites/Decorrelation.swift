@@ -3,8 +3,8 @@ internal import Expressions
 
 /// The pass that replaces correlated subqueries with ordinary joins.
 ///
-/// If the correlation consists of conditions that can move to the top of the subquery, they become the join's condition.
-/// Otherwise ``DomainJoin`` evaluates the subquery for all distinct outer values at once.
+/// If the correlated predicates can be pulled up to the top of the subquery, they become the join condition. Otherwise
+/// ``DomainJoin`` evaluates the subquery for all distinct outer values at once.
 struct Decorrelation {
     let shared: SharedPlans
 
@@ -32,7 +32,7 @@ struct Decorrelation {
             return LogicalPlan(.unnest(array, keepsEmpty: true), [left], columns: left.columns + right.columns)
         }
         let enclosing = left.outerColumnIDs
-        // A plan that is itself correlated cannot be shared, so the domain computes it a second time.
+        // A plan that is itself correlated cannot be shared, so it is evaluated again to get the distinct outer values.
         let source = enclosing.isEmpty ? self.shared.share(left, as: "outer rows") : left
         let domain = enclosing.isEmpty || Self.needsGuard(right) ? source : Self.superset(of: left, without: enclosing)
         let (inner, values) = DomainJoin(outer: outer, source: domain, shared: self.shared).push(into: right)
@@ -46,9 +46,10 @@ struct Decorrelation {
         return plan.expressions.contains(where: \.needsGuard) || plan.inputs.contains(where: self.needsGuard)
     }
 
-    /// Returns a plan with at least the same rows, without the conditions at its top that read the given columns.
+    /// Removes the top-level conditions that read the given columns, returning a plan for a superset of the rows.
     ///
-    /// A domain may have values that are not needed. If it stayed correlated, each level of nesting would double the plan.
+    /// Extra outer values are harmless, whereas leaving the plan correlated would double its size at each level of
+    /// nesting.
     private static func superset(of plan: LogicalPlan, without ids: Set<Int>) -> LogicalPlan {
         guard case .filter(let condition) = plan.operation, !condition.needsGuard else { return plan }
         return self.superset(of: plan.input, without: ids).filtered(condition.conjuncts.filter { !$0.readsAny(ids) })
@@ -71,13 +72,13 @@ extension LogicalPlan {
     }
 }
 
-/// A rewrite that moves the correlated conditions of a subquery to its top.
+/// A rewrite that pulls a subquery's correlated predicates up to its root.
 private struct ConditionLifter {
     let outer: Set<Int>
     let identifiers: PlanIdentifiers
 
-    /// Returns an uncorrelated plan and the conditions that select the subquery's rows from it, or nil if there is no
-    /// such plan.
+    /// Splits a subquery into an uncorrelated plan and the correlated predicates to apply to it, or returns nil if that
+    /// is not possible.
     func lift(_ plan: LogicalPlan) -> (plan: LogicalPlan, conditions: [Expression])? {
         guard plan.reads(self.outer) else { return (plan, []) }
         guard let input = plan.inputs.first, let (first, below) = self.lift(input) else { return nil }
@@ -85,7 +86,7 @@ private struct ConditionLifter {
         switch plan.operation {
         case .filter(let condition):
             var own = condition.conjuncts
-            // A guarded condition may depend on an earlier one that is lifted.
+            // A condition that can fail may rely on an earlier condition that has been pulled up.
             var isAfterLifted = !below.isEmpty
             let lifted = own.extract { conjunct in
                 isAfterLifted = isAfterLifted || conjunct.readsAny(self.outer)
@@ -109,7 +110,7 @@ private struct ConditionLifter {
         }
     }
 
-    /// Adds the inner side of each lifted equality to the keys of an aggregate.
+    /// Adds the inner operand of each pulled-up equality to an aggregate's grouping keys.
     private func group(
         _ plan: LogicalPlan,
         over input: LogicalPlan,
@@ -133,14 +134,14 @@ private struct ConditionLifter {
         return (input.aggregated(by: grouping, Array(zip(results, calls))), above)
     }
 
-    /// Joins a subquery that computes one row from an aggregate without keys, or from no table.
+    /// Joins a single-row subquery, which is either a global aggregate or a `SELECT` without `FROM`.
     func joinOneRow(_ plan: LogicalPlan, to left: LogicalPlan) -> LogicalPlan? {
         switch plan.operation {
         case .extend: return self.joinOneRow(plan.input, to: left).map { plan.over([$0]) }
         case .values where plan.isSingleRow: return left
         case .aggregate(let keys, let calls) where keys.isEmpty:
-            // An outer row without a group has no match, but must get the results for an empty input, such as a count
-            // of 0.
+            // An outer row with no matching group must get the aggregates' results for empty input, such as a count of
+            // 0.
             let results = zip(plan.columns, calls).map {
                 $1.resultOfNoRows == .null ? $0 : self.identifiers.makeCopy(of: $0)
             }

@@ -8,7 +8,7 @@ internal import Expressions
 struct DistinctLowering {
     let identifiers: PlanIdentifiers
 
-    /// The arguments whose distinct values a call needs, and the filter for the rows that they come from.
+    /// The arguments and filter of a `DISTINCT` aggregate call.
     private struct DistinctSet: Hashable {
         let values: [Expression]
         let filter: Expression?
@@ -98,9 +98,10 @@ struct DistinctLowering {
             .extended(zip(results, calls).map { ($0.final, $1.result(from: $0.raw)) })
     }
 
-    /// Returns the copies of an input row: the keys, the set's number, the values of all sets, and the passed columns.
+    /// Returns the expansion of an input row, with one copy per `DISTINCT` set.
     ///
-    /// The calls without `DISTINCT` use number 0. A row that a set's filter rejects gets NULL as its number.
+    /// Each copy contains the keys, the set number, the values of all sets, and the pass-through columns. Calls without
+    /// `DISTINCT` use set number 0. The set number is NULL if the set's filter rejects the row.
     private static func rows(
         keys: [Expression],
         sets: [DistinctSet],

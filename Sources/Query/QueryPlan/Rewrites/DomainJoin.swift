@@ -5,7 +5,7 @@ internal import Expressions
 ///
 /// Source: Neumann and Kemper, "Unnesting Arbitrary Queries", BTW 2015.
 struct DomainJoin {
-    /// A plan in which each row belongs to one combination of outer values, and the columns that hold those values.
+    /// A plan that is evaluated for every combination of outer values, and the columns that hold those values.
     typealias Expanded = (plan: LogicalPlan, values: [PlanColumn])
 
     private let outer: [PlanColumn]
@@ -74,7 +74,7 @@ struct DomainJoin {
         }
     }
 
-    /// Expands an input of a union, which is a `project`, and appends the outer values to its columns.
+    /// Rewrites one branch of a union, which must be a `project`, and appends the outer values to its columns.
     private func branch(_ project: LogicalPlan) -> LogicalPlan {
         let (input, values) = self.push(into: project.input)
         let outputs = self.substituting(values, in: project).expressions + values.map(\.expression)
@@ -94,7 +94,7 @@ struct DomainJoin {
                 plan.input.aggregated(by: grouping, Array(zip(plan.columns.suffix(calls.count), calls))), groupValues
             )
         }
-        // An aggregate without keys has a row for each outer value, including those for which it has no input.
+        // A global aggregate must produce a row for each outer value, even one that has no input rows.
         let results = plan.columns.map { self.identifiers.makeCopy(of: $0) }
         let groups = plan.input.aggregated(by: grouping, Array(zip(results, calls)))
         let domain = self.makeDomain()

@@ -33,17 +33,17 @@ extension Expression {
         "round",
     ]
 
-    /// Whether the expression must be evaluated only for the rows that the query, as written, evaluates it for.
+    /// Whether the expression is unsafe to evaluate on rows that the original query would not evaluate it on.
     ///
-    /// That holds if it is volatile, or fails for ordinary values, as a division or a cast of text does. Arithmetic that
-    /// can only overflow is not guarded, or no join could use it in a key.
+    /// This is true if it is volatile or can fail on ordinary values, as a division or a cast from text can. Arithmetic
+    /// that can fail only by overflowing is treated as safe, because it could otherwise never be used in a join key.
     package var needsGuard: Bool {
         self.isVolatile
             || self.contains { node in
                 switch node.kind {
                 case .call(let name) where Self.tolerantFunctions.contains(name): return false
-                // A value that does not match its nested type is invalid input, which fails a scan regardless of the
-                // row that contains it.
+                // A value that does not match its nested type is invalid input, so it may fail the scan even if its row
+                // would be filtered out.
                 case .call where node.isNestedRead: return false
                 case .external: return true
                 case .cast, .call, .arithmetic(.divide), .arithmetic(.remainder):
@@ -55,7 +55,7 @@ extension Expression {
             }
     }
 
-    /// Whether the expression is NULL if all of the given columns are.
+    /// Returns whether the expression is NULL whenever all of the given columns are NULL.
     func isNull(ifNull ids: Set<Int>) -> Bool {
         switch self.kind {
         case .column(let id): ids.contains(id)
@@ -66,7 +66,8 @@ extension Expression {
         }
     }
 
-    /// Whether the condition is not true if all of the given columns are NULL.
+    /// Returns whether the condition is null-rejecting, meaning that it cannot be true if all of the given columns are
+    /// NULL.
     func rejectsNulls(in ids: Set<Int>) -> Bool {
         switch self.kind {
         case .and: self.arguments.contains { $0.rejectsNulls(in: ids) }
@@ -76,7 +77,7 @@ extension Expression {
         }
     }
 
-    /// Whether the expression is never NULL, given the columns that never are.
+    /// Returns whether the expression is never NULL, given a set of non-nullable columns.
     package func isNeverNull(given ids: Set<Int>) -> Bool {
         switch self.kind {
         case .column(let id): ids.contains(id)
@@ -90,7 +91,8 @@ extension Expression {
         }
     }
 
-    /// Returns the operands of an equality if one reads only `left` and the other only `right`, in that order.
+    /// Extracts an equi-join key pair from an equality in which one operand reads only `left` and the other only
+    /// `right`.
     package func keyPair(left: Set<Int>, right: Set<Int>) -> (left: Expression, right: Expression)? {
         // Equal intervals, such as 1 month and 30 days, may differ in their stored form.
         guard self.kind == .compare(.equal) || self.kind == .isSame, self.arguments[0].type != .interval,
@@ -103,7 +105,8 @@ extension Expression {
         return nil
     }
 
-    /// The columns of an equality between two columns whose equal values are identical.
+    /// The two column IDs if this is an equality between columns, and equal values of their type have identical
+    /// representations.
     package var equatedColumns: (Int, Int)? {
         guard self.kind == .compare(.equal), let left = self.arguments[0].columnID,
             let right = self.arguments[1].columnID,
@@ -115,7 +118,8 @@ extension Expression {
 
     var disjuncts: [Expression] { self.kind == .or ? self.arguments.flatMap(\.disjuncts) : [self] }
 
-    /// The conjuncts of a condition, with negations moved inwards and the terms that all branches of an `OR` share taken out.
+    /// The conjuncts of a condition, after pushing negations inwards and factoring out terms common to all branches of
+    /// an `OR`.
     var simplifiedConjuncts: [Expression] {
         self.conjuncts.flatMap { conjunct -> [Expression] in
             switch conjunct.kind {
@@ -146,7 +150,7 @@ extension Expression {
         return rests.contains(where: \.isEmpty) ? shared : shared + [.any(rests.map(Expression.all))]
     }
 
-    /// An `OR` of equalities between one expression and literals, as an `IN` list.
+    /// The equivalent `IN` list, if this is an `OR` of equalities between one expression and literals.
     private var asInList: Expression? {
         let branches = self.disjuncts
         guard let subject = branches[0].arguments.first, !subject.isVolatile,
@@ -159,8 +163,9 @@ extension Expression {
         return Expression(.inList, [subject] + branches.map { $0.arguments[1] }, type: .boolean, at: self.range)
     }
 
-    /// Returns a weaker condition that reads only the given columns, if this is an `OR` and each of its branches
-    /// implies one.
+    /// Derives a weaker condition from an `OR` that reads only the given columns.
+    ///
+    /// Returns nil unless every branch implies such a condition.
     func weakened(to ids: Set<Int>) -> Expression? {
         guard self.kind == .or, self.readsAny(ids), !self.readsOnly(ids) else { return nil }
         var branches: [Expression] = []
@@ -172,7 +177,8 @@ extension Expression {
         return .all(Expression.any(branches.withoutDuplicates).simplifiedConjuncts)
     }
 
-    /// A comparison of a column with a literal, with the column on the left.
+    /// The parts of this expression if it compares a column with a literal, normalised so that the column is on the
+    /// left.
     package var columnComparison: (column: Int, comparison: Comparison, value: Scalar)? {
         guard case .compare(let comparison) = self.kind,
             self.arguments[0].type.storage == self.arguments[1].type.storage
@@ -207,7 +213,8 @@ extension [Expression] {
 extension AggregateCall {
     static let countRows = AggregateCall("count", [], type: .bigint)
 
-    /// Returns the call's result from a column that contains it, or that is NULL if the call had no input.
+    /// Returns an expression for the call's result, given a column that holds the result or is NULL if the input was
+    /// empty.
     func result(from column: PlanColumn) -> Expression {
         guard self.resultOfNoRows != .null else { return column.expression }
         return Expression(.coalesce, [column.expression, .literal(self.resultOfNoRows, self.type)], type: self.type)

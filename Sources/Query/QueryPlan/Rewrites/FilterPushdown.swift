@@ -4,7 +4,7 @@ internal import Expressions
 /// The pass that moves each condition as close to the scans as possible.
 ///
 /// It also turns outer joins into inner joins and mark joins into semi and anti joins if a condition allows that.
-/// Conditions keep their order, and one that needs a guard never moves below a join.
+/// Conditions keep their order, and one that is volatile or can fail on ordinary values never moves below a join.
 struct FilterPushdown {
     /// The number of times that expressions read each column.
     private var readCounts: [Int: Int] = [:]
@@ -13,7 +13,7 @@ struct FilterPushdown {
     /// chain.
     private var isStream = false
 
-    /// The maximum number of nodes in a condition after a computed column has been replaced by its expression.
+    /// The maximum size of a condition, in nodes, after computed columns have been inlined into it.
     private static let substitutedNodeLimit = 256
 
     static func rewrite(_ plan: LogicalPlan) -> LogicalPlan { self.rewrite(plan, isStream: false) }
@@ -33,7 +33,7 @@ struct FilterPushdown {
         for argument in expression.arguments { self.count(argument) }
     }
 
-    /// Returns a plan for the rows of `plan` that meet the conditions.
+    /// Pushes the conditions as far down into `plan` as possible, and returns the filtered plan.
     private func push(_ conditions: [Expression], into plan: LogicalPlan) -> LogicalPlan {
         switch plan.operation {
         case .filter(let condition):
@@ -85,13 +85,15 @@ struct FilterPushdown {
         let blocked = plan.columnIDs.subtracting(passed).subtracting(values.keys)
         var (below, above) = ([Expression](), [Expression]())
         for condition in conditions {
-            // Decorrelation cannot lift a condition over a guarded value, and its general method would make the stream update.
+            // Decorrelation cannot pull a condition up past an expression that may fail, and its fallback would turn
+            // this into an updating stream.
             let isHeld =
                 self.isStream && !condition.readsOnly(plan.columnIDs) && plan.expressions.contains(where: \.needsGuard)
             let moved = isHeld || condition.readsAny(blocked) ? nil : condition.replacing(values)
             guard let moved, !moved.isVolatile, above.isEmpty || !moved.needsGuard,
                 moved.nodeCount <= max(Self.substitutedNodeLimit, 2 * condition.nodeCount),
-                // A mark join can be simplified only if its mark is read once, so a mark is never copied.
+                // A mark join can be simplified only if its mark column is read once, so never duplicate a reference to
+                // it.
                 moved == condition || !moved.contains(where: { $0.columnID != nil && $0.type == .boolean })
             else {
                 above.append(condition)
@@ -143,7 +145,7 @@ struct FilterPushdown {
         return plan.filtered(last)
     }
 
-    /// Returns conditions on single relations that follow from the conditions of a region.
+    /// Returns the single-relation conditions that are implied by a join region's conditions.
     private static func derived(in region: JoinRegion) -> [Expression] {
         var derived: [Expression] = []
         for condition in region.conditions where condition.kind == .or {
@@ -162,11 +164,11 @@ struct FilterPushdown {
         return derived
     }
 
-    /// Returns the single column that a condition reads, if the condition also holds for any column that is equal to
-    /// it.
+    /// Returns the single column that a condition reads, provided that the condition can be transferred to equal
+    /// columns.
     private static func transferableColumn(of condition: Expression) -> Int? {
         let ids = condition.columnIDs
-        // A boolean column may be a mark, which a derived condition must not read a second time.
+        // A boolean column may be the result of a mark join, which a derived condition must not read a second time.
         guard ids.count == 1, !condition.canFail, !condition.isVolatile,
             !condition.contains(where: { $0.columnID != nil && $0.type == .boolean })
         else { return nil }

@@ -1,12 +1,12 @@
 internal import Columns
 internal import Expressions
 
-/// A tree of inner joins, as the list of its inputs and the list of its conditions.
+/// A tree of inner joins, flattened into a list of inputs and a list of conditions.
 struct JoinRegion {
     private(set) var relations: [LogicalPlan] = []
     var conditions: [Expression] = []
 
-    /// The index of the relation that has each column.
+    /// The index of the relation that produces each column.
     private var owners: [Int: Int] = [:]
 
     /// Whether an operator is an inner join whose right input does not refer to its left one.
@@ -36,8 +36,7 @@ struct JoinRegion {
         Set(expression.columnIDs.compactMap { self.owners[$0] }).sorted()
     }
 
-    /// The sets of the region's columns that are equal according to the conditions, in the order of their first
-    /// occurrence.
+    /// The equivalence classes of columns implied by the join conditions, in order of first occurrence.
     var equalColumns: [[PlanColumn]] {
         var classes: [[PlanColumn]] = []
         var classIndexes: [Int: Int] = [:]

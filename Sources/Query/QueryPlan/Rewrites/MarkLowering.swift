@@ -1,7 +1,7 @@
 internal import Columns
 internal import Expressions
 
-/// The pass that expresses three-valued mark joins through joins whose mark is only true or false.
+/// The pass that rewrites three-valued mark joins as joins whose mark column is only true or false.
 ///
 /// `x IN (SELECT y …)` is true if some `x = y` is true, NULL if none is true but one is NULL, and otherwise false.
 struct MarkLowering {
@@ -26,7 +26,7 @@ struct MarkLowering {
         return joined.extended([(mark, Expression(.conditional, cases, type: .boolean))])
     }
 
-    /// Returns a plan and an expression over it that says whether the test is NULL for any matching row.
+    /// Returns a plan and an expression that indicates whether the test is NULL for any matching row.
     private func joinUnknown(
         _ right: LogicalPlan,
         to left: LogicalPlan,
@@ -43,7 +43,7 @@ struct MarkLowering {
             let matches = Expression.all(condition.conjuncts + [test.isNullTest]).replacing(columns)
             return (left.joined(.mark(isUnknown, test: .always), copy, on: matches), isUnknown.expression)
         }
-        // Two counts give the same result as a comparison of every pair of rows.
+        // Counting all rows and non-NULL rows gives the same result as comparing every pair of rows.
         let (all, known) = (identifiers.makeColumn("rows", .bigint), identifiers.makeColumn("values", .bigint))
         let countValues = AggregateCall("count", [test.arguments[1].replacing(columns)], type: .bigint)
         let counts = copy.aggregated(by: [], [(all, .countRows), (known, countValues)])

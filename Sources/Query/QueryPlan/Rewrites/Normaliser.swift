@@ -28,7 +28,7 @@ struct Normaliser {
         for input in plan.inputs { self.countReferences(in: input) }
     }
 
-    /// Returns the normal form of a plan, with a `project` that has its columns in order.
+    /// Normalises a plan, and adds a `project` on top that fixes the column order.
     mutating func positional(_ plan: LogicalPlan) -> LogicalPlan {
         let normal = self.normalise(plan)
         return normal.projected(
@@ -79,13 +79,13 @@ struct Normaliser {
         return LogicalPlan(.expand(rows), plan.inputs, columns: columns)
     }
 
-    /// Moves a limit below computed columns, so that it is directly above its sort.
+    /// Pushes a limit below computed columns, so that it sits directly above the sort.
     private static func limit(_ limit: LogicalPlan, over input: LogicalPlan) -> LogicalPlan {
         guard case .extend = input.operation else { return limit.over([input]) }
         return input.over([self.limit(limit, over: input.input)])
     }
 
-    /// Removes the top operators that do not affect whether a plan has rows.
+    /// Removes the top-level operators that do not affect whether a plan's result is empty.
     private static func existence(of plan: LogicalPlan) -> LogicalPlan {
         switch plan.operation {
         case .extend, .sort, .window: self.existence(of: plan.input)
@@ -114,8 +114,8 @@ struct Normaliser {
         return plan
     }
 
-    /// Whether a stream must, or should for efficiency, compute a plan together with the filter or aggregate that reads
-    /// it.
+    /// Returns whether a streaming query should fuse this plan with the filter or aggregate that consumes it, for
+    /// correctness or efficiency.
     private static func needsConsumer(_ plan: LogicalPlan) -> Bool {
         switch plan.operation {
         case .project: self.needsConsumer(plan.input)

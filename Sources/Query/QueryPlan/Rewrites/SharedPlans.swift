@@ -2,7 +2,7 @@
 final class SharedPlans {
     let identifiers: PlanIdentifiers
 
-    /// The current form of each plan, by the identifier of its ``SharedPlan``.
+    /// The current definition of each ``SharedPlan``, by ID.
     var definitions: [Int: LogicalPlan] = [:]
 
     init(_ identifiers: PlanIdentifiers) {

@@ -1,11 +1,13 @@
-/// The logical plans of a streaming query after all rewrites, none of which uses statistics or reorders joins.
+/// The logical plans of a streaming query after rewriting.
+///
+/// The rewrites do not use statistics or reorder joins.
 package struct RewrittenStream {
     package let roots: [LogicalPlan]
 
-    /// The plan of each ``SharedPlan``, by its identifier.
+    /// The definition of each ``SharedPlan``, by ID.
     package let definitions: [Int: LogicalPlan]
 
-    /// The positions of the columns of each shared plan that any reference needs.
+    /// For each shared plan, the positions of the columns that are actually used.
     package let usedPositions: [Int: [Int]]
 
     /// Rewrites bound plans, or returns nil if they are too complex.
@@ -26,7 +28,7 @@ package struct RewrittenStream {
 }
 
 extension LogicalPlan {
-    /// Returns this aggregate as operators without `DISTINCT` calls, over the same input.
+    /// Rewrites this aggregate as equivalent operators without `DISTINCT` calls.
     package func withoutDistinctCalls(_ identifiers: PlanIdentifiers) -> LogicalPlan {
         DistinctLowering(identifiers: identifiers).lower(self)
     }

@@ -1,15 +1,15 @@
 package import Columns
 internal import Expressions
 
-/// The pass that makes the result of each top-N query deterministic, by also ordering by the columns that are used
-/// later.
+/// The pass that makes the result of each top-N query deterministic, by adding the columns that are used downstream as
+/// tie-breakers.
 ///
 /// It runs on bound plans, so a stream and a batch query of the same statements get the same orderings.
 struct TieBreaking {
     private let identifiers: PlanIdentifiers
     private var rewritten: [Int: SharedPlan] = [:]
 
-    /// The positions of the columns of each shared plan that any reference needs.
+    /// For each shared plan, the positions of the columns that are actually used.
     private var used: [Int: Set<Int>] = [:]
 
     static func rewrite(_ roots: [LogicalPlan], identifiers: PlanIdentifiers) -> [LogicalPlan] {
@@ -115,7 +115,7 @@ private struct ViewMerging {
         return result
     }
 
-    /// Returns a value that is equal for plans that differ only in the identifiers of their columns.
+    /// Returns a structural signature of a plan that ignores column IDs.
     private func signature(of root: LogicalPlan) -> [AnyHashable] {
         var numbers: [Int: PlanColumn] = [:]
         root.forEach { plan in
@@ -155,7 +155,7 @@ private struct ViewMerging {
 }
 
 extension PlanIdentifiers {
-    /// Returns a value that is equal for the tables that the statements of a job have opened from one declaration.
+    /// Returns an identity that is the same for all tables opened from the same declaration within a job.
     package func identity(of table: any Table) -> AnyHashable {
         self.declarations[ObjectIdentifier(table)]?.key ?? AnyHashable(ObjectIdentifier(table))
     }

@@ -1,7 +1,7 @@
 internal import Columns
 package import Expressions
 
-/// The rewrite that expresses a time window of a batch query through joins and window functions.
+/// A rewrite that implements time windows in batch queries using joins and window functions.
 struct TimeWindowLowering {
     let identifiers: PlanIdentifiers
 
@@ -25,7 +25,7 @@ struct TimeWindowLowering {
         }
     }
 
-    /// Numbers the sessions by counting the rows that start one.
+    /// Assigns session numbers using a running count of session starts.
     private func sessions(
         of rows: LogicalPlan,
         _ windowing: TimeWindowing,
@@ -69,7 +69,7 @@ extension Expression {
         return Expression(.arithmetic(operation), [self, .interval(abs(microseconds))], type: self.type)
     }
 
-    /// Returns the last time at or before this timestamp that is `offset` plus a multiple of `step` microseconds.
+    /// Rounds this timestamp down to a multiple of `step` microseconds, measured from `offset`.
     package func floored(to step: Int64, offset: Int64) -> Expression {
         Expression(.call("date_bin"), [.interval(step), self, .literal(.int64(offset), self.type)], type: self.type)
     }

@@ -10,7 +10,9 @@ extension AggregateStep {
     /// Equal intervals, such as 1 day and 24 hours, differ in their stored form, so they are grouped by their length.
     package var intervalKeys: [Int] { self.keys.indices.filter { self.keys[$0].type == .interval } }
 
-    /// The states of the calls, followed by those of an `any_value` call for each interval key to keep its stored form.
+    /// The layout of the aggregate states.
+    ///
+    /// It includes an extra `any_value` state for each interval key, to preserve the key's original representation.
     package var layout: AggregateLayout {
         let forms = self.intervalKeys.map { AggregateCall("any_value", [self.keys[$0]], type: .interval) }
         return AggregateLayout(self.calls + forms)

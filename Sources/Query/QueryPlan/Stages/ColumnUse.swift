@@ -1,7 +1,7 @@
 internal import Expressions
 
 extension LogicalPlan {
-    /// Returns the columns that each input must provide if the given output columns are needed.
+    /// Returns the columns that each input must provide in order to produce the given output columns.
     package func neededInputColumns(for needed: Set<Int>) -> [Set<Int>] {
         func read(_ columns: [PlanColumn], _ values: [[Expression]]) -> Set<Int> {
             var ids: Set<Int> = []
@@ -37,7 +37,7 @@ extension LogicalPlan {
 }
 
 extension SharedPlans {
-    /// Returns the positions of the columns of each shared plan that any reference needs, in ascending order.
+    /// Returns, for each shared plan, the sorted positions of the columns that are actually used.
     func usedPositions(below roots: [LogicalPlan]) -> [Int: [Int]] {
         var used: [Int: Set<Int>] = [:]
         func visit(_ plan: LogicalPlan, _ needed: Set<Int>) {

@@ -1,13 +1,14 @@
 internal import Columns
 internal import Expressions
 
-/// Unfinished stages, to which more operators can be appended, that together produce the rows of a logical operator.
+/// A partially built physical plan for a logical operator, consisting of stages to which more operators can be
+/// appended.
 ///
 /// There is one stage for each branch of a union.
 struct Fragment {
     var stages: [QueryStage]
 
-    /// The columns of the batches that each stage has produced so far.
+    /// The current output columns of the fragment's stages.
     private(set) var layout: [PlanColumn]
     var estimatedRows: Double
 
@@ -50,7 +51,7 @@ struct Fragment {
     mutating func relabel(_ layout: [PlanColumn]) { self.layout = layout }
 }
 
-/// The position of each column in a batch.
+/// A map from each column to its position in a batch.
 struct ColumnPositions {
     private let positions: [Int: Int]
 
@@ -62,11 +63,10 @@ struct ColumnPositions {
 }
 
 extension [QueryStage] {
-    /// Whether any lost output can be recomputed without discarding the results of the subtasks that consumed the
-    /// original output.
+    /// Whether lost output can be recomputed without invalidating subtasks that have already consumed the original.
     ///
-    /// A stage that may produce different rows the second time is harmless only if a single subtask reads them, and the
-    /// same holds for that subtask.
+    /// A non-deterministic stage is safe only if a single subtask reads its output, and the same rule then applies to
+    /// that subtask.
     var areRepeatable: Bool {
         var consumers = self.map { _ in [Int]() }
         for (index, stage) in self.enumerated() {
@@ -96,7 +96,7 @@ extension QueryStage {
             && !call.expressions.contains(where: \.isVolatile)
     }
 
-    /// Whether the set of output rows depends only on the sets of input rows.
+    /// Whether the stage always produces the same set of rows from the same input rows, regardless of their order.
     var isDeterministic: Bool {
         var expressions: [Expression] = []
         switch self.source {

@@ -1,6 +1,6 @@
 /// The measurements of one executed stage, for `EXPLAIN ANALYZE`.
 package struct StageMeasurement: Hashable, Sendable {
-    /// The number of rows from the source and from each operator.
+    /// The number of rows output by the source and by each operator.
     package var rowCounts: [Int64]
     package var busyNanoseconds: Int64
     package var spilledBytes: Int64
@@ -13,7 +13,7 @@ package struct StageMeasurement: Hashable, Sendable {
 }
 
 extension Edge {
-    /// The producing stages, numbered from 1.
+    /// The numbers of the producing stages as text, counting from 1.
     var text: String {
         (self.stages.count == 1 ? "stage " : "stages ") + self.stages.map { String($0 + 1) }.joined(separator: ", ")
     }

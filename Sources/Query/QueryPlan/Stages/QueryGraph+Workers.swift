@@ -1,13 +1,13 @@
 internal import Columns
 
 extension QueryGraph {
-    /// The graph with only those key filters that pay off in a job with several processes.
+    /// The graph without the join key filters that are not worthwhile in a multi-process job.
     ///
-    /// A filter is free if the scan's stage receives its edge anyway, for a join table. Otherwise each subtask must be
-    /// sent the edge, which has to cost less than the rows that the filter can drop.
+    /// A filter is free if the scan's stage already receives the build rows for a broadcast join. Otherwise they must
+    /// be sent to every subtask, which must cost less than the filter saves.
     package var keepingKeyFiltersForWorkers: QueryGraph {
         var graph = self
-        // Whether each stage produces the same rows if it, or any stage before it, is recomputed.
+        // For each stage, whether it produces the same rows if it or any upstream stage is recomputed.
         var isStable: [Bool] = []
         for (index, stage) in self.stages.enumerated() {
             let producers = (stage.partitionedInputs + stage.broadcastInputs).flatMap(\.stages)
@@ -15,7 +15,8 @@ extension QueryGraph {
             guard case .scan(var scan) = stage.source else { continue }
             scan.keyFilters.removeAll { filter in
                 guard !stage.broadcastInputs.contains(filter.edge) else { return false }
-                // If the keys changed after a failure, the stored output of the scan could lack rows that now match.
+                // If recomputation after a failure changed the filter's keys, the scan's stored output could be missing
+                // rows that now match.
                 guard !self.isRepeatable || filter.edge.stages.allSatisfy({ isStable[$0] }) else { return true }
                 let keyCount = filter.edge.stages.reduce(0) { $0 + (self.stages[$1].estimates.last ?? .infinity) }
                 return keyCount * Double(stage.parallelism) > stage.estimates.first ?? 0

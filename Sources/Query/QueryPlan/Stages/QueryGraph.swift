@@ -17,14 +17,15 @@ package struct QueryGraph: Sendable {
     }
 }
 
-/// The combined output of one or more stages, which all have the same columns and partitioning.
+/// An exchange between stages, which carries the combined output of one or more stages with the same columns and
+/// partitioning.
 package struct Edge: Hashable, Sendable {
     package var stages: [Int]
     package var types: [SQLType]
 
     /// The number of partitions.
     ///
-    /// Subtask `i` of `n` that reads the edge as its source owns the partitions `p` with `p % n == i`.
+    /// In a consuming stage with `n` subtasks, subtask `i` reads each partition `p` for which `p % n == i`.
     package var partitionCount: Int
 
     package init(stages: [Int], types: [SQLType], partitionCount: Int) {
@@ -40,22 +41,21 @@ package struct QueryStage: Sendable {
         case scan(ScanStep)
         /// Literal rows, in a stage with one subtask.
         case values([ColumnBatch])
-        /// The rows of an edge.
+        /// A source that reads rows from upstream stages.
         ///
         /// Within a partition, they are ordered by producing stage, then by split, then in the order in which they were
         /// produced.
         case rows(Edge)
-        /// The final aggregation of an edge that ``Operator/partialAggregate(_:)`` produced, and that is partitioned by
-        /// the group keys.
+        /// A final aggregation of the output of ``Operator/partialAggregate(_:)``, which must be partitioned by the
+        /// grouping keys.
         case aggregate(Edge, AggregateStep)
-        /// A join of two edges that are hashed by their keys into the same number of partitions.
+        /// A join of two inputs that are hash-partitioned by their keys into the same number of partitions.
         case join(probe: Edge, build: Edge, JoinStep)
-        /// The sorted rows of an edge with one partition, or only the first `limit` of them.
-        ///
-        /// Rows with equal keys keep their order.
+        /// A stable sort of a single-partition input, which outputs at most `limit` rows if a limit is given.
         case sort(Edge, keys: [SortKey], limit: Int?)
-        /// The rows of an edge that is partitioned by the window's partition keys, with an additional column for each
-        /// call.
+        /// A window operator, which appends one column per call.
+        ///
+        /// Its input must be partitioned by the window's partition keys.
         case window(Edge, WindowSpecification)
     }
 
@@ -67,28 +67,28 @@ package struct QueryStage: Sendable {
         case project([Expression])
         case expand([[Expression]])
         case transform(any RowTransform, [Expression])
-        /// A join with all rows of an edge that has one partition.
+        /// A broadcast join, whose build side is a single-partition input.
         ///
-        /// Only join kinds that do not track which build rows have matched are allowed.
+        /// It supports only join types that do not track which build rows have matched.
         case probe(build: Edge, JoinStep)
-        /// The keys followed by the partial states of the calls.
+        /// A partial aggregation, which outputs the grouping keys followed by the partial states.
         ///
         /// A group may appear several times.
         case partialAggregate(AggregateStep)
-        /// A superset of the first `count` rows in the order of the keys.
+        /// A partial top-N, which outputs a superset of the first `count` rows in key order.
         case top(keys: [SortKey], count: Int)
         /// Skips the first `offset` rows of this subtask, and passes on at most `count` rows.
         case limit(count: Int?, offset: Int)
     }
 
     package enum Output: Sendable {
-        /// Partitions by the hash of the columns at `keys`.
+        /// Hash partitioning on the columns at `keys`.
         case hash(keys: [Int], partitionCount: Int)
-        /// Partitions of about equal size, to which whole batches are assigned.
+        /// An even distribution of whole batches across the partitions.
         ///
         /// With one partition, this gathers or broadcasts the rows.
         case spread(partitionCount: Int)
-        /// The destination with this index.
+        /// The sink with this index.
         case sink(Int)
     }
 
@@ -100,10 +100,10 @@ package struct QueryStage: Sendable {
     package var types: [SQLType]
     package var parallelism: Int
 
-    /// The estimated number of rows from the source and from each operator.
+    /// The estimated number of rows output by the source and by each operator.
     package var estimates: [Double] = []
 
-    /// A description of the source and of each operator, with column names, for plans and status.
+    /// A description of the source and of each operator, with column names, for use in plans and status reports.
     package var labels: [String] = []
 
     package init(_ source: Source, types: [SQLType], parallelism: Int) {
@@ -132,11 +132,13 @@ package struct ScanStep: Sendable {
     package var table: any Table
     package var request: ScanRequest
 
-    /// Conditions over the positions of the request's columns, which are tested in order.
+    /// The filter conditions, in evaluation order.
+    ///
+    /// Their column references are indexes into the scan request.
     package var filters: [Expression] = []
     package var keyFilters: [KeyFilterStep] = []
 
-    /// The positions of the request's columns that the scan outputs.
+    /// The output columns, as indexes into the scan request.
     package var output: [Int]
 
     package init(table: any Table, request: ScanRequest, output: [Int]) {
@@ -146,15 +148,17 @@ package struct ScanStep: Sendable {
     }
 }
 
-/// A hint that a scanned row is needed only if one of its columns equals a join key in an earlier stage's output.
+/// A runtime join filter, which lets a scan drop rows that match no join key in an earlier stage's output.
 ///
-/// The scan may ignore the hint, and does so if that edge is too large to be sent or the test rejects few rows.
+/// The scan may ignore it, and does so if that output is too large to send or the filter rejects few rows.
 package struct KeyFilterStep: Hashable, Sendable {
-    /// The position of a column with `int64` storage in the scan's request.
+    /// The filtered column, as an index into the scan request.
+    ///
+    /// It must have `int64` storage.
     package var position: Int
     package var edge: Edge
 
-    /// The position of the key in the edge.
+    /// The index of the join key column in the earlier stage's output.
     package var key: Int
 
     package init(position: Int, edge: Edge, key: Int) {
@@ -164,27 +168,27 @@ package struct KeyFilterStep: Hashable, Sendable {
     }
 }
 
-/// A hash join, or a nested loop if it has no keys.
+/// A hash join, or a nested-loop join if there are no keys.
 package struct JoinStep: Sendable {
     package enum Kind: Hashable, Sendable {
         case inner
-        /// The matching pairs, and the probe rows without a match.
+        /// An outer join that also keeps unmatched probe rows.
         case probeOuter
-        /// The matching pairs, and the build rows without a match.
+        /// An outer join that also keeps unmatched build rows.
         case buildOuter
         case full
         case probeSemi
         case probeAnti
         case buildSemi
         case buildAnti
-        /// Each probe row with a boolean that says whether it has a match.
+        /// A mark join, which outputs each probe row with a boolean that indicates whether it has a match.
         case mark
-        /// Like `probeOuter`, but a probe row with two matches is an error, which is reported at this range of the SQL
-        /// text.
+        /// Like `probeOuter`, but a probe row with more than one match is an error, which is reported at this range of
+        /// the SQL text.
         case single(Range<Int>?)
     }
 
-    /// A pair of columns of the same type that must be equal.
+    /// An equi-join key: a probe column and a build column of the same type.
     package struct Key: Hashable, Sendable {
         package var probe: Int
         package var build: Int
@@ -208,7 +212,8 @@ package struct JoinStep: Sendable {
     /// The types of the probe columns.
     package var probeTypes: [SQLType]
 
-    /// The output columns, as positions in the concatenation of the probe columns, the build columns and the mark.
+    /// The output columns, as positions in the concatenation of the probe columns, the build columns and the mark
+    /// column.
     package var output: [Int]
 
     package init(_ kind: Kind, keys: [Key], residual: Expression? = nil, probeTypes: [SQLType], output: [Int]) {
@@ -220,7 +225,9 @@ package struct JoinStep: Sendable {
     }
 }
 
-/// A grouping, whose expressions refer to the input of its partial phase.
+/// An aggregation step.
+///
+/// Its expressions refer to the input of the partial aggregation.
 package struct AggregateStep: Sendable {
     package var keys: [Expression]
     package var calls: [AggregateCall]

@@ -10,12 +10,12 @@ extension StagePlanner {
         var keys: [(probe: Expression, build: Expression, matchesNull: Bool)] = []
         var residual: [Expression] = []
 
-        /// Whether a probe row without a match has no effect on the result.
+        /// Whether unmatched probe rows can be discarded without affecting the result.
         var dropsUnmatchedProbeRows: Bool {
             [.inner, .probeSemi, .buildOuter, .buildSemi, .buildAnti].contains(self.kind)
         }
 
-        /// Whether the result depends on which build rows had a match in any subtask.
+        /// Whether the result depends on which build rows matched in any subtask.
         var tracksBuildRows: Bool { [.buildOuter, .full, .buildSemi, .buildAnti].contains(self.kind) }
     }
 
@@ -24,7 +24,7 @@ extension StagePlanner {
 
     /// The factor by which the right side must be larger before an outer, semi or anti join builds on its left side.
     ///
-    /// Such a join must partition both sides, whereas the other orientation can share one table.
+    /// Such a join must partition both sides, whereas building on the right side allows one shared hash table.
     private static let reversalFactor = 3.0
 
     func join(
@@ -83,7 +83,7 @@ extension StagePlanner {
         }
     }
 
-    /// Chooses the build side, and separates the keys from the rest of the condition.
+    /// Chooses the build side, and splits the join condition into equi-join keys and a residual condition.
     private func oriented(_ plan: LogicalPlan, _ kind: JoinKind, _ condition: Expression) -> OrientedJoin {
         let (left, right) = (plan.inputs[0], plan.inputs[1])
         let (leftIDs, rightIDs) = (left.columnIDs, right.columnIDs)
@@ -119,7 +119,7 @@ extension StagePlanner {
         return join
     }
 
-    /// Returns the number of partitions of both sides, or nil if the build side is broadcast.
+    /// Returns the partition count for both join inputs, or nil if the build side is broadcast.
     private func partitionCount(for join: OrientedJoin, build: Fragment) -> Int? {
         guard !join.keys.isEmpty else { return join.tracksBuildRows ? 1 : nil }
         let bytes = build.estimatedRows * (self.estimator.byteCount(ofRow: build.layout) + 12)
@@ -129,14 +129,14 @@ extension StagePlanner {
         return self.partitionCount(rows: max(build.estimatedRows, self.rows(of: join.probe) / 4), layout: build.layout)
     }
 
-    /// Returns the key hints that the build side provides to the scans of the probe side.
+    /// Returns the runtime join filters that the build side can provide to scans on the probe side.
     private func hints(of join: OrientedJoin, _ edge: Edge, _ keys: [Int]) -> [KeyHint] {
         guard self.options.optimises, join.dropsUnmatchedProbeRows else { return [] }
         return zip(join.keys, keys).compactMap { key, position in
             guard let column = key.probe.columnID, key.probe.type.storage == .int64, !key.matchesNull else {
                 return nil
             }
-            // An unfiltered table usually contains every foreign key that refers to it, so a hint would drop no rows.
+            // An unfiltered table usually contains a match for every foreign key, so a join filter would drop no rows.
             if case .scan = join.build.operation, !self.hasKeyFilter(edge),
                 self.estimator.profile(ofKey: key.build).isUnique,
                 self.estimator.profile(ofKey: key.probe).distinctCount < 5 * join.build.estimatedRows
@@ -158,7 +158,8 @@ extension StagePlanner {
         }
     }
 
-    /// Returns the hints that remain valid below a join, including those for columns that the join makes equal.
+    /// Returns the runtime join filters that can be pushed below a join, including copies for columns that the join
+    /// equates.
     private static func inheritedHints(
         _ hints: [KeyHint],
         kind: JoinKind,
@@ -180,6 +181,6 @@ extension StagePlanner {
         return Array(all.suffix(self.hintLimit))
     }
 
-    /// The maximum number of hints that are pushed down a plan.
+    /// The maximum number of runtime join filters that are pushed down a plan.
     private static let hintLimit = 32
 }

@@ -14,7 +14,8 @@ extension StagePlanner {
         return Fragment(.values(batches), "values", layout: layout, parallelism: 1, rows: Double(rows.count))
     }
 
-    /// Returns the values as literals, if they refer only to literals and to the columns of a single literal row.
+    /// Folds expressions to literals, provided that they refer only to literals and to the columns of a single literal
+    /// row.
     func literalRow(_ values: [Expression], over fragment: Fragment) -> [Expression]? {
         guard fragment.stages.count == 1, let batches = fragment.stages[0].literalRows, batches.count == 1,
             batches[0].count == 1,
@@ -26,7 +27,7 @@ extension StagePlanner {
         }
     }
 
-    /// Combines adjacent branches of a union that are literal rows, so that a long union needs only one stage.
+    /// Merges adjacent union branches that consist of literal rows, so that a long union needs only one stage.
     static func mergingValues(_ stages: [QueryStage]) -> [QueryStage] {
         var merged: [QueryStage] = []
         var rest = stages[...]
@@ -87,7 +88,7 @@ extension StagePlanner {
         let fixed = free.extract { $0.canFail || $0.isVolatile }
         let ranked = free.enumerated().map { index, filter in
             let ids = filter.columnIDs
-            // Conditions on the same column stay together, because it is decoded once for all of them.
+            // Keep conditions on the same column together, so that the column is decoded only once.
             let related =
                 ids.count == 1 && free.count <= Self.rankedFilterLimit ? free.filter { $0.columnIDs == ids } : [filter]
             let readsText = filter.contains { $0.columnID != nil && $0.type.storage == .bytes }
@@ -99,7 +100,7 @@ extension StagePlanner {
 
     private static let rankedFilterLimit = 64
 
-    /// Returns the bound that a condition implies for a field, if there is one.
+    /// Returns the range filter that a condition implies for a field, if there is one.
     ///
     /// The condition refers to columns by their positions in `fields`.
     private static func bound(of filter: Expression, fields: [Int]) -> ColumnBound? {
@@ -122,7 +123,7 @@ extension StagePlanner {
 }
 
 extension QueryStage {
-    /// The rows of a stage that consists only of literal rows.
+    /// The stage's rows if it consists only of literal rows, or nil otherwise.
     fileprivate var literalRows: [ColumnBatch]? {
         guard case .values(let batches) = self.source, self.operators.isEmpty else { return nil }
         return batches

@@ -3,7 +3,7 @@ internal import Expressions
 
 /// The planner that divides optimised logical plans into stages, and prunes unused columns.
 final class StagePlanner {
-    /// A hint that a row is needed only if one of its columns equals a join key in an earlier stage's output.
+    /// A runtime join filter: a row is needed only if the given column matches a join key in an earlier stage's output.
     struct KeyHint {
         var column: Int
         let edge: Edge
@@ -13,7 +13,7 @@ final class StagePlanner {
 
     private(set) var stages: [QueryStage] = []
 
-    /// The first error, which is thrown when planning has ended.
+    /// The first error encountered, which is thrown at the end of planning.
     private(set) var error: QueryError?
     let identifiers: PlanIdentifiers
     let estimator: Estimator
@@ -22,10 +22,10 @@ final class StagePlanner {
     private let usedPositions: [Int: [Int]]
     private var sharedEdges: [Int: Edge] = [:]
 
-    /// The number of rows below which threads and partitions cost more than they save.
+    /// The row count below which the overhead of parallel execution outweighs its benefit.
     static let smallRowLimit = 4_000.0
 
-    /// The maximum row limit for which each subtask selects its own top rows before the final sort.
+    /// The largest `LIMIT` for which each subtask computes a local top-N before the final sort.
     private static let topRowLimit = 100_000
 
     init(_ roots: [LogicalPlan], shared: SharedPlans, estimator: Estimator, options: PlannerOptions) {
@@ -39,7 +39,8 @@ final class StagePlanner {
     func addRoot(_ plan: LogicalPlan, sink: Int, isSingleOutput: Bool) {
         var fragment = self.fragment(plan, needed: plan.columnIDs)
         if isSingleOutput, fragment.isPlainScan, self.keepsMostRows(fragment) {
-            // The single writer is the bottleneck, and the rows need no buffering if the same subtask also reads them.
+            // The single writer is the bottleneck, so let the same subtask read the rows too, which avoids buffering
+            // them.
             fragment.stages[0].parallelism = 1
         } else if isSingleOutput {
             fragment = self.gathered(fragment)
@@ -58,7 +59,7 @@ final class StagePlanner {
 
     func rows(of plan: LogicalPlan) -> Double { plan.estimatedRows * self.options.estimateScale }
 
-    /// Returns a partition count for an edge that is large enough for each partition to fit in an operator's memory.
+    /// Returns enough partitions for each one to fit in an operator's memory.
     func partitionCount(rows: Double, layout: [PlanColumn]) -> Int {
         guard rows >= Self.smallRowLimit else { return 1 }
         let bytes = rows * self.estimator.byteCount(ofRow: layout)
@@ -97,7 +98,8 @@ final class StagePlanner {
         )
     }
 
-    /// Ends a fragment with partitions that several subtasks can read, preserving the order of a single subtask's rows.
+    /// Closes a fragment and partitions its output for parallel reading, preserving row order if it has a single
+    /// subtask.
     ///
     /// Rows are partitioned by hash, so that a recomputed stage puts each row into the same partition.
     private func spread(_ fragment: Fragment) -> Edge {
@@ -120,7 +122,7 @@ final class StagePlanner {
 
     // MARK: Expressions
 
-    /// Returns a function that replaces the identifiers in an expression with positions in a layout.
+    /// Returns a function that rewrites an expression's column IDs to column positions in the given layout.
     func binding(to layout: [PlanColumn]) -> (Expression) -> Expression {
         let positions = ColumnPositions(layout)
         return { expression in
@@ -150,7 +152,7 @@ final class StagePlanner {
 
     private static let listedLimit = 12
 
-    /// Makes a fragment produce exactly the given columns.
+    /// Appends a projection so that the fragment outputs exactly the given columns.
     func project(_ fragment: inout Fragment, _ outputs: [(column: PlanColumn, value: Expression)]) {
         let layout = outputs.map(\.column)
         guard outputs.map(\.value) != fragment.layout.map(\.expression) else { return fragment.relabel(layout) }
@@ -163,7 +165,8 @@ final class StagePlanner {
         fragment.append(.project(outputs.map(\.value).map(self.binding(to: fragment.layout))), label, layout: layout)
     }
 
-    /// Keeps the needed columns, adds a column for each value, and returns the positions of the values' columns.
+    /// Appends a projection that keeps the needed columns and computes the given values, and returns the positions of
+    /// the computed columns.
     func project(_ fragment: inout Fragment, keeping needed: Set<Int>, adding values: [Expression]) -> [Int] {
         let wanted = needed.union(values.compactMap(\.columnID))
         var outputs = fragment.layout.filter { wanted.contains($0.id) }.map { (column: $0, value: $0.expression) }
@@ -180,7 +183,8 @@ final class StagePlanner {
 
     /// Returns stages that produce at least the needed columns of a plan.
     func fragment(_ plan: LogicalPlan, needed: Set<Int>, hints: [KeyHint] = []) -> Fragment {
-        // A hint may drop only some rows of a group, which a guarded expression must not observe.
+        // A join filter may drop only part of a group, so do not push it below expressions that are volatile or can
+        // fail.
         let hints = !hints.isEmpty && plan.expressions.contains(where: \.needsGuard) ? [] : hints
         let below = plan.neededInputColumns(for: needed)
         switch plan.operation {
@@ -260,7 +264,8 @@ final class StagePlanner {
         return fragment
     }
 
-    /// Translates hints on a projection's output columns into hints on the input columns that they copy.
+    /// Pushes runtime join filters through a projection, by mapping its output columns to the input columns that they
+    /// copy.
     private static func renaming(_ hints: [KeyHint], by definitions: [(PlanColumn, Expression)]) -> [KeyHint] {
         hints.compactMap { hint in
             guard let value = definitions.first(where: { $0.0.id == hint.column })?.1 else { return hint }

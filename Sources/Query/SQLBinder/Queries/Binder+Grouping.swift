@@ -31,7 +31,7 @@ extension Binder {
         var grouping = Grouping()
         if syntax.groupsByAll {
             var keys = scope.items.filter { !$0.hasAggregate && !$0.hasWindow }.map(\.value)
-            // A constant next to an aggregate is not treated as a key, so that an empty input still produces a row.
+            // If the query has aggregates, drop constant grouping keys, so that an empty input still produces a row.
             if scope.aggregateUses > 0 { keys.removeAll { !$0.readsColumns } }
             for key in keys { _ = grouping.add(key) }
             grouping.sets = [Set(grouping.keys.indices)]
@@ -116,7 +116,7 @@ extension Binder {
                 position = try self.onlyItem(among: scope.aliases[names[0].key] ?? [], named: names[0], scope)
             }
         } else if position == nil {
-            // Two copies of a subquery would not be recognised as the same value.
+            // Reuse the select-list item, because two separately bound copies of a subquery would not compare as equal.
             position = scope.items.firstIndex { $0.syntax?.source == syntax.source }
         }
         guard let position else { return try self.clauseExpression(syntax, scope) }
@@ -124,7 +124,7 @@ extension Binder {
         return scope.items[position].value
     }
 
-    /// Adds the aggregation to a plan, and makes the clauses that follow it read its result.
+    /// Adds the aggregation to a plan, and rewrites the later clauses to refer to its output.
     func aggregate(
         _ input: LogicalPlan,
         by grouping: Grouping,
@@ -160,7 +160,7 @@ extension Binder {
         key.columnID.map(self.name) ?? scope.items.first { $0.value == key }?.name ?? "key"
     }
 
-    /// Returns the value of `grouping(…)` in each set, which has one bit for each argument that the set lacks.
+    /// Returns the value of `grouping(…)` for each grouping set: a bit mask of the arguments that are not in the set.
     private func masks(_ arguments: [Expression], _ grouping: Grouping) throws(QueryError) -> [Expression] {
         var positions: [Int] = []
         for argument in arguments {
@@ -208,7 +208,7 @@ extension Binder {
         return LogicalPlan(.aggregate(keys: keys.map(\.expression), calls: calls), [expanded], columns: columns)
     }
 
-    /// Ensures that each empty grouping set has its row even if the input is empty.
+    /// Ensures that each empty grouping set produces its grand-total row even if the input is empty.
     private func addingTotals(
         to plan: LogicalPlan,
         _ grouping: Grouping,
@@ -231,7 +231,7 @@ extension Binder {
 
 /// A rewriter that makes expressions refer to the keys of an aggregation instead of its input columns.
 private final class GroupRewriter {
-    /// The values that replace the columns of aggregates and of `grouping(…)`.
+    /// The replacement expressions for aggregate and `grouping(…)` results, by column ID.
     var substitutes: [Int: Expression] = [:]
 
     /// The error for the first column that is neither grouped nor aggregated.
@@ -249,7 +249,8 @@ private final class GroupRewriter {
         self.keyColumns = keyColumns
     }
 
-    /// Rewrites a whole item, which may be a constant key that some grouping sets lack.
+    /// Rewrites a top-level expression, which may itself be a constant grouping key that is absent from some grouping
+    /// sets.
     func rewriteWhole(_ expression: Expression) -> Expression {
         self.grouping.positions[expression].map { self.keyColumns[$0].expression } ?? self.rewrite(expression)
     }

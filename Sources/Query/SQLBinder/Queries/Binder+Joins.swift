@@ -3,15 +3,15 @@ internal import Expressions
 internal import QueryPlan
 internal import SQLSyntax
 
-/// The plan of an item of `FROM`, with the names of its columns.
+/// A bound `FROM` item: its plan and its column names.
 struct Relation {
     var plan: LogicalPlan
     var columns: [ScopeColumn]
 }
 
-/// Consecutive inner joins, whose plan is built when all of them are known.
+/// A run of consecutive inner joins, which are collected before their plan is built.
 private struct InnerJoins {
-    /// The number of tables beyond which they are joined in a balanced tree, to limit the depth of the plan.
+    /// The number of tables above which joins form a balanced tree instead of a chain, to limit the plan's depth.
     private static let chainLimit = 100
 
     private var parts: [(plan: LogicalPlan, condition: Expression, range: Range<Int>?)] = []
@@ -70,9 +70,9 @@ extension Binder {
         list.append(columns)
     }
 
-    /// Binds joins.
+    /// Binds a sequence of joins.
     ///
-    /// Their `LATERAL` subqueries can also refer to the columns of `siblings`.
+    /// Its `LATERAL` subqueries can also refer to the columns of `siblings`.
     func joins(_ first: FromSyntax, _ rest: [JoinSyntax], outer: Scope?, siblings: Scope) throws(QueryError) -> Relation
     {
         try self.descend(at: first.range)
@@ -105,7 +105,7 @@ extension Binder {
         return Relation(plan: joins.plan, columns: list.columns)
     }
 
-    /// Binds the condition of a join, and extends the list of left columns to the columns of the join's result.
+    /// Binds a join condition, and extends the list of left columns so that it describes the join's output.
     private func joinCondition(
         _ join: JoinSyntax,
         right: [ScopeColumn],
@@ -136,7 +136,7 @@ extension Binder {
         }
     }
 
-    /// Returns the condition of `USING`, and puts the merged columns before all others.
+    /// Returns the join condition for `USING`, and moves the merged columns to the front.
     private func merge(
         _ names: [Name],
         _ join: JoinSyntax,
@@ -194,14 +194,16 @@ extension Binder {
         if let (left, right) = self.distribute(attachments, left, right) {
             return left.joined(kind, right, on: condition)
         }
-        // The condition needs a value for each pair of rows, so one side becomes a correlated subquery.
+        // The condition needs a value that depends on both rows, so turn one side into a correlated subquery.
         if kind == .right { return right.joined(.left, left.attaching(attachments).filtered(condition)) }
         guard kind == .full else { return left.joined(kind, right.attaching(attachments).filtered(condition)) }
         let feature = "a subquery that refers to both sides in the condition of a FULL JOIN"
         throw .unsupportedSyntax(feature, "combine a LEFT JOIN and an ANTI JOIN with UNION ALL", at: syntax.right.range)
     }
 
-    /// Adds each attachment to the side that it refers to, or returns nil if one refers to both.
+    /// Attaches each auxiliary operator, such as a subquery, to the join input that it refers to.
+    ///
+    /// Returns nil if one refers to both inputs.
     private func distribute(
         _ attachments: [Attachment],
         _ left: LogicalPlan,

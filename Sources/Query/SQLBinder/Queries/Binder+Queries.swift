@@ -4,7 +4,7 @@ internal import QueryPlan
 internal import SQLSyntax
 
 extension Binder {
-    /// Binds a query, whose names may refer to the columns of `outer` and of the scopes around it.
+    /// Binds a query, which may refer to columns in `outer` and its enclosing scopes.
     func query(_ syntax: QuerySyntax, outer: Scope?) throws(QueryError) -> BoundQuery {
         try self.descend(at: syntax.range)
         let visible = self.commonTables
@@ -77,7 +77,7 @@ extension Binder {
         guard count >= 0 else {
             throw QueryError("invalid-argument", "\(clause) cannot be negative, but it is \(count)", at: syntax.range)
         }
-        // No input has this many rows, and the sum of a limit and an offset cannot overflow.
+        // Clamp the count so that limit plus offset cannot overflow. No real input has this many rows.
         return min(Int(count), Int.max / 1_024)
     }
 }
@@ -154,7 +154,7 @@ extension Binder {
         outer: Scope?
     ) throws(QueryError) -> BoundQuery {
         let head = try self.query(first, outer: outer)
-        // Consecutive unions share one operator, and a single deduplication covers all unions that precede it.
+        // Flatten consecutive unions into one operator. One deduplication step covers all the unions before it.
         var (operands, isDistinct) = ([head.plan], false)
         for operation in rest {
             let right = try self.query(operation.query, outer: outer).plan
@@ -192,9 +192,9 @@ extension Binder {
         return isDistinct ? self.distinct(union) : union
     }
 
-    /// Returns `INTERSECT` or `EXCEPT`.
+    /// Returns the plan for `INTERSECT` or `EXCEPT`.
     ///
-    /// With `ALL`, the copies of each row are numbered, so that each copy matches at most one on the other side.
+    /// With `ALL`, duplicate rows are numbered, so that each one matches at most one row on the other side.
     private func compared(
         _ left: LogicalPlan,
         _ right: LogicalPlan,
@@ -243,7 +243,7 @@ extension Binder {
         return LogicalPlan(operation, [plan], columns: plan.columns.map(self.makeCopy))
     }
 
-    /// Returns the plan with a last column that numbers the rows of each partition.
+    /// Returns the plan with an extra column that holds each row's number within its partition.
     func numbered(_ plan: LogicalPlan, partition: [Expression], order: [SortKey]) -> LogicalPlan {
         let call = WindowCall(AggregateCall("row_number", [], type: .bigint))
         let specification = WindowSpecification(partition: partition, order: order, calls: [call])

@@ -11,13 +11,13 @@ struct LateClauses {
     /// The select list, followed by the other values that `ORDER BY` and `DISTINCT ON` need.
     var values: [Expression] = []
 
-    /// The keys of `ORDER BY`, with positions in ``values``.
+    /// The `ORDER BY` keys, each with its index in ``values``.
     var order: [(position: Int, syntax: OrderSyntax)] = []
     var distinctOn: [Int] = []
 }
 
 extension Binder {
-    /// The maximum number of bytes of an expression's text that are used as its column name.
+    /// The maximum length in bytes of a column name that is derived from an expression's text.
     private static let labelBytes = 256
 
     func select(_ syntax: SelectSyntax, order: [OrderSyntax], outer: Scope?) throws(QueryError) -> BoundQuery {
@@ -53,12 +53,12 @@ extension Binder {
         late.having = try self.condition(syntax.having, in: .having, scope)
         late.qualify = try self.condition(syntax.qualify, in: .late("QUALIFY"), scope)
         late.values = scope.items.map(\.value)
-        // The array determines the number of rows even if no item reads its elements, as in `typeof(unnest(x))`.
+        // Unnesting determines the row count even if the elements are never read, as in `typeof(unnest(x))`.
         if let element = scope.unnested?.element, grouping == nil { late.values.append(element.expression) }
         scope.clause = .late("ORDER BY")
         try self.addOrder(order, to: &late, scope)
         for key in syntax.distinctOn { late.distinctOn.append(try self.position(of: key, in: &late.values, scope)) }
-        // A later clause may have moved the value of an alias into a column of its own.
+        // A later clause may have moved an aliased expression into its own column.
         late.values.replaceSubrange(scope.items.indices, with: scope.items.map(\.value))
         if let qualify = syntax.qualify, scope.windows.isEmpty {
             let message = "QUALIFY requires a window function, but the query has none"
@@ -190,7 +190,7 @@ extension Binder {
         }
     }
 
-    /// Returns the select-list item that a name refers to, given the items with that name, or nil if there is none.
+    /// Resolves a name to one of the select-list items that have that name, or returns nil if there are none.
     func onlyItem(among positions: [Int], named name: Name, _ scope: Scope) throws(QueryError) -> Int? {
         let found = positions.preferring { scope.items[$0].name == name.text }
         guard let first = found.first else { return nil }

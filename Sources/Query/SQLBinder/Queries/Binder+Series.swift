@@ -44,7 +44,7 @@ extension Binder {
 
     /// Returns the values of a series whose step includes months.
     ///
-    /// Each value depends on the day of the previous value.
+    /// They are computed in sequence, because each depends on the previous value's day of the month.
     private func months(
         from start: Int64,
         _ type: SQLType,

@@ -5,7 +5,7 @@ internal import SQLSyntax
 internal import StreamQuery
 
 extension Binder {
-    /// The format that each table function reads.
+    /// The file format for each table function.
     private static let readers = [
         "read_csv": "csv", "read_csv_auto": "csv", "read_json": "json", "read_json_auto": "json", "read_ndjson": "json",
         "read_ndjson_auto": "json", "read_parquet": "parquet", "parquet_scan": "parquet",
@@ -126,7 +126,7 @@ extension Binder {
         }
     }
 
-    /// Returns the files of a path as a table that is named after the last part of the path, without its extensions.
+    /// Binds a file path as a table, named after the last path component without its extensions.
     private func file(_ path: String, at range: Range<Int>) throws(QueryError) -> Relation {
         try self.countTable(at: range)
         let stem = path.split(separator: "/").last?.prefix { $0 != "." }
@@ -146,7 +146,7 @@ extension Binder {
             }
             var relation = self.relation(try self.series(name, arguments, at: syntax.range), named: name.key)
             if let alias = syntax.alias, syntax.columns.isEmpty, alias.key != name.key {
-                // PostgreSQL names the column after the alias, and DuckDB after the function.
+                // PostgreSQL names the column after the alias and DuckDB after the function, so accept both names.
                 relation.columns.append(relation.columns[0])
                 relation.columns[0].name = alias.text
                 relation.columns[1].visibility = .unlisted
@@ -196,7 +196,9 @@ extension Binder {
         return self.reference(to: shared)
     }
 
-    /// Binds the query of a view, which cannot refer to names in the query that uses the view at `range`.
+    /// Binds a view's query in isolation from the query that references it.
+    ///
+    /// `range` is the source range of that reference.
     func query(of view: ViewDefinition, at range: Range<Int>) throws(QueryError) -> BoundQuery {
         guard !self.activeViews.contains(view.name.lowercased()) else {
             let help = "give the new view another name"

@@ -4,7 +4,7 @@ internal import QueryPlan
 internal import SQLSyntax
 internal import StreamQuery
 
-/// A window that is written as a key of `GROUP BY`, as in `GROUP BY TUMBLE(ts, INTERVAL '1' HOUR)`.
+/// A time window that is used as a grouping key, as in `GROUP BY TUMBLE(ts, INTERVAL '1' HOUR)`.
 struct GroupWindow {
     let function: String
     let windowing: TimeWindowing
@@ -17,7 +17,8 @@ extension Binder {
     /// The maximum number of hopping windows that can contain one row.
     private static let overlapLimit: Int64 = 100_000
 
-    /// The longest window in microseconds, about 100 years, which keeps sums of times and lengths from overflowing.
+    /// The maximum window length in microseconds (about 100 years), which prevents overflow when it is added to a
+    /// timestamp.
     private static let lengthLimit = 36_600 * Interval.dayMicroseconds
 
     private static let windowFunctions: Set = ["tumble", "hop", "session"]
@@ -134,7 +135,7 @@ extension Binder {
 
     // MARK: Windows in GROUP BY
 
-    /// Returns the call if a key of `GROUP BY` is a window.
+    /// Returns the function name if a `GROUP BY` key is a time window call.
     func windowFunction(of syntax: ExpressionSyntax) -> Name? {
         guard case .call(let call) = syntax.kind, Self.windowFunctions.contains(call.name.key),
             self.context.catalog.functions[call.name.key] == nil
@@ -142,7 +143,7 @@ extension Binder {
         return call.name
     }
 
-    /// Binds the window among the keys of `GROUP BY`, if there is one, before the select list refers to it.
+    /// Binds the time window in `GROUP BY`, if any, so that the select list can refer to it.
     func defineGroupWindow(_ groups: [GroupingSyntax], _ scope: Scope) throws(QueryError) {
         for case .keys(let keys) in groups {
             for key in keys {
@@ -174,7 +175,7 @@ extension Binder {
         return try self.windowing(function, time: time, at: range, lengths: Array(call.operands.dropFirst()))
     }
 
-    /// Adds the window of `GROUP BY` to the plan.
+    /// Adds the time window from `GROUP BY` to the plan.
     ///
     /// Sessions are partitioned by the other grouping keys.
     func applyGroupWindow(to plan: LogicalPlan, _ grouping: Grouping?, _ scope: Scope) -> LogicalPlan {
@@ -204,9 +205,9 @@ extension Binder {
         return parts[1] == "start" ? window.start.expression : parts[1] == "end" ? end : end.shifted(by: -1_000)
     }
 
-    /// Throws unless `FOR SYSTEM_TIME AS OF` refers to a time of the row that is being joined.
+    /// Throws unless `FOR SYSTEM_TIME AS OF` refers to a time value from the row being joined.
     func checkSystemTime(_ syntax: ExpressionSyntax, siblings: Scope) throws(QueryError) {
-        // The time is not evaluated, so it does not make the join lateral.
+        // The time expression is never evaluated, so it does not make the join lateral.
         let scope = self.makeScope(siblings.list, parent: nil, clause: .from)
         let time = try self.timestamp(self.clauseExpression(syntax, scope), "the time of AS OF", at: syntax.range)
         guard !time.readsColumns, !time.isVolatile else { return }

@@ -43,7 +43,7 @@ extension LogicalPlan {
 }
 
 extension Attachment {
-    /// The columns that the attachment reads, including those that it defines itself.
+    /// The IDs of the columns that this auxiliary operator reads, including those that it defines itself.
     var referencedIDs: Set<Int> {
         switch self {
         case .value(_, let value), .unnest(_, _, let value): return value.columnIDs
@@ -60,7 +60,7 @@ extension Attachment {
 }
 
 extension Expression {
-    /// Returns whether the expression is within the limits on nodes and levels.
+    /// Returns whether the expression is within the given size and depth limits.
     ///
     /// The check stops as soon as a limit is exceeded.
     func fits(nodes: Int, levels: Int) -> Bool {
@@ -79,6 +79,6 @@ extension Expression {
 
     static func bigint(_ value: Int) -> Expression { .literal(.int64(Int64(value)), .bigint) }
 
-    /// Returns the equality of two values of one type.
+    /// Returns an equality comparison with another expression of the same type.
     func equals(_ other: Expression) -> Expression { Expression(.compare(.equal), [self, other], type: .boolean) }
 }

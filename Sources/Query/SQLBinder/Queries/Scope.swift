@@ -9,7 +9,7 @@ struct ScopeColumn {
         case everywhere
         /// One side's copy of a `USING` column, which can be referenced only with its table name.
         case qualified
-        /// A second name of a column, which `*` omits.
+        /// An alternative name for a column, which is omitted when `*` is expanded.
         case unlisted
     }
 
@@ -25,7 +25,7 @@ struct ScopeColumn {
 final class ColumnList {
     private(set) var columns: [ScopeColumn] = []
 
-    /// The plan columns that the values read.
+    /// The IDs of the plan columns that these columns refer to.
     private(set) var ids: Set<Int> = []
     private(set) var tableKeys: Set<String> = []
     private var positions: [String: [Int]] = [:]
@@ -43,8 +43,8 @@ final class ColumnList {
         }
     }
 
-    /// Returns the positions of the columns that a name can refer to, preferring an exact match to one that ignores
-    /// case.
+    /// Returns the positions of the columns that a name can refer to, preferring case-sensitive matches to
+    /// case-insensitive ones.
     func matches(_ name: Name, of table: Name? = nil) -> [Int] {
         var found = self.positions[name.key] ?? []
         if let table {
@@ -83,7 +83,8 @@ struct Clause {
     var allowsAggregates = false
     var allowsWindows = false
 
-    /// Whether the clause follows `GROUP BY`, so that an alias is preferred to a column that cannot be used there.
+    /// Whether the clause is evaluated after `GROUP BY`, in which case an alias takes precedence over an ungrouped
+    /// column of the same name.
     var followsGrouping = false
 
     static let from = Clause(name: "FROM")
@@ -95,7 +96,9 @@ struct Clause {
     }
 }
 
-/// An operator that supplies a column to an expression, and is added to the plan below the expression's own operator.
+/// An auxiliary operator, such as a subquery join, that computes a column needed by an expression.
+///
+/// It is added to the plan below the operator that evaluates the expression.
 enum Attachment {
     /// A subquery, which is the right input of a join.
     case subquery(JoinKind, LogicalPlan, condition: Expression = .always)
@@ -110,34 +113,35 @@ struct SelectItem {
     let name: String
     var value: Expression
 
-    /// The expression as it was written, or nil for a column of `*`.
+    /// The original expression, or nil for a column that was expanded from `*`.
     var syntax: ExpressionSyntax?
     var hasAggregate = false
     var hasWindow = false
 }
 
-/// The names that the expressions of one query can use, and what those expressions need from its plan.
+/// The name resolution scope of one query, which also collects the subqueries, aggregates and other operators that its
+/// expressions need.
 final class Scope {
     let list: ColumnList
     let parent: Scope?
     let serial: Int
     var clause: Clause
 
-    /// Whether any name was resolved to one of the columns.
+    /// Whether any name has been resolved to a column of this scope.
     var isReferenced = false
 
     var items: [SelectItem] = []
 
-    /// The positions of the items that have an alias, by its key.
+    /// The positions of the aliased select-list items, keyed by lower-case alias.
     var aliases: [String: [Int]] = [:]
     var namedWindows: [String: WindowSyntax] = [:]
 
-    /// The operators that define columns, by the identifier of the column.
+    /// The auxiliary operators, keyed by the ID of the column that each defines.
     var attachments: [Int: Attachment] = [:]
     var attachedIDs: Set<Int> = []
     var sharedValues: [Expression: PlanColumn] = [:]
 
-    /// The array that the select list unnests, with the column of its elements.
+    /// The array that the select list unnests, and the column that holds its elements.
     var unnested: (element: PlanColumn, array: Expression)?
 
     /// The columns that the keys of `GROUP BY` read, or nil if there is no such clause.
@@ -151,9 +155,9 @@ final class Scope {
     /// The source range of each window function, keyed by the identifier of its column.
     var windowRanges: [Int: Range<Int>] = [:]
 
-    /// The number of uses so far.
+    /// The number of aggregate uses so far.
     ///
-    /// Comparing the counts before and after binding an expression shows whether it contains a use.
+    /// Comparing the count before and after binding an expression shows whether it contains an aggregate.
     var aggregateUses = 0
     var windowUses = 0
 
@@ -167,7 +171,7 @@ final class Scope {
     /// This scope followed by those of the enclosing queries.
     var chain: some Sequence<Scope> { sequence(first: self, next: \.parent) }
 
-    /// Returns, in dependency order, the attachments that the expressions need and that the plan does not have yet.
+    /// Returns the auxiliary operators that the expressions need and that are not yet in the plan, in dependency order.
     func takeAttachments(for expressions: [Expression]) -> [Attachment] {
         guard self.attachedIDs.count < self.attachments.count else { return [] }
         var ids: Set<Int> = []
@@ -186,7 +190,7 @@ final class Scope {
         return taken
     }
 
-    /// Returns the plan with the columns that the expressions need.
+    /// Extends the plan with the auxiliary operators that the expressions need.
     func prepare(_ plan: LogicalPlan, for expressions: [Expression]) -> LogicalPlan {
         plan.attaching(self.takeAttachments(for: expressions))
     }

@@ -7,7 +7,7 @@ extension Binder {
     /// The maximum number of arguments of `grouping`, whose result has one bit for each argument.
     private static let groupingArgumentLimit = 62
 
-    /// The aggregate functions that return one value of their first argument.
+    /// The aggregate functions whose result is one of their input values.
     private static let selectingAggregates: Set = ["any_value", "first", "last", "min", "max", "arg_min", "arg_max"]
 
     func call(_ call: CallSyntax, _ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Expression {
@@ -85,7 +85,7 @@ extension Binder {
         }
     }
 
-    /// Returns the time at which a row is processed.
+    /// Returns an expression for the processing time, which is evaluated for each row.
     private func runningClock(at range: Range<Int>) -> Expression {
         let clock = self.context.clock
         let function = ExternalFunction("now", isVolatile: true) {
@@ -161,7 +161,7 @@ extension Binder {
         return result
     }
 
-    /// Returns the query that an aggregate belongs to, which is the innermost one whose columns it reads.
+    /// Returns the scope that an aggregate belongs to: the innermost query whose columns it reads.
     private func owner(of arguments: [Expression], _ scope: Scope) -> Scope {
         let ids = arguments.flatMap(\.columnIDs)
         return scope.chain.first { scope in ids.contains { scope.list.ids.contains($0) || scope.attachments[$0] != nil }
@@ -211,7 +211,7 @@ extension Binder {
         return star.table == nil && star.excluded.isEmpty && star.replaced.isEmpty
     }
 
-    /// Returns the plain arguments of a function that is written with `WITHIN GROUP`.
+    /// Converts a `WITHIN GROUP` call to the equivalent ordinary argument list.
     private func orderedSetArguments(
         _ name: String,
         _ arguments: [Expression],

@@ -81,7 +81,7 @@ extension Binder {
         return try .makeConditional(tests, at: range)
     }
 
-    /// Binds a subquery as a reference to the result column of a join, which the scope adds to the plan.
+    /// Binds a subquery by registering a join with the scope, and returns a reference to the join's result column.
     func subquery(_ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Expression {
         switch syntax.kind {
         case .quantified(let symbol, let query, let isAll):

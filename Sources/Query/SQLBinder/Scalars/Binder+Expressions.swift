@@ -6,15 +6,15 @@ internal import SQLSyntax
 extension Binder {
     /// The maximum number of nodes in one expression.
     ///
-    /// Only repeated operands can give an expression more nodes than its text has bytes.
+    /// It equals the maximum SQL text length, so it can be exceeded only if binding duplicates operands.
     private static let nodeLimit = SQLLimits.textBytes
 
-    /// The maximum number of nodes in an operand that is copied.
+    /// The maximum size, in nodes, of an operand that may be duplicated.
     ///
     /// A larger operand is computed once, in its own column.
     private static let copyLimit = 256
 
-    /// Binds a whole expression of a clause, and checks its size.
+    /// Binds a top-level expression of a clause, and checks its size.
     func clauseExpression(_ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Expression {
         try self.checked(self.expression(syntax, scope), syntax)
     }
@@ -26,7 +26,7 @@ extension Binder {
         return expression
     }
 
-    /// Binds an expression without columns to a literal, which is converted implicitly to the type, if one is given.
+    /// Binds a constant expression and evaluates it to a literal, implicitly cast to `type` if one is given.
     func constant(_ syntax: ExpressionSyntax, as type: SQLType?, in place: String) throws(QueryError) -> Expression {
         let help = "write a literal or a $name parameter"
         let error = QueryError("invalid-argument", "\(place) must be a constant", help: help, at: syntax.range)
@@ -92,7 +92,7 @@ extension Binder {
         }
     }
 
-    /// Returns a number in the narrowest of INTEGER, BIGINT, DECIMAL and DOUBLE that can represent it.
+    /// Returns a numeric literal with the narrowest type that can represent it: INTEGER, BIGINT, DECIMAL or DOUBLE.
     private static func number(_ text: String, at range: Range<Int>) throws(QueryError) -> Expression {
         if let value = Int64(text) { return .literal(.int64(value), Int32(exactly: value) == nil ? .bigint : .integer) }
         let parts = text.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
@@ -148,7 +148,7 @@ extension Binder {
         throw QueryError("type-mismatch", message, help: "compare it with a value", at: syntax.range)
     }
 
-    /// Applies an operator whose operands are all plain values.
+    /// Binds an operator whose operands are all ordinary scalar values.
     private func operation(
         _ syntax: ExpressionSyntax,
         _ operands: [Expression],
@@ -222,7 +222,9 @@ extension Binder {
         return try .makeConditional(Array(arguments.dropFirst(hasSubject ? 1 : 0)), at: self.range(of: syntax))
     }
 
-    /// Returns a field of a JSON object, or an element of a JSON array, whose first element has the index 1.
+    /// Returns an expression that reads a JSON object's field or a JSON array's element.
+    ///
+    /// Array indexes start at 1.
     func element(
         _ key: Expression,
         of value: Expression,
@@ -250,9 +252,10 @@ extension Binder {
         return try .makeCall("->", [value, .makeConditional(branches, at: range)], at: range)
     }
 
-    /// Returns an expression for the value that can be used several times.
+    /// Returns an equivalent expression that is safe to use more than once.
     ///
-    /// Copies of a volatile value would differ, and nested copies of a large one would grow exponentially.
+    /// Duplicating a volatile expression would give different results, and repeatedly duplicating a large one would
+    /// cause exponential growth.
     func reusable(_ value: Expression, _ scope: Scope) throws(QueryError) -> Expression {
         let isSmall = value.fits(nodes: Self.copyLimit, levels: SQLLimits.nesting / 2)
         guard isSmall || value.fits(nodes: Self.nodeLimit, levels: SQLLimits.nesting) else {
@@ -312,8 +315,8 @@ extension Binder {
         return try Expression.makeCall(String(symbol.dropFirst()), [left, right], at: range).negated
     }
 
-    /// Returns the operands of an associative chain, converted to types that allow any grouping, or nil if the chain is
-    /// not associative.
+    /// Converts the operands of an operator chain to types for which it can be reassociated, or returns nil if the
+    /// chain is not associative.
     private func regroupable(_ operators: [String], _ operands: [Expression]) throws(QueryError) -> [Expression]? {
         let (symbols, types) = (Set(operators), Set(operands.map(\.type)).subtracting([.null]))
         let target: SQLType
@@ -321,7 +324,8 @@ extension Binder {
             guard !types.contains(.json), !types.contains(.bytea) else { return types.count == 1 ? operands : nil }
             target = .text
         } else if symbols.isSubset(of: ["+", "-"]) || symbols == ["*"], types.allSatisfy(\.isNumeric) {
-            // A group of INTEGER operands must not overflow if the running result would be wider.
+            // Widen INTEGER operands first, so that regrouping them cannot cause an overflow that left-to-right
+            // evaluation would avoid.
             target = types.contains(.double) ? .double : types == [.integer] ? .integer : .bigint
         } else {
             return symbols == ["&"] || symbols == ["|"] ? operands : nil

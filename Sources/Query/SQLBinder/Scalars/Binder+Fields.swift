@@ -5,7 +5,7 @@ internal import SQLSyntax
 extension Binder {
     /// Converts each operand that is written as `value.field` or `value[index]` to the type of the other operands.
     ///
-    /// This makes `address.city = 'Paris'` and `item.price > 5` work although a field has the type JSON.
+    /// This makes `address.city = 'Paris'` and `item.price > 5` work even though fields have type JSON.
     func adaptingFields(_ operands: [Expression], _ syntaxes: [ExpressionSyntax]) throws(QueryError) -> [Expression] {
         guard let other = operands.first(where: { $0.type != .json && $0.type != .null })?.type else { return operands }
         return try self.readingFields(operands, syntaxes, as: Self.fieldType(comparedWith: other))
@@ -16,7 +16,7 @@ extension Binder {
         other == .bigint ? .decimal(precision: 38, scale: 18) : other.isNumeric ? .double : other
     }
 
-    /// Converts each operand that is written as `value.field` or `value[index]`, without the quotes of a JSON string.
+    /// Converts each operand of the form `value.field` or `value[index]` from JSON, removing the quotes from strings.
     func readingFields(
         _ operands: [Expression],
         _ syntaxes: [ExpressionSyntax],
@@ -48,7 +48,10 @@ extension Binder {
     /// The functions that accept a list or a structure because they only pass it through or concatenate its text.
     private static let containerFunctions: Set = ["coalesce", "nullif", "ifnull", "if", "concat", "concat_ws"]
 
-    /// Returns the length of a list, and refuses any other function that would examine a list or structure as text.
+    /// Binds a function call on a list or structure.
+    ///
+    /// Length functions return the length of a list, and other functions that would treat the value as text are
+    /// rejected.
     func containerCall(_ name: Name, _ arguments: [Expression], at range: Range<Int>?) throws(QueryError) -> Expression?
     {
         guard let nested = arguments.lazy.compactMap(self.nestedType).first, !Self.containerFunctions.contains(name.key)

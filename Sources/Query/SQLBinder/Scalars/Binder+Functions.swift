@@ -17,7 +17,7 @@ package struct FunctionDefinition: Sendable {
     }
 }
 
-/// A function of a catalog, with its compiled body.
+/// A user-defined function in the catalog, with its compiled body.
 package struct UserFunction: Sendable {
     package let definition: FunctionDefinition
     let code: ExternalFunction

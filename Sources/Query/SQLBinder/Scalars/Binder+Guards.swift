@@ -15,7 +15,7 @@ extension Binder {
     /// identifier of `firstID` or higher are affected, because earlier columns are also used outside the expression.
     /// Omitting a condition is always safe.
     func guardSubqueries(in choice: Expression, from firstID: Int, _ scope: Scope) {
-        // A guard could make a subquery depend on both sides of an outer join.
+        // Adding a branch condition could make the subquery depend on both sides of an outer join.
         guard scope.clause.name != "ON" else { return }
         let arguments = choice.arguments
         let ids = arguments.map { $0.columnIDs.filter { $0 >= firstID } }
@@ -40,9 +40,9 @@ extension Binder {
         guard !conditions.isEmpty, case .subquery(.single(let range), var plan, let old) = scope.attachments[id],
             !plan.hasAtMostOneRow, old.fits(nodes: Self.guardLimit * Self.guardNodeLimit, levels: Self.guardNodeLimit)
         else { return }
-        // A row that skips the subquery is still compared with all of the subquery's rows, so they are limited to two.
+        // Even rows that skip the subquery are compared with all of its rows, so limit it to two rows.
         if old == .always, plan.outerColumnIDs.isEmpty { plan = plan.limited(count: 2) }
-        // The conditions are not split, because each may be a key of GROUP BY.
+        // Do not split the conditions into conjuncts, because a whole condition may be a GROUP BY key.
         let all = ((old == .always ? [] : [old]) + conditions)
         scope.attachments[id] = .subquery(.single(range), plan, condition: .all(all))
     }

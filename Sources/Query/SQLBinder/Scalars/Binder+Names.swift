@@ -22,7 +22,7 @@ extension Binder {
         return value
     }
 
-    /// Returns a column of a table, or nil if the first name is not that of a table.
+    /// Resolves `table.column`, or returns nil if the first name is not a table.
     private func qualifiedColumn(_ name: Name, of table: Name, _ scope: Scope) throws(QueryError) -> Expression? {
         let key = table.key
         guard let owner = scope.chain.first(where: { $0.list.tableKeys.contains(key) }) else { return nil }
@@ -47,8 +47,8 @@ extension Binder {
         return scope.items[position].value
     }
 
-    /// Returns whether an alias must be chosen because the column of the same name is not allowed, as in `sum(x) AS x …
-    /// HAVING x > 1`.
+    /// Returns whether a name must resolve to an alias because the column of that name is not allowed here, as in
+    /// `sum(x) AS x … HAVING x > 1`.
     private func prefersAlias(_ name: Name, _ scope: Scope) -> Bool {
         guard scope.clause.followsGrouping else { return false }
         let found = scope.list.matches(name)

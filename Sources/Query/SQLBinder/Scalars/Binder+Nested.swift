@@ -16,7 +16,7 @@ extension Binder {
         return column
     }
 
-    /// Returns a query whose fields have the nested types of its columns.
+    /// Returns the query with each output field annotated with its known nested type.
     func withNestedTypes(_ query: BoundQuery) -> BoundQuery {
         var query = query
         for (position, column) in query.plan.columns.enumerated() {
@@ -40,11 +40,11 @@ extension Binder {
     /// Records the nested type of a `CASE` or `COALESCE`.
     func setNestedType(ofChoice choice: Expression) {
         guard choice.type == .json else { return }
-        // The conditions of a CASE are its only arguments of another type.
+        // In a CASE, only the conditions have a different type from the result.
         self.setNestedType(of: choice, toCommonOf: choice.arguments.filter { $0.type == .json })
     }
 
-    /// Converts a part of a nested value to its type, if that is known.
+    /// Converts a member or element of a nested value to its type, if that is known.
     func typed(_ part: Expression, as nested: NestedType, at range: Range<Int>) -> Expression {
         guard nested.isContainer || (nested.type != .json && nested.type != .null) else { return part }
         let result = part.read(as: nested, at: range)
@@ -72,7 +72,7 @@ extension Binder {
             guard case .bytes(let bytes) = key.literalValue else { break }
             let name = Name(String(decoding: bytes, as: UTF8.self), at: range)
             guard let member = try self.member(name, among: members, isComplete: !nested.isInferred) else { break }
-            // The operator would interpret some names that start with a dollar sign as paths.
+            // The `->` operator would interpret some names that start with a dollar sign as JSON paths.
             let isPath = member.name == "$" || member.name.hasPrefix("$.") || member.name.hasPrefix("$[")
             (key, type) = (.literal(.text(isPath ? "$.\"\(member.name)\"" : member.name), .text), member.type)
         case .list:
@@ -86,13 +86,15 @@ extension Binder {
         return self.typed(try self.element(key, of: parent, at: range, scope), as: type, at: range)
     }
 
-    /// Returns the member that a name refers to, or nil if it is unknown but the values may have additional members.
+    /// Looks up a member by name.
+    ///
+    /// Returns nil if the name is unknown but the type allows additional members.
     private func member(
         _ name: Name,
         among members: [NestedType.Member],
         isComplete: Bool
     ) throws(QueryError) -> NestedType.Member? {
-        // If several members have the same name, the operator reads the last one.
+        // If several members have the same name, the `->` operator reads the last one.
         if let exact = members.last(where: { $0.name == name.text }) { return exact }
         let key = name.key
         let found = members.filter { $0.name.lowercased() == key }
@@ -123,7 +125,7 @@ extension Binder {
             columns.append(ScopeColumn(name: "ordinality", table: "unnest", value: position.expression))
         }
         if let alias = syntax.alias, syntax.columns.isEmpty, alias.key != "unnest" {
-            // PostgreSQL names the column after the alias, and DuckDB after the function.
+            // PostgreSQL names the column after the alias and DuckDB after the function, so accept both names.
             columns.append(ScopeColumn(name: "unnest", value: value, visibility: .unlisted))
             columns[0].name = alias.text
         }
@@ -172,7 +174,8 @@ extension Binder {
         value.range = range
         if case .list(let type) = self.nestedType(of: array)?.shape { value = self.typed(value, as: type, at: range) }
         guard value.columnID != nil else { return value }
-        // In this form, an element of unknown type is converted in the same places as such a field.
+        // Wrap the element in `->` so that, if its type is unknown, it gets the same implicit conversions as a JSON
+        // field.
         return Expression(.call("->"), [value, .literal(.text("$"), .text)], type: .json, at: range)
     }
 }

@@ -24,7 +24,7 @@ extension Binder {
         }
     }
 
-    /// Returns a window with the clauses that it inherits from a named one.
+    /// Returns a window definition merged with the clauses that it inherits from a named window.
     private func completed(_ window: WindowSyntax, _ scope: Scope) throws(QueryError) -> WindowSyntax {
         guard let name = window.parent else { return window }
         guard var result = scope.namedWindows[name.key] else {
@@ -151,7 +151,8 @@ extension Binder {
         ]
         let values = bounds.compactMap { if case .value(let value) = $0 { value } else { nil } }
         if !values.isEmpty {
-            // The key is widened, because narrowing a limit such as `day - INTERVAL '1 hour'` would move it.
+            // Widen the sort key, because narrowing a frame bound such as `day - INTERVAL '1 hour'` would change its
+            // value.
             var unified = try Expression.unify([order[0].expression] + values, at: self.substituteRange ?? frame.range)[
                 ...
             ]
@@ -181,7 +182,7 @@ extension Binder {
             guard case .int64(let count) = try self.frameDistance(syntax, as: .bigint).literalValue else {
                 return .currentRow
             }
-            // No partition has this many rows, and adding the offset to a position cannot overflow.
+            // Clamp the offset so that adding it to a position cannot overflow. No real partition has this many rows.
             return .offset(min(count, .max / 2) * (isPreceding ? -1 : 1))
         }
         let type = order.first?.expression.type ?? .null

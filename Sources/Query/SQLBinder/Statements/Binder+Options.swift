@@ -2,7 +2,7 @@ internal import Columns
 internal import SQLSyntax
 
 extension Binder {
-    /// Returns the reference to files or a connector with its options.
+    /// Builds a table reference for files or a connector from its options.
     func reference(paths: [String], format: String?, _ options: [OptionSyntax]) throws(QueryError) -> TableReference {
         var reference = TableReference(paths: paths, format: format)
         var keys: Set<String> = []

@@ -4,9 +4,9 @@ internal import QueryPlan
 package import SQLSyntax
 
 extension BindingContext {
-    /// Checks a statement against the catalog, and returns what to execute.
+    /// Binds a statement against the catalog, and returns its executable form.
     ///
-    /// The ranges in errors and in the plan refer to the text of the statement.
+    /// Source ranges in errors and in the plan refer to the statement's text.
     package func bind(_ statement: Statement) throws(QueryError) -> BoundStatement {
         do {
             return try Binder(self, source: statement.source).statement(statement)
@@ -70,7 +70,8 @@ extension Binder {
         return self.withNestedTypes(BoundQuery(self.replacingColumns(of: query.plan, with: values), names: query.names))
     }
 
-    /// Appends a number to each repeated name, because the columns of a table or file are identified by name.
+    /// Makes duplicate column names unique by appending numbers, because the columns of a table or file are identified
+    /// by name.
     private func withUniqueNames(_ query: BoundQuery) -> BoundQuery {
         var (query, taken) = (query, Set(query.names))
         var suffixes: [String: Int] = [:]
@@ -101,7 +102,7 @@ extension Binder {
         return query.fields
     }
 
-    /// Returns whether a `CREATE` statement has an effect, and fails if its name is taken.
+    /// Returns whether a `CREATE` statement needs to be executed, and throws if its name is already in use.
     private func isNeeded(_ creation: CreationSyntax, isView: Bool) throws(QueryError) -> Bool {
         guard let entry = self.context.catalog[creation.name.text] else { return true }
         if creation.isOptional { return false }
@@ -166,10 +167,10 @@ extension Binder {
                 at: name.range
             )
         }
-        // Nothing checks that the rows of a file obey NOT NULL, so the optimiser must not rely on it.
+        // NOT NULL is not enforced for files, so the optimiser must not rely on it.
         if !table.fields.isEmpty { reference.fields = table.fields.map { Field($0.name, $0.type, nested: $0.nested) } }
         if table.fields.isEmpty { table.fields = reference.fields ?? [] }
-        // The reference outlives the text that the ranges point into.
+        // Drop the source ranges, because the table reference outlives the SQL text.
         reference.options = reference.options.mapValues { TableOption($0.value) }
         table.external = reference
         try self.addStreamClauses(syntax, to: &table)
@@ -245,16 +246,18 @@ extension Binder {
         return try self.assign(self.scan(reference, at: path.range), to: positions, of: table, at: path.range)
     }
 
-    /// Inserts into an external table that declares no columns, and therefore takes those of the query.
+    /// Binds an insert into an external table that has no declared columns.
+    ///
+    /// The query's columns are used instead.
     private func insertInferred(_ rows: BoundQuery, into table: TableDefinition) -> BoundStatement {
         var table = table
         table.fields = self.withUniqueNames(rows).fields
         return .insert(table, BoundQuery(plan: rows.plan, fields: table.fields))
     }
 
-    /// Converts rows to the columns of a table.
+    /// Converts rows to a table's column order and types.
     ///
-    /// Columns without a value are set to NULL.
+    /// Omitted columns are set to NULL.
     private func assign(
         _ rows: BoundQuery,
         to positions: [Int],

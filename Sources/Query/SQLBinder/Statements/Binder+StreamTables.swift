@@ -55,7 +55,7 @@ extension Binder {
         table.external = reference
     }
 
-    /// Returns the expression with the values that the binder computes only once inlined.
+    /// Inlines any subexpressions that the binder has factored out into separate columns.
     private func withoutAttachments(
         _ value: Expression,
         _ syntax: ExpressionSyntax,
@@ -71,7 +71,7 @@ extension Binder {
         return result
     }
 
-    /// Returns the number of milliseconds by which a watermark lags its column.
+    /// Returns the watermark delay in milliseconds, relative to the event-time column.
     private func delay(_ syntax: ExpressionSyntax, after column: Name) throws(QueryError) -> Int64 {
         func isColumn(_ operand: ExpressionSyntax) -> Bool {
             if case .column(let names) = operand.kind { names.count == 1 && names[0].key == column.key } else { false }
@@ -85,7 +85,7 @@ extension Binder {
         throw .unsupportedSyntax("this watermark", "write \(column.text) - INTERVAL '5' SECOND", at: syntax.range)
     }
 
-    /// Returns the stored rows of a table with its computed columns at their declared positions.
+    /// Adds a table's computed columns to its stored columns, at their declared positions.
     func addingComputedColumns(of table: TableDefinition, to rows: BoundQuery, at range: Range<Int>) -> BoundQuery {
         guard !table.computed.isEmpty else { return rows }
         var (outputs, fields) = (rows.plan.columns.map { (column: $0, value: $0.expression) }, rows.fields)
@@ -119,7 +119,7 @@ extension TableDefinition {
 }
 
 extension Expression {
-    /// Returns the expression with the same range in all its parts.
+    /// Returns the expression with the given source range set on every node.
     fileprivate func withRange(_ range: Range<Int>?) -> Expression {
         Expression(self.kind, self.arguments.map { $0.withRange(range) }, type: self.type, at: range)
     }

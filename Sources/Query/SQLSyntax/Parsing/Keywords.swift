@@ -1,4 +1,4 @@
-/// The words that have a special meaning, in lower case.
+/// The SQL keywords, in lower case.
 enum Keywords {
     /// The reserved words, which can be used as names only in quotes, after `AS` in a select list, or after a dot.
     static let reserved = Self.set(
@@ -17,7 +17,7 @@ enum Keywords {
         """
     )
 
-    /// The words that are suggested for a misspelling near a syntax error.
+    /// The keywords that are offered as spelling suggestions in syntax errors.
     static let suggestions = Self.set(
         """
         between case copy create cross describe distinct drop else except exists explain from group having inner insert
@@ -26,7 +26,7 @@ enum Keywords {
         """
     ).map { $0.uppercased() }
 
-    /// The words with which a query can start.
+    /// The keywords that can start a query.
     static let queryStarts = Self.set("select with values from table")
 
     /// The words that can follow a query in parentheses as part of a larger query.

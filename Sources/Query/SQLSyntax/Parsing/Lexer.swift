@@ -17,7 +17,7 @@ struct Token {
     let start: Int32
     let end: Int32
 
-    /// For an opening parenthesis, the index of the token that closes it, or 0.
+    /// For an opening parenthesis, the index of the matching closing parenthesis, or 0.
     var partner: Int32 = 0
     let kind: Kind
 
@@ -239,7 +239,7 @@ struct Lexer {
         while self.isAtDigit() || (self.isAt("_") && self.isAtDigit(1)) { self.position += 1 }
     }
 
-    /// Scans the text between two quotes, in which a doubled quote stands for one.
+    /// Scans quoted text, in which a doubled quote represents a literal quote.
     private mutating func quoted(_ subject: String, hasEscapes: Bool) throws(QueryError) -> [UInt8] {
         let start = self.position
         let quote = self.peek()
@@ -260,7 +260,7 @@ struct Lexer {
         throw Self.unterminated(subject, String(Unicode.Scalar(quote)), at: start)
     }
 
-    /// Scans what follows a backslash.
+    /// Scans the escape sequence after a backslash.
     private mutating func escape() throws(QueryError) -> [UInt8] {
         let start = self.position - 1
         if let octal = self.digits(1...3, radix: 8) { return [UInt8(truncatingIfNeeded: octal)] }

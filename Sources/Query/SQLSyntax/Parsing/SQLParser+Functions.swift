@@ -44,7 +44,7 @@ extension SQLParser {
     func dropFunction() throws(QueryError) -> Statement.Kind {
         let isOptional = self.accept("if", "exists")
         let name = try self.name()
-        // Functions are not overloaded, so the types of the parameters are not needed.
+        // Functions cannot be overloaded, so parameter types are parsed but ignored.
         if !self.accept("(", ")"), self.isAt("(") { _ = try self.parenthesised(self.type) }
         return .dropFunction(name, isOptional: isOptional)
     }

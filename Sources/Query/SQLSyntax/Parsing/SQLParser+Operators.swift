@@ -53,7 +53,7 @@ extension SQLParser {
         return node
     }
 
-    /// Returns the call that an operator or a special syntax stands for.
+    /// Returns the function call that an operator or special syntax desugars to.
     func call(
         _ function: String,
         _ operands: [ExpressionSyntax],
@@ -119,7 +119,7 @@ extension SQLParser {
         return value
     }
 
-    /// Parses all operators of one level into one node, so that a long chain needs no recursion.
+    /// Parses a chain of operators with the same precedence into one node, so that long chains need no recursion.
     private func chain(
         _ first: ExpressionSyntax,
         _ level: Precedence,

@@ -1,7 +1,7 @@
 internal import Columns
 
 extension SQLParser {
-    /// Whether the current token is a parenthesis around a query, and not around an expression or a join.
+    /// Whether the current token is the opening parenthesis of a subquery, rather than of an expression or a join.
     var isAtSubquery: Bool {
         var distance = 0
         while self.peek(distance).matches("(") {
@@ -267,7 +267,7 @@ extension SQLParser {
         return JoinSyntax(kind: kind, right: right, condition: .on(try self.expression()))
     }
 
-    /// Parses the inner joins of `a JOIN b JOIN c ON x ON y`.
+    /// Parses the nested joins in `a JOIN b JOIN c ON x ON y`.
     private func nestedJoins(after first: FromSyntax) throws(QueryError) -> FromSyntax {
         if self.isAt("on") || self.isAt("using") { return first }
         var joins: [JoinSyntax] = []

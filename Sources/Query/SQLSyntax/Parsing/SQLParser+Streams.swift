@@ -21,7 +21,7 @@ extension SQLParser {
 
     /// Parses a statement, or the statements between `EXECUTE STATEMENT SET BEGIN` and `END`.
     ///
-    /// A set needs no representation, because consecutive `INSERT` statements already form one job.
+    /// A statement set needs no syntax node, because consecutive `INSERT` statements already form one job.
     func statementOrSet() throws(QueryError) -> [Statement] {
         if self.accept("execute", "statement") {
             try self.expect("set")
@@ -132,7 +132,8 @@ extension SQLParser {
         )
     }
 
-    /// Returns the name of the next argument, which is written before `=>` or follows from its position.
+    /// Returns the parameter name for the next argument, either written explicitly before `=>` or implied by its
+    /// position.
     private func parameter(
         among names: [String],
         seen: inout Set<String>,
@@ -190,7 +191,9 @@ extension SQLParser {
         return type
     }
 
-    /// Parses a type, and counts a `>` that was part of a `>>` token but belongs to the enclosing type.
+    /// Parses a possibly nested type.
+    ///
+    /// If it ends in a `>>` token, `pendingClosers` records that the second `>` closes the enclosing type.
     private func nestedType(level: Int, pendingClosers: inout Int) throws(QueryError) -> NestedType {
         let isParenthesised = self.isAt("row", "(")
         guard self.isAt(anyOf: ["row", "array", "map"]), isParenthesised || self.peek(1).matches("<") else {

@@ -65,7 +65,7 @@ extension SQLParser {
         return size
     }
 
-    /// Applies the numbers after the name of a type, which affect only decimals.
+    /// Applies type modifiers such as `(12,2)`, which affect only decimals.
     private static func sized(_ type: SQLType, _ sizes: [Int], at range: Range<Int>) throws(QueryError) -> SQLType {
         guard sizes.count <= (type.isDecimal ? 2 : 1) else {
             throw QueryError("syntax", "the type has too many parameters", at: range)

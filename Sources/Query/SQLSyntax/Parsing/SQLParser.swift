@@ -28,10 +28,10 @@ package final class SQLParser {
         return statements
     }
 
-    /// Returns whether an interactive prompt has received a complete input.
+    /// Returns whether the text entered at an interactive prompt is complete.
     ///
-    /// This is the case if the text ends with a semicolon, has no token, or has an error that additional text cannot
-    /// fix.
+    /// This is the case if the text ends with a semicolon, contains no tokens, or has an error that additional text
+    /// cannot fix.
     package static func isComplete(_ bytes: [UInt8]) -> Bool {
         do {
             let tokens = try Lexer.tokens(of: bytes).dropLast()
@@ -134,7 +134,7 @@ extension SQLParser {
         return try self.label()
     }
 
-    /// Parses a name in a position in which reserved words are allowed.
+    /// Parses an identifier, allowing reserved words.
     func label() throws(QueryError) -> Name {
         guard self.current.kind == .word || self.current.kind == .quotedName else { throw self.unexpected("a name") }
         let token = self.advance()
@@ -168,7 +168,7 @@ extension SQLParser {
         .unsupportedSyntax(feature, help, at: self.current.range)
     }
 
-    /// Returns the error for the current token, or for a misspelt keyword before it that was parsed as an alias.
+    /// Returns a syntax error for the current token, or for a preceding misspelt keyword that was parsed as an alias.
     func unexpected(_ expectation: String, canBeName: Bool = false) -> QueryError {
         let token = self.current
         let shown = String(decoding: self.bytes[token.range].prefix(40), as: UTF8.self)

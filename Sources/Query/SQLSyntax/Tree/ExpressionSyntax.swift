@@ -1,6 +1,6 @@
 package import Columns
 
-/// An identifier as it was written.
+/// An identifier as written in the SQL text.
 package struct Name: Sendable {
     package let text: String
     package let range: Range<Int>
@@ -12,11 +12,11 @@ package struct Name: Sendable {
         self.isQuoted = isQuoted
     }
 
-    /// The form in which names are compared.
+    /// The lower-case form, used for comparing names.
     package var key: String { self.text.lowercased() }
 }
 
-/// A scalar expression as it was written.
+/// The syntax tree of a scalar expression.
 package final class ExpressionSyntax: Sendable {
     package enum Kind: Sendable {
         case null
@@ -31,7 +31,7 @@ package final class ExpressionSyntax: Sendable {
         case and
         case or
         case not
-        /// Left-associative operators of equal precedence, one between each pair of operands.
+        /// A chain of left-associative operators with equal precedence, such as `a + b - c`.
         case chain([String])
         /// A comparison, whose operator is `=`, `<>`, `<`, `<=`, `>` or `>=`.
         case compare(String)
@@ -40,29 +40,31 @@ package final class ExpressionSyntax: Sendable {
         /// `IS TRUE` or `IS FALSE`.
         case isTruth(Bool)
         case between(isSymmetric: Bool)
-        /// The tested value followed by the items.
+        /// `IN` with a list.
+        ///
+        /// The operands are the tested value followed by the list items.
         case inList
         /// `CASE`: the optional subject, pairs of a test and its result, and the default result.
         case conditional(hasSubject: Bool)
         case cast(SQLType, isLenient: Bool)
-        /// A call whose arguments are the operands.
+        /// A function call, with its arguments stored as the operands.
         indirect case call(CallSyntax)
         case row
         /// `value[index]` or `value.field`.
         case element
         case subquery(QuerySyntax)
         case exists(QuerySyntax)
-        /// A comparison of the operand with `ANY` or `ALL` rows of a query.
+        /// An `ANY` or `ALL` comparison between the operand and a subquery.
         case quantified(String, QuerySyntax, isAll: Bool)
     }
 
     package let kind: Kind
     package let operands: [ExpressionSyntax]
 
-    /// The text of the expression, whose indexes are positions in the whole SQL text.
+    /// The expression's source text, as a slice of the whole SQL text.
     package let source: ArraySlice<UInt8>
 
-    /// The number of levels of operators, with a long chain counted as ``SQLLimits/chainLength`` levels.
+    /// The height of the expression tree, in which a long operator chain counts as ``SQLLimits/chainLength`` levels.
     let height: Int
 
     init(_ kind: Kind, _ operands: [ExpressionSyntax], source: ArraySlice<UInt8>) {
@@ -125,7 +127,9 @@ package struct FrameSyntax: Sendable {
         case groups
     }
 
-    /// One end of a frame, in which a nil distance means `UNBOUNDED`.
+    /// The start or end of a window frame.
+    ///
+    /// A nil distance means `UNBOUNDED`.
     package enum Bound: Sendable {
         case preceding(ExpressionSyntax?)
         case currentRow

@@ -32,7 +32,7 @@ package final class QuerySyntax: Sendable {
         self.range = range
     }
 
-    /// Whether the query consists only of its body.
+    /// Whether the query has no `WITH`, ordering or limit clauses.
     package var isPlain: Bool {
         self.commonTables.isEmpty && self.order.isEmpty && self.limit == nil && self.offset == nil
     }
@@ -103,11 +103,11 @@ package struct FromSyntax: Sendable {
     package var alias: Name?
     package var columns: [Name] = []
 
-    /// The time of `FOR SYSTEM_TIME AS OF`.
+    /// The time expression in `FOR SYSTEM_TIME AS OF`.
     package var systemTime: ExpressionSyntax?
 }
 
-/// A call of `tumble`, `hop` or `session` in `FROM`, without its table.
+/// A call of `tumble`, `hop` or `session` in `FROM`, excluding its table argument.
 package struct TimeWindowSyntax: Sendable {
     package let function: Name
     package let time: Name

@@ -1,6 +1,6 @@
 package import Columns
 
-/// One SQL statement as it was written.
+/// A parsed SQL statement.
 package struct Statement: Sendable {
     package indirect enum Kind: Sendable {
         case query(QuerySyntax)
@@ -21,10 +21,10 @@ package struct Statement: Sendable {
 
     package let kind: Kind
 
-    /// The bytes of the statement in ``source``, without its semicolon.
+    /// The statement's byte range in ``source``, excluding the semicolon.
     package let range: Range<Int>
 
-    /// The whole text that the statement is part of.
+    /// The complete SQL text that contains the statement.
     package let source: [UInt8]
 }
 
@@ -64,13 +64,13 @@ package struct TableSyntax: Sendable {
     package var queryColumns: [Name] = []
 }
 
-/// A stored column of `CREATE TABLE`.
+/// A non-computed column in `CREATE TABLE`.
 package struct ColumnSyntax: Sendable {
     package let name: Name
     package let type: NestedType
     package var isNullable = true
 
-    /// The key of a `METADATA` column.
+    /// The metadata key of a `METADATA` column.
     package var metadata: String?
 
     /// Whether the column is read-only.

@@ -1,9 +1,10 @@
 internal import Columns
 internal import QueryEngine
 
-/// A queue that takes the output of a batch operator, which cannot be paused, and spills what exceeds its memory.
+/// A queue that buffers the output of a batch operator, which cannot be paused, and spills to disk if it exceeds its
+/// memory limit.
 ///
-/// It must be emptied before it is filled again.
+/// It must be fully drained before it is refilled.
 final class BatchQueue: BatchConsumer {
     /// The memory that a queue may always use, so that the output for an ordinary batch is never spilled.
     private static let minimumBytes = 4 << 20
@@ -17,7 +18,7 @@ final class BatchQueue: BatchConsumer {
     private var byteCount = 0
     private var isReading = false
 
-    /// The number of rows that have ever been added.
+    /// The total number of rows added so far.
     private(set) var totalRowCount = 0
 
     init(_ storages: [Storage], _ context: StreamContext) {
@@ -35,7 +36,7 @@ final class BatchQueue: BatchConsumer {
             (self.batches, self.byteCount) = ([], 0)
         }
         self.batches.append(batch)
-        // The text usually belongs to the input or to a table, so it is not counted.
+        // String data is usually shared with the input or a table, so it is not counted.
         self.byteCount += batch.columns.reduce(64) { $0 + $1.values.byteCount }
         self.totalRowCount += batch.count
         self.isReading = false
@@ -55,11 +56,9 @@ final class BatchQueue: BatchConsumer {
     }
 }
 
-/// A batch that is passed to an operator in parts.
-///
-/// The parts become smaller if each input row produces many output rows.
+/// A batch that is fed to an operator in slices, which shrink if each input row produces many output rows.
 struct PacedInput {
-    /// The target for the maximum number of output rows per part.
+    /// The target maximum number of output rows per slice.
     private static let outputRowLimit = 8 * ColumnBatch.rowLimit
 
     private let isExpanding: Bool
@@ -76,7 +75,7 @@ struct PacedInput {
 
     mutating func begin(_ batch: ColumnBatch) { (self.batch, self.position) = (batch.count > 0 ? batch : nil, 0) }
 
-    /// Passes the next part to `body`, which adds its output to the queue.
+    /// Passes the next slice to `body`, which adds its output to the queue.
     mutating func feed(_ queue: BatchQueue, _ body: (ColumnBatch) throws(QueryError) -> Void) throws(QueryError) {
         guard let batch = self.batch else { return }
         let (part, before) = (self.position..<min(self.position + self.partRowCount, batch.count), queue.totalRowCount)

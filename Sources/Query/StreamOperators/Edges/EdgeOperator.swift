@@ -4,12 +4,12 @@ internal import QueryEngine
 internal import QueryPlan
 package import StreamQuery
 
-/// The steps and the routing of one edge in one producing subtask.
+/// The sending side of an edge between two stages, which applies the edge's steps and routes the rows to downstream
+/// subtasks.
 ///
-/// ## Order of calls
-/// After each `take`, `advance` or `flush`, call `next` until it returns nil. Rows are held back until they fill a
-/// batch, so call `advance` before a watermark is sent. Call `flush` before a barrier, before the channels are marked
-/// as idle, at the end of the input, and when the input pauses.
+/// ## Order of calls After each `take`, `advance` or `flush`, call `next` until it returns nil. Rows are buffered until
+/// they fill a batch, so call `advance` before a watermark is sent. Call `flush` before a barrier, before the channels
+/// are marked as idle, at the end of the input, and when the input pauses.
 ///
 /// Isolation: one thread.
 package final class EdgeOperator {
@@ -26,10 +26,12 @@ package final class EdgeOperator {
     private var kernels: [any RowTransformKernel] = []
     private var input: PacedInput
 
-    /// Whether the router must send its incomplete batches once it has received all rows.
+    /// Whether the router must flush its partially filled batches after it has received all pending rows.
     private var isDraining = false
 
-    /// Creates the operator, which uses the memory of the context for partial states and for the output of its steps.
+    /// Creates the operator.
+    ///
+    /// Partial aggregate states and intermediate output count towards the context's memory limit.
     package init(
         _ edge: StreamQuery.Edge,
         into stage: StreamQuery.Stage,
@@ -66,7 +68,7 @@ package final class EdgeOperator {
     /// The total number of rows that external operators have skipped because of errors.
     package var rejectedCount: Int64 { self.kernels.reduce(0) { $0 + $1.rejectedCount } }
 
-    /// The memory of the rows and states that are held back, in bytes.
+    /// The size of the buffered rows and partial states, in bytes.
     package var memoryBytes: Int { self.router.byteCount + (self.aggregator?.byteCount ?? 0) }
 
     /// Accepts at most `ColumnBatch.rowLimit` rows.
@@ -79,21 +81,21 @@ package final class EdgeOperator {
         self.input.begin(ColumnBatch([weights] + batch.rows.columns, count: batch.count))
     }
 
-    /// Requests the output of all buffered rows that must be sent before a watermark.
+    /// Makes available all buffered rows that must be sent before the given watermark.
     package func advance(to watermark: Int64) throws(QueryError) {
         self.aggregator?.advance(to: watermark)
         self.isDraining = true
     }
 
-    /// Requests the output of all buffered rows.
+    /// Makes all buffered rows available for sending.
     package func flush() throws(QueryError) {
         self.aggregator?.flush()
         self.isDraining = true
     }
 
-    /// Performs a bounded amount of work and returns a batch, which may have no rows, or returns nil if none is left.
+    /// Performs a bounded amount of work and returns a possibly empty batch, or nil if there is no more work.
     ///
-    /// The `row` of an error is a row of the last batch that was taken, or nil if a step has renumbered the rows.
+    /// An error's `row` is an index into the most recent input batch, or nil if a step has renumbered the rows.
     package func next() throws(QueryError) -> (subtask: Int, changes: ChangeBatch)? {
         var hasWorked = false
         while true {
@@ -144,7 +146,7 @@ extension StreamQuery.Step {
         }
     }
 
-    /// Returns the step, adapted to rows that carry their weight as an additional first column.
+    /// Returns a version of this step for rows whose first column is their weight (multiplicity).
     fileprivate func carryingWeights() throws(QueryError) -> Self {
         func shifted(_ expression: Expression) -> Expression { expression.replacingColumns { .column($0 + 1, $1) } }
         let weight = [Expression.column(0, .bigint)]
@@ -178,7 +180,9 @@ extension StreamQuery.Step {
 }
 
 extension QueryError {
-    /// Returns the error for retractions that reach an operator for which the planner should have rejected them.
+    /// Returns the error for a retraction that reaches an operator that does not support it.
+    ///
+    /// The planner should have rejected such a query.
     static func updatesNotAllowed(_ place: String) -> QueryError {
         QueryError("unsupported", "cannot pass updated rows to \(place)", help: "use an append-only input")
     }

@@ -2,16 +2,16 @@ internal import Columns
 internal import RowState
 internal import StreamQuery
 
-/// The buffers in which an edge collects a batch for each receiving subtask.
+/// A router that buffers outgoing rows in one batch per downstream subtask.
 ///
-/// The buffers copy their text, so that a waiting batch keeps no input block alive.
+/// String data is copied, so that a pending batch does not retain any input buffers.
 final class EdgeRouter {
     /// The number of rows at which a batch is sent.
     private static let fullRowCount = ColumnBatch.rowLimit * 3 / 4
 
-    /// The range of the size at which a batch is sent.
+    /// The allowed range for the size, in bytes, at which a batch is sent.
     ///
-    /// The size is lower if the memory is divided among many subtasks.
+    /// The threshold is lower if the memory is divided among many subtasks.
     private static let fullBytesRange = (16 << 10)...(256 << 10)
 
     private let keys: [Int]
@@ -25,7 +25,9 @@ final class EdgeRouter {
     private var builders: [BatchBuilder?]
     private var ready: ArraySlice<(subtask: Int, rows: ColumnBatch)> = []
 
-    /// Creates a router for rows that have their weight as an additional first column if `carriesWeights` is set.
+    /// Creates a router.
+    ///
+    /// If `carriesWeights` is set, each row has its weight as an extra first column.
     init(_ routing: StreamQuery.Routing, _ types: [SQLType], carriesWeights: Bool, _ context: StreamContext) {
         var keys: [Int] = []
         if case .hash(let columns) = routing { keys = columns }

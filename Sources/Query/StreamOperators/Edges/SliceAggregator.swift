@@ -1,12 +1,12 @@
 internal import Columns
 internal import QueryEngine
 
-/// The first phase of a window aggregate, which merges the rows of each slice and key before they are routed.
+/// The partial phase of a window aggregation, which pre-aggregates rows by time slice and key before they are shuffled.
 ///
 /// Its output has the columns of a ``WindowLayout``. If pre-aggregation would not pay off, rows are output
 /// individually.
 final class SliceAggregator {
-    /// The number of slices, around the middle of a batch, whose rows are eligible for pre-aggregation.
+    /// The number of time slices that are eligible for pre-aggregation, centred on the middle of the batch.
     private static let nearSliceCount = 64
 
     /// The minimum average number of rows per slice in a batch for pre-aggregation to be used.
@@ -21,7 +21,8 @@ final class SliceAggregator {
     /// The number of rows after which the operator checks whether pre-aggregation reduces the row count enough.
     private static let trialRowCount = 64 << 10
 
-    /// The number of rows that bypass pre-aggregation after an unsuccessful trial, as a multiple of the trial's rows.
+    /// The number of rows that bypass pre-aggregation after an unsuccessful trial, as a multiple of the number of rows
+    /// in the trial.
     private static let bypassFactor = 16
 
     private let layout: WindowLayout
@@ -32,10 +33,12 @@ final class SliceAggregator {
     private let limitBytes: Int
     private var tables: [Int64: StateMerger] = [:]
 
-    /// The earliest slice that has a hash table.
+    /// The earliest time slice for which a hash table exists.
     private var firstSlice = Int64.max
 
-    /// The latest slice that belongs to a closed window, and whose states must therefore be sent.
+    /// The latest time slice that belongs to a closed window.
+    ///
+    /// Partial states up to this slice must be sent.
     private var lastDueSlice = SliceGrid.unknownSlice
     private var singles: [ColumnBatch] = []
     private var sending: [(slice: Int64, table: StateMerger)] = []

@@ -3,11 +3,11 @@ internal import QueryEngine
 internal import QueryPlan
 package import StreamQuery
 
-/// The indexed results of a query's lookups, which are built once in a process and shared by its subtasks.
+/// The indexed lookup tables of a streaming query, built once per process and shared by all its subtasks.
 ///
-/// They are always in memory, because a stream cannot hold back its rows to join them by partition.
+/// They are always kept in memory, because a stream cannot buffer its rows for a partitioned join.
 package struct StreamLookups: Sendable {
-    /// A result with the columns by which it is indexed.
+    /// The identity of an index: a lookup table and its key columns.
     private struct Index: Hashable {
         let lookup: Int
         let keys: [JoinStep.Key]
@@ -16,13 +16,13 @@ package struct StreamLookups: Sendable {
     private var tables: [Index: JoinTable] = [:]
     private var storages: [[Storage]] = []
 
-    /// The approximate memory of the rows and their indexes.
+    /// The approximate size of the rows and their indexes, in bytes.
     package private(set) var byteCount = 0
 
     /// Creates an empty set of lookups.
     package init() {}
 
-    /// Indexes the batches of each of the query's lookups, or fails if they need more memory than the limit.
+    /// Builds the indexes for the query's lookup tables, and throws if they exceed the memory limit.
     package init(_ query: StreamQuery, results: [[ColumnBatch]], limitBytes: Int = .max) throws(QueryError) {
         self.storages = query.lookups.map { $0.columns.map(\.type.storage) }
         let rows = zip(self.storages, results).map { storages, batches in
@@ -61,7 +61,7 @@ package struct StreamLookups: Sendable {
     }
 }
 
-/// An operator that joins each batch with a lookup's result.
+/// An operator that joins each batch with a lookup table.
 private final class LookupProbe: BatchConsumer {
     private let probe: JoinProbe
 

@@ -1,8 +1,8 @@
 internal import Columns
 
-/// A growing list of byte strings in one block of memory.
+/// A growable list of byte strings, stored contiguously.
 ///
-/// The bytes of a row are followed by readable padding, and are valid until the next change of the list.
+/// Each row's bytes are followed by readable padding, and remain valid until the list is next modified.
 @safe struct ByteRows {
     private(set) var heap = Buffer(byteCount: 0)
 
@@ -23,13 +23,15 @@ internal import Columns
         return unsafe Bytes(self.heap.base + start, count: self.offsets[row &+ 1] &- start)
     }
 
-    /// Appends a copy of bytes that are not part of this list.
+    /// Appends a copy of the given bytes, which must not point into this list.
     @inline(__always) mutating func append(_ bytes: Bytes) {
         unsafe self.reserve(bytes.count).copyMemory(from: bytes.base, byteCount: bytes.count)
         self.commit(bytes.count)
     }
 
-    /// Returns space for a row of at most `count` bytes, which ``commit(_:)`` completes.
+    /// Reserves space for a row of at most `count` bytes.
+    ///
+    /// Call ``commit(_:)`` after writing the row.
     @inline(__always) mutating func reserve(_ count: Int) -> UnsafeMutableRawPointer {
         let used = self.contentBytes
         if used &+ count > self.heap.byteCount { self.grow(to: used &+ count) }

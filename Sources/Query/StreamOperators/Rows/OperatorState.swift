@@ -2,18 +2,18 @@ internal import Columns
 internal import RowState
 internal import StreamQuery
 
-/// An operator's ``RowStateStore``, together with the operator's watermark, counters and expiry.
+/// An operator's ``RowStateStore``, together with the operator's watermark, counters and state expiry.
 ///
-/// Its methods take `Bytes` and throw `QueryError`. The rules of the store apply to the bytes that they return, which
-/// are not followed by padding.
+/// Its methods take `Bytes` and throw `QueryError`. Returned bytes have the same lifetime as in the underlying store,
+/// and are not followed by padding.
 final class OperatorState {
     /// The number of keys whose memory is prefetched at once.
     static var prefetchCount: Int { 32 }
 
-    /// The version of the layouts of all operators' entries, which is the first byte of the header.
+    /// The format version of all operator state, stored as the first byte of the header.
     private static let version: UInt8 = 1
 
-    /// The number of keys that one step of expiry examines.
+    /// The number of keys examined in each step of state expiry.
     private static let expiryStepLimit = 4_096
 
     let store: RowStateStore
@@ -24,13 +24,15 @@ final class OperatorState {
     /// After a restore, it is the greatest watermark that any subtask stored.
     var watermark = Int64.min
 
-    /// The counters, to which ``metrics`` adds the size of the state.
+    /// The operator's counters, excluding the state size, which ``metrics`` adds.
     var counters = OperatorMetrics()
 
     /// Whether the clock has moved since expired keys were last removed.
     private(set) var isExpiryDue = false
 
-    /// Creates empty state that may use the memory of the context, apart from `reservedBytes` for buffers.
+    /// Creates an empty state store.
+    ///
+    /// It may use the context's memory limit, minus `reservedBytes` for buffers.
     init(_ context: StreamContext, timeToLive: Int64? = nil, reservedBytes: Int = 0) {
         self.timeToLive = timeToLive
         self.store = RowStateStore(
@@ -50,7 +52,7 @@ final class OperatorState {
         return metrics
     }
 
-    /// Prefetches the keys that start at a position, if that position is a multiple of ``prefetchCount``.
+    /// Prefetches the next group of keys if the given position is a multiple of ``prefetchCount``.
     @inline(__always) func prefetch(_ hashes: Cells<UInt64>, at position: Int, count: Int) {
         guard position % Self.prefetchCount == 0 else { return }
         let length = min(Self.prefetchCount, count &- position)
@@ -90,7 +92,7 @@ final class OperatorState {
         self.isExpiryDue = true
     }
 
-    /// Removes some of the keys whose time to live has passed, and clears ``isExpiryDue`` if none is left.
+    /// Removes a limited number of expired keys, and clears ``isExpiryDue`` once none remain.
     func removeExpired() throws(QueryError) {
         guard let timeToLive = self.timeToLive else { return }
         do {
@@ -160,7 +162,7 @@ extension RowKey {
 }
 
 extension StreamKeys {
-    /// Returns the key of a row for a store, which is valid until the next batch is loaded.
+    /// Returns a row's state store key, which is valid until the next batch is loaded.
     @inline(__always) func key(_ row: Int) -> RowKey { RowKey(self[row], hash: self.hash(row)) }
 }
 

@@ -1,7 +1,7 @@
 internal import Columns
 
 extension RowCodec {
-    /// Returns encoded rows as a batch, whose text may share the memory of the list.
+    /// Decodes rows into a batch, whose strings may point into the list's memory.
     ///
     /// The first `skipped` bytes of each row are ignored. The function throws if a row is not a valid encoding.
     func decode(_ rows: ByteRows, skipping skipped: Int = 0) throws(QueryError) -> ColumnBatch {
@@ -33,9 +33,10 @@ extension RowCodec {
         return ColumnBatch(columns, count: count)
     }
 
-    /// A position in an encoded row.
+    /// A read position in an encoded row.
     ///
-    /// A value of fixed size may be read from the padding after the row, because the caller checks the position next.
+    /// A fixed-size read may overrun into the padding after the row, which is safe because the caller checks the
+    /// position afterwards.
     private struct Reader {
         let bytes: Bytes
         var offset: Int
@@ -58,7 +59,7 @@ extension RowCodec {
             return length == 0 ? sign : bits ^ sign
         }
 
-        /// Stores the next value in a row of a column, or returns false if it is damaged.
+        /// Decodes the next value into the given row of a column, or returns false if the encoding is corrupt.
         @inline(__always) mutating func readValue(_ cursor: Cursor, _ row: Int, _ arena: inout TextArena) -> Bool {
             let (field, tag) = (cursor.field, self.byte())
             guard tag != field.nullTag else {
@@ -111,7 +112,7 @@ extension RowCodec {
             return text
         }
 
-        /// Returns a copy of the string that is encoded at the start of `bytes`, and the length of its encoding.
+        /// Decodes the escaped string at the start of `bytes`, and returns it with its encoded length.
         static func unescaped(_ bytes: Bytes, _ mask: UInt8, _ arena: inout TextArena) -> (TextView, Int)? {
             guard let end = (0..<bytes.count).first(where: { bytes[$0] == mask }) else { return nil }
             let text = arena.reserve(end)
@@ -136,7 +137,7 @@ extension RowCodec {
 }
 
 extension QueryError {
-    /// The error for an entry of an operator's state that does not have the operator's layout.
+    /// The error for an operator state entry that does not match the expected layout.
     static let damagedState = QueryError(
         "damaged-state",
         "cannot read the state of an operator: an entry does not have the expected layout",

@@ -3,13 +3,13 @@ internal import QueryEngine
 
 /// A compact, reversible and order-preserving encoding of rows.
 ///
-/// Each value starts with a tag, which is 0 or 255 for NULL. An integer has its length in the tag and then its
-/// significant bytes. Text ends with a zero byte, and its bytes 0 and 1 are written as `01 01` and `01 02`. All bytes
-/// of a descending value are inverted. No encoding is a prefix of another.
+/// Each value starts with a tag, which is 0 or 255 for NULL. For an integer, the tag holds the length and is followed
+/// by the significant bytes. Text ends with a zero byte, and its bytes 0 and 1 are written as `01 01` and `01 02`. All
+/// bytes of a descending value are inverted. No encoding is a prefix of another.
 ///
 /// Equal values have equal encodings. Values that compare equal can still differ in their *form*: the sign of a zero,
-/// or the months and days of an interval. The forms are stored in ``formBytes`` bytes after the last value. This is a
-/// stored format.
+/// or the months and days of an interval. The forms are stored in ``formBytes`` bytes after the last value. This format
+/// is persisted in checkpoints.
 struct RowCodec {
     enum Kind: UInt8 {
         case byte
@@ -50,20 +50,21 @@ struct RowCodec {
 
     static let valueTag: UInt8 = 0x80
 
-    /// The maximum length of an encoded value and its form, excluding the bytes of a string.
+    /// The maximum encoded length of one value, including its representation details but excluding string contents.
     private static let valueBytesLimit = 18
 
     let types: [SQLType]
     let fields: [Field]
 
-    /// The length of the forms at the end of each row.
+    /// The length of the row suffix that records representation details, such as the sign of a zero.
     let formBytes: Int
 
     /// Creates a codec.
     ///
     /// Columns without an entry in `orders` sort in ascending order, with NULL last.
     ///
-    /// Without `keepsForms`, a decoded value compares equal to the original but may have a different form.
+    /// Without `keepsForms`, a decoded value compares equal to the original but may be represented differently, for
+    /// example as 0.0 instead of -0.0.
     init(_ types: [SQLType], orders: [KeyOrder] = [], keepsForms: Bool = true) {
         self.types = types
         self.fields = types.enumerated().map { index, type in
@@ -112,7 +113,7 @@ struct RowCodec {
         }
     }
 
-    /// Returns the length of the first `count` values of an encoded row, or the row's length if it is damaged.
+    /// Returns the length of the first `count` values of an encoded row, or the row's length if it is corrupt.
     func length(ofFirst count: Int, in row: Bytes) -> Int {
         var end = 0
         for index in 0..<count {

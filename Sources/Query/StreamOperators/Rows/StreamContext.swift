@@ -1,15 +1,15 @@
 package import QueryEngine
 package import RowState
 
-/// The subtask in which an operator runs, and the resources that it may use.
+/// The context of a streaming operator: its subtask and the resources that it may use.
 package struct StreamContext {
     package var subtask: Int
     package var parallelism: Int
 
-    /// The memory that the operator may use for its state and its buffers, beyond which it spills.
+    /// The memory limit for the operator's state and buffers, above which it spills to disk.
     package var memoryBytes: Int
 
-    /// The resources of the batch code that the operator runs, such as a sort.
+    /// The context for any batch operators, such as a sort, that this operator uses internally.
     package var batch: OperatorContext
 
     /// A function that creates a file for spilled state.

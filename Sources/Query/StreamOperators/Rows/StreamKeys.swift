@@ -1,9 +1,9 @@
 internal import Columns
 internal import QueryEngine
 
-/// The keys of the rows of a batch, as the bytes and hashes by which state is stored and rows are routed.
+/// The encoded keys and key hashes of a batch, used to look up state and to route rows.
 ///
-/// Equal keys have equal bytes, and NULL equals NULL. One instance is reused for all batches.
+/// Equal keys have equal encodings, and NULL equals NULL. One instance is reused for all batches.
 struct StreamKeys {
     /// The positions of the key's columns in a batch.
     let positions: [Int]
@@ -26,7 +26,7 @@ struct StreamKeys {
 
     var count: Int { self.rows.count }
 
-    /// Replaces the keys with those of a batch.
+    /// Encodes the keys of a batch, replacing the previous ones.
     mutating func load(_ batch: ColumnBatch) {
         let keys = batch.selecting(columns: self.positions)
         self.rows.removeAll()
@@ -34,10 +34,10 @@ struct StreamKeys {
         self.hashes = Self.hashes(of: keys, types: self.codec.types)
     }
 
-    /// The bytes that identify the key of a row, which `RowCodec(types, keepsForms: false)` decodes.
+    /// A row's encoded key, which can be decoded with `RowCodec(types, keepsForms: false)`.
     @inline(__always) subscript(row: Int) -> Bytes { self.rows[row].dropLast(self.codec.formBytes) }
 
-    /// Returns the bytes of a row's key followed by its forms, which distinguish `-0.0` from `0.0`, for example.
+    /// Returns a row's encoded key, including the suffix that distinguishes equal values such as `-0.0` and `0.0`.
     @inline(__always) func exact(_ row: Int) -> Bytes { self.rows[row] }
 
     @inline(__always) func hash(_ row: Int) -> UInt64 { self.hashes.values[row] }

@@ -8,18 +8,18 @@ extension Int64 {
         return overflows ? (other < 0 ? .min : .max) : sum
     }
 
-    /// Returns the quotient by a positive divisor, rounded down.
+    /// Divides by a positive divisor, rounding down.
     @inline(__always) func flooredQuotient(_ divisor: Int64) -> Int64 {
         let (quotient, remainder) = self.quotientAndRemainder(dividingBy: divisor)
         return quotient &+ (remainder &>> 63)
     }
 
-    /// The last microsecond that this watermark has passed.
+    /// The latest time, in microseconds, that is covered by this millisecond watermark.
     var passedMicrosecond: Int64 { Int64(clamping: Int128(self) * 1_000 + 999) }
 }
 
 extension EventTime {
-    /// Returns the greatest value of the column that a watermark has passed.
+    /// Returns the latest value of this time column that is covered by the given watermark.
     func passedValue(at watermark: Int64) -> Int64 {
         Int64(clamping: Int128(watermark) * 1_000 + 999 - Int128(self.shift))
     }
@@ -38,7 +38,9 @@ extension EventTime {
 }
 
 extension ChangeBatch {
-    /// The rows of a batch, which must not contain retractions or weights above 1.
+    /// The batch's rows without their weights.
+    ///
+    /// The batch must not contain retractions or weights above 1.
     var appendedRows: ColumnBatch {
         get throws(QueryError) {
             guard self.weights == nil || self.weights?.bounds == 1...1 else {
@@ -50,7 +52,7 @@ extension ChangeBatch {
 }
 
 extension QueryError {
-    /// The error for an event time from which the bounds of a window cannot be computed.
+    /// The error for an event time that is too far out of range to compute window bounds.
     static let eventTimeOutOfRange = QueryError(
         "overflow",
         "cannot assign a row to a window: its event time is more than 70,000 years from 1970",

@@ -3,14 +3,14 @@ internal import QueryEngine
 internal import RowState
 internal import StreamQuery
 
-/// The operator that outputs the earliest row of each key.
+/// A deduplication operator that outputs the earliest row for each key.
 ///
-/// For each key, it stores the earliest time of the waiting rows, or a marker once a row has been output. Later rows
-/// are dropped immediately instead of waiting for the watermark, so most duplicates cost one lookup.
+/// For each key, it stores the earliest timestamp among the buffered rows, or a marker once a row has been output.
+/// Later rows are dropped immediately instead of waiting for the watermark, so most duplicates cost one lookup.
 final class FirstRowOperator: TimedOperator {
-    /// The marker that is stored for a key whose row has been output.
+    /// The sentinel timestamp for a key whose row has been output.
     ///
-    /// Only a late row could have this time.
+    /// It cannot collide with a real timestamp, because such a row would be late.
     private static let done = Int64.min
 
     let state: TimedState
@@ -38,7 +38,7 @@ final class FirstRowOperator: TimedOperator {
 
     func take(_ batch: ChangeBatch, input: Int) throws(QueryError) {
         guard let (time, pending, _) = self.waiting else {
-            // A repeated row is a duplicate, so only a retraction would matter.
+            // Weights above 1 are just duplicates, so only retractions need to be rejected.
             guard batch.weights?.bounds.lowerBound ?? 1 > 0 else { throw .updatesNotAllowed("a deduplication") }
             self.output = try self.claim(batch.rows) { _ in Self.done }
             return
@@ -60,7 +60,9 @@ final class FirstRowOperator: TimedOperator {
         return .empty(self.types)
     }
 
-    /// Returns the rows that are the earliest so far for a key without output, and stores their times.
+    /// Returns the rows that are the earliest seen so far for their key, and records their timestamps.
+    ///
+    /// Keys whose row has already been output are skipped.
     @inline(__always) private func claim(_ rows: ColumnBatch, _ time: (Int) -> Int64) throws(QueryError) -> ColumnBatch
     {
         self.keys.load(rows)

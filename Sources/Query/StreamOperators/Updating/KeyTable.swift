@@ -1,8 +1,9 @@
 internal import Columns
 
-/// A hash table that numbers byte strings in the order in which they first appear.
+/// A hash table that assigns consecutive IDs to byte strings in order of first appearance.
 ///
-/// Two strings are equal if their hashes and their bytes are equal. A suffix of fixed length is ignored.
+/// Two strings are equal if both their hashes and their bytes are equal. A fixed-length suffix is ignored in
+/// comparisons.
 struct KeyTable {
     private static let slotMinimum = 64
 
@@ -11,7 +12,7 @@ struct KeyTable {
     private(set) var hashes: [UInt64] = []
     private let suffixBytes: Int
 
-    /// The low half of a hash followed by the string's number plus 1, or zero for a free slot.
+    /// The hash slots, each holding the low half of a hash and the string's ID plus 1, or zero if it is free.
     private var slots = [UInt64](repeating: 0, count: Self.slotMinimum)
 
     /// The sum of the prefetched slots, which keeps the compiler from removing their loads.
@@ -21,13 +22,15 @@ struct KeyTable {
 
     var count: Int { self.hashes.count }
 
-    /// The memory that the strings need, without spare capacity.
+    /// The memory needed for the strings in bytes, excluding spare capacity.
     var contentBytes: Int { self.rows.contentBytes + 32 * self.count }
 
     /// Returns a string without its suffix.
     @inline(__always) subscript(number: Int) -> Bytes { self.rows[number].dropLast(self.suffixBytes) }
 
-    /// Returns the number of a string, which is the previous ``count`` if it is new.
+    /// Returns a string's ID, inserting the string if it is new.
+    ///
+    /// A new string's ID equals the previous ``count``.
     @inline(__always) mutating func number(of row: Bytes, hash: UInt64) -> Int {
         let mask = self.slots.count &- 1
         var position = Self.position(of: hash) & mask
@@ -45,7 +48,7 @@ struct KeyTable {
         return self.count &- 1
     }
 
-    /// Loads the slots of some hashes into the cache, in a loop whose loads the processor can overlap.
+    /// Prefetches the slots for the given hashes, in a loop that lets the processor overlap the loads.
     mutating func prefetch(_ hashes: Cells<UInt64>, count: Int) {
         let mask = self.slots.count &- 1
         var sum: UInt64 = 0
@@ -53,7 +56,7 @@ struct KeyTable {
         self.prefetched = sum
     }
 
-    /// Removes all strings, and keeps only as much capacity as they used.
+    /// Removes all strings, and shrinks the capacity to what they used.
     mutating func removeAll() {
         guard 16 * self.count >= self.slots.count else { return self = KeyTable(suffixBytes: self.suffixBytes) }
         for position in self.slots.indices { self.slots[position] = 0 }
@@ -80,9 +83,9 @@ struct KeyTable {
 }
 
 extension Bytes {
-    /// Returns the bytes from an offset to the end as one word.
+    /// Loads the remaining bytes from an offset as one word.
     ///
-    /// Fewer than 8 bytes may remain, and padding must follow them.
+    /// There may be fewer than 8, so they must be followed by padding.
     @inline(__always) private func tail(at offset: Int) -> UInt64 {
         self.word(at: offset) & ((1 &<< UInt64(truncatingIfNeeded: 8 &* (self.count &- offset))) &- 1)
     }
@@ -114,7 +117,7 @@ extension Bytes {
 }
 
 extension ByteRows {
-    /// Appends one row that consists of two parts.
+    /// Appends the concatenation of two byte strings as one row.
     @inline(__always) mutating func append(_ first: Bytes, _ second: Bytes) {
         let space = unsafe self.reserve(first.count &+ second.count)
         unsafe space.copyMemory(from: first.base, byteCount: first.count)

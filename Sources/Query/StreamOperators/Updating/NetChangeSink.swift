@@ -2,10 +2,10 @@ internal import Columns
 internal import QueryEngine
 internal import StreamQuery
 
-/// The operator in front of an updating destination, which computes the net changes between two flushes.
+/// An operator that consolidates the changes between two flushes into net changes for an updating sink.
 ///
-/// Rows are encoded with the key first. If the sums outgrow their memory, they move to an external sort, in whose
-/// output equal rows and the rows of a key are adjacent.
+/// Rows are encoded with the key first. If the buffered changes exceed the memory limit, they move to an external sort,
+/// whose output keeps identical rows and rows with the same key adjacent.
 final class NetChangeSink: StatelessOperator {
     /// The total weight of a row, and the sequence number of its last insertion.
     private struct Sum {
@@ -26,10 +26,11 @@ final class NetChangeSink: StatelessOperator {
     private var encoded = ByteRows()
     private var sort: ExternalSort?
 
-    /// During a flush from memory, the remaining rows in reverse order.
+    /// The rows that remain to be output during an in-memory flush, in reverse order.
     private var order: [UInt32] = []
 
-    /// During a flush of spilled rows, the output of the sort, the current batch, and the row whose sum is incomplete.
+    /// The state of a flush of spilled rows: the sort's output, the current batch, and the row whose weights are still
+    /// being summed.
     private var sorted: BatchSequence?
     private var unread: (batch: ColumnBatch, position: Int)?
     private var last: (row: ByteString, sum: Sum) = (ByteString(), Sum(weight: 0, sequence: 0))
@@ -151,7 +152,7 @@ final class NetChangeSink: StatelessOperator {
         return ChangeBatch(columns, weights: weights)
     }
 
-    /// Adds rows from memory to the output until it is full, and returns whether none is left.
+    /// Moves in-memory rows to the output until it is full, and returns whether all rows have been moved.
     private func readTable(into output: inout NetChanges) throws(QueryError) -> Bool {
         let (table, sums) = (self.table, self.sums)
         defer { extendLifetime(table) }
@@ -162,7 +163,7 @@ final class NetChangeSink: StatelessOperator {
         return false
     }
 
-    /// Adds rows from one batch of the sort to the output until it is full, and returns whether the sort has ended.
+    /// Moves rows from one sorted batch to the output until it is full, and returns whether the sort is exhausted.
     private func readSort(into output: inout NetChanges) throws(QueryError) -> Bool {
         func endRow() throws(QueryError) {
             let sum = self.last.sum
@@ -192,14 +193,16 @@ final class NetChangeSink: StatelessOperator {
     }
 }
 
-/// The output of a sink, which is built from the net weights of rows that are grouped by key.
+/// A builder that turns the net weights of rows, grouped by key, into a sink's output.
 private struct NetChanges {
     private let codec: RowCodec
     private let keyCount: Int?
     private let isUpsert: Bool
     private let range: Range<Int>?
 
-    /// Whether the latest row of a key wins, because expired state upstream cannot retract the earlier ones.
+    /// Whether several rows per key are tolerated, with the latest one winning.
+    ///
+    /// This is needed if upstream state can expire, because earlier rows may then never be retracted.
     private let toleratesDuplicates: Bool
 
     private var rows = ByteRows()
@@ -217,7 +220,7 @@ private struct NetChanges {
         self.toleratesDuplicates = stage.timeToLive != nil
     }
 
-    /// Whether the batch may be too full to hold the rows of two more keys.
+    /// Whether the batch may not have room for the rows of two more keys.
     var isFull: Bool {
         self.weights.count > ColumnBatch.rowLimit - 4 || self.rows.contentBytes > PendingChanges.stepBytesLimit
     }

@@ -2,10 +2,10 @@ internal import Columns
 internal import RowState
 internal import StreamQuery
 
-/// An operator that turns the upserts or unchecked retractions of a source into valid changes.
+/// An operator that normalises a source's upserts or unvalidated retractions into a consistent changelog.
 ///
-/// A key has one entry, whose entry key is empty. Its value is the row if rows replace each other, and otherwise the
-/// multiplicity followed by the forms of the first row.
+/// Each key has one state entry, with an empty entry key. For upserts, its value is the current row. Otherwise, it is
+/// the multiplicity followed by the first row's representation details, such as the sign of a zero.
 final class NormaliseOperator: ExpiringOperator {
     let state: OperatorState
     private let types: [SQLType]

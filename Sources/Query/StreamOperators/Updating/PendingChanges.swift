@@ -5,13 +5,13 @@ internal import StreamQuery
 
 /// A list of changes of any length, which is returned in batches that respect the size limits.
 struct PendingChanges {
-    /// The size of the encoded rows at which an operator ends a step.
+    /// The amount of encoded row data, in bytes, at which an operator ends a processing step.
     static var stepBytesLimit: Int { 1 << 20 }
 
     private var changes: ChangeBatch?
     private var position = 0
 
-    /// The number of copies of the row at `position` that have been returned.
+    /// The number of copies already returned for the row at `position`.
     private var copyCount: Int64 = 0
     private var repeatsRows = false
 
@@ -44,7 +44,7 @@ struct PendingChanges {
     }
 }
 
-/// The columns of a row that are stored under its key.
+/// The subset of a row's columns that is stored in keyed state.
 ///
 /// Columns that can be derived from the key are omitted.
 struct StoredColumns {
@@ -52,7 +52,7 @@ struct StoredColumns {
     let positions: [Int]
     let codec: RowCodec
 
-    /// Selects the columns of an ordering, followed by the `needed` columns that cannot be derived from the key.
+    /// Selects the sort columns, followed by the `needed` columns that cannot be derived from the key.
     init(_ types: [SQLType], keys: [Int], needed: [Int], ordering: [(column: Int, order: KeyOrder)] = []) {
         let leading = ordering.map(\.column)
         // Doubles and intervals cannot be derived from the key, because equal values can have different
@@ -63,23 +63,23 @@ struct StoredColumns {
         self.codec = RowCodec(self.positions.map { types[$0] }, orders: ordering.map(\.order))
     }
 
-    /// Replaces a list with the encoded rows of a batch.
+    /// Encodes a batch into `rows`, replacing its contents.
     func encode(_ batch: ColumnBatch, into rows: inout ByteRows) {
         rows.removeAll()
         self.codec.append(batch.selecting(columns: self.positions), to: &rows)
     }
 
-    /// Returns the column at a position of the row from the decoded columns, or nil if it is not stored.
+    /// Returns the decoded column for a position in the original row, or nil if that column is not stored.
     func column(_ position: Int, of decoded: ColumnBatch) -> Column? {
         self.positions.firstIndex(of: position).map { decoded.columns[$0] }
     }
 }
 
 extension StreamContext {
-    /// The size at which an operator applies the changes that it has held back.
+    /// The buffer size in bytes at which an operator applies its buffered changes.
     var bufferBytes: Int { min(self.memoryBytes / 8, 8 << 20) }
 
-    /// The memory of a buffer of ``bufferBytes``, with its spare capacity.
+    /// The memory reserved for a buffer of ``bufferBytes``, including spare capacity.
     var reservedBytes: Int { 2 * self.bufferBytes }
 }
 
@@ -102,10 +102,10 @@ extension OperatorState {
         do { return try unsafe self.store.update(key, entry.raw, byteCount: byteCount) } catch { throw .init(error) }
     }
 
-    /// Adds a weight to the multiplicity that is the first of an entry's `count` integers.
+    /// Adds a weight to an entry's multiplicity, which is the first of its `count` integers.
     ///
-    /// An entry is removed when it reaches zero. A retraction of more rows than are stored is counted, and removes only
-    /// the stored rows.
+    /// The entry is removed when the multiplicity reaches zero. Retractions beyond the stored multiplicity are counted
+    /// in the metrics and otherwise ignored.
     @inline(__always) func add(
         _ weight: Int64,
         to key: RowKey,
@@ -119,9 +119,7 @@ extension OperatorState {
         return (old, new)
     }
 
-    /// Returns the multiplicity if it is not negative.
-    ///
-    /// Otherwise, counts the excess retractions and returns zero.
+    /// Clamps a multiplicity at zero, counting any excess retractions in the metrics.
     @inline(__always) func limited(_ multiplicity: Int64) -> Int64 {
         guard multiplicity < 0 else { return multiplicity }
         self.counters.unknownRetractionCount &-= Int(multiplicity)
@@ -184,7 +182,7 @@ extension ChangeBatch {
         self.init(rows, weights: weights.allSatisfy { $0 == 1 } ? nil : Column(integers: weights))
     }
 
-    /// Fails unless every weight is 1, which the plan guarantees for an edge that does not update.
+    /// Throws unless every weight is 1, which the planner guarantees for append-only input.
     func requireAppends() throws(QueryError) {
         guard let weights = self.weights?.int64s, (0..<self.count).contains(where: { weights[$0] != 1 }) else { return }
         throw QueryError(

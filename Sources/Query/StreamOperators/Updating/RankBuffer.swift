@@ -1,21 +1,21 @@
 internal import Columns
 internal import StreamQuery
 
-/// The rows that a rank operator has received for each key since it last updated its state.
+/// A per-key buffer for the rows that a rank operator has received since its last state update.
 ///
 /// If the input is append-only, the buffer drops a row as soon as enough buffered rows outrank it.
 struct RankBuffer {
-    /// The rows of one key, as a list that is linked from the latest to the earliest.
+    /// A linked list of one key's rows, newest first.
     private struct List {
         var head: Int32 = -1
         var count: Int32 = 0
 
-        /// The number of rows that the last pruning kept.
+        /// The number of rows that remained after the last pruning.
         var keptCount: Int32 = 0
 
         /// The index of the cutoff row, or -1.
         ///
-        /// A row that sorts after its first `cutoffBytes` bytes cannot be in the result.
+        /// Any row that sorts after the cutoff row's first `cutoffBytes` bytes cannot be in the result.
         var cutoff: Int32 = -1
         var cutoffBytes: Int32 = 0
     }
@@ -77,10 +77,12 @@ struct RankBuffer {
         }
     }
 
-    /// Returns the row of a key that was added last, which is the top-ranked row if the buffer keeps one row.
+    /// Returns the most recently added row for a key.
+    ///
+    /// If the buffer keeps only one row per key, this is the top-ranked row.
     @inline(__always) func lastRow(of key: Int) -> Bytes { self.rows[Int(self.lists[key].head)] }
 
-    /// Replaces a list with the numbers of a key's rows, in sort order and then in the order of their arrival.
+    /// Fills `numbers` with the indexes of a key's rows, in sort order with ties in arrival order.
     func sortRows(of key: Int, into numbers: inout [Int32]) {
         numbers.removeAll(keepingCapacity: true)
         var number = self.lists[key].head

@@ -6,9 +6,8 @@ internal import StreamQuery
 /// A symmetric hash join that keeps the rows of both inputs and updates its result.
 ///
 /// Both sides are stored under one key, so they expire together. An entry key is a byte for the side followed by the
-/// row, and its value is the row's multiplicity. Whether a row has a match follows from the number of rows on each
-/// side, which is the value of the empty entry key. With a residual condition, each row stores its number of matches
-/// instead.
+/// row, and its value is the row's multiplicity. The entry with the empty key holds each side's row count, which
+/// determines whether a row has a match. With a residual condition, each row stores its number of matches instead.
 final class UpdatingJoin: ExpiringOperator {
     let state: OperatorState
     private let step: StreamJoinStep
@@ -37,7 +36,8 @@ final class UpdatingJoin: ExpiringOperator {
         var batch = batch
         if !self.sides[input].mayRetract { try batch.requireAppends() }
         if input == 1, !self.step.kind.hasPairs, self.state.timeToLive == nil, let weights = batch.weights?.int64s {
-            // Otherwise each update of a key's only right row would change the match status of all its left rows twice.
+            // Apply insertions before retractions. Otherwise, each update of a key's only right row would flip the
+            // match status of all its left rows twice.
             let rows = 0..<batch.count
             batch = batch.gathered(Selection(rows.filter { weights[$0] > 0 } + rows.filter { weights[$0] < 0 }))
         }
@@ -86,7 +86,7 @@ final class UpdatingJoin: ExpiringOperator {
 }
 
 extension StreamJoinStep.Kind {
-    /// Whether the result has a row for each matching pair.
+    /// Whether the join type outputs a row for each matching pair.
     fileprivate var hasPairs: Bool { self != .semi && self != .anti && self != .mark }
 }
 
@@ -97,16 +97,17 @@ private struct JoinSide {
     let types: [SQLType]
     let keys: [Int]
 
-    /// The keys in which NULL has no match.
+    /// The key columns for which NULL never matches.
     let strictKeys: [Int]
     let stored: StoredColumns
     let mayRetract: Bool
 
-    /// Whether a row is output without a partner when it has a match, and when it has no match.
+    /// Whether this side's rows are output on their own (without the other side's columns) when matched, and when
+    /// unmatched.
     let showsMatched: Bool
     let showsUnmatched: Bool
 
-    /// The first byte of the side's entry keys and the next higher byte, which bound those keys.
+    /// The lower and upper bounds of this side's entry keys, which are its tag byte and that byte plus one.
     private let bounds: Buffer
 
     init(_ input: Int, of stage: StreamQuery.Stage, _ step: StreamJoinStep) {
@@ -131,9 +132,9 @@ private struct JoinSide {
     var upperBound: Bytes { self.bounds.bytes[1..<2] }
 }
 
-/// The changes that one step of a join produces.
+/// The output changes from one step of a join.
 ///
-/// Each refers to a row of the batch, to a stored row, or to both.
+/// Each refers to an input row, a stored row, or both.
 private struct JoinOutput {
     var rows: [UInt32] = []
     var pairs: [UInt32] = []
@@ -150,15 +151,15 @@ private struct JoinOutput {
 
 /// The state of a join while it processes one batch.
 ///
-/// Each row is stored, and is paired with the other side's rows that have its key.
+/// Each input row is stored and paired with the rows on the other side that have the same key.
 private struct JoinScan {
-    /// The effect that one row of the batch has on the join.
+    /// The effect of one input row on the join.
     private struct Probe {
         /// The row's weight, excluding retractions of rows that were not stored.
         var weight: Int64
         var matchCount: Int64 = 0
 
-        /// Whether the row is the first of its key on this side, or removes the last such row.
+        /// Whether this change adds the first row or removes the last row for its key on this side.
         ///
         /// It is set only if there is no residual condition.
         var flipsOthers = false
@@ -170,7 +171,7 @@ private struct JoinScan {
     private let hasResidual: Bool
     private let hasTotals: Bool
 
-    /// Whether a left row that has a match can never affect the result again.
+    /// Whether a left row can be discarded once it has matched, because it can no longer affect the result.
     private let forgetsMatched: Bool
 
     private(set) var input = 0
@@ -183,7 +184,8 @@ private struct JoinScan {
     private var effects: [Probe] = []
     private var isScanning = false
 
-    /// The pairs of the current step: the row of the batch, and the entry of the other side with its multiplicity.
+    /// The candidate pairs of the current step, each consisting of an input row and a stored row from the other side
+    /// with its multiplicity.
     private(set) var probes: [UInt32] = []
     private(set) var entries = ByteRows()
     private var multiplicities: [Int64] = []
@@ -214,7 +216,7 @@ private struct JoinScan {
         self.effects.removeAll(keepingCapacity: true)
     }
 
-    /// Collects the next batch of pairs, and returns the range of rows that have no further pairs.
+    /// Collects the next batch of candidate pairs, and returns the range of input rows that have been fully processed.
     mutating func collectPairs() throws(QueryError) -> Range<Int> {
         self.probes.removeAll(keepingCapacity: true)
         self.multiplicities.removeAll(keepingCapacity: true)
@@ -241,7 +243,7 @@ private struct JoinScan {
         return start..<self.effects.count
     }
 
-    /// Applies a row to the state, and returns whether it has opened a scan of the other side.
+    /// Applies an input row to the state, and returns whether a scan of the other side was started for it.
     private mutating func store(_ row: Int) throws(QueryError) -> Bool {
         self.state.prefetch(self.keys.hashes.values, at: row, count: self.keys.count)
         var probe = Probe(weight: self.weights?.int64s[row] ?? 1)
@@ -270,7 +272,7 @@ private struct JoinScan {
         return true
     }
 
-    /// Returns the changes for the pairs that match and the rows that are finished, in the order of the batch.
+    /// Returns the output changes for the matching pairs and the fully processed rows, in input order.
     mutating func output(matches: Selection, finished: Range<Int>) throws(QueryError) -> JoinOutput {
         var output = JoinOutput()
         var unfinished = finished.lowerBound
@@ -299,7 +301,7 @@ private struct JoinScan {
         return output
     }
 
-    /// Records a match of a stored row, and returns whether that row has gained its first match or lost its last.
+    /// Updates a stored row's match count, and returns whether the row gained its first match or lost its last.
     private func flips(pair: Int, row: Int) throws(QueryError) -> Bool {
         guard self.hasResidual else { return self.effects[row].flipsOthers }
         let value = try self.state.update(self.keys.key(row), self.entries[pair], count: 2)
@@ -308,7 +310,8 @@ private struct JoinScan {
         return old == 0 || value[1] == 0
     }
 
-    /// Adds the change for a row without a partner, once the row's number of matches is known.
+    /// Adds any unpaired output for an input row, such as an outer join's NULL-padded row, once its match count is
+    /// known.
     private mutating func finish(_ row: Int, _ output: inout JoinOutput) throws(QueryError) {
         let probe = self.effects[row]
         let isMatched = probe.matchCount > 0

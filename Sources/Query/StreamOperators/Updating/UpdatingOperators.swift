@@ -2,9 +2,9 @@ internal import Columns
 internal import RowState
 internal import StreamQuery
 
-/// The factory of the operators that do not depend on event time.
+/// A factory for the streaming operators that do not depend on event time.
 enum UpdatingOperators {
-    /// Returns the operator of a stage whose operation is `pass`, `aggregate`, `join`, `rank`, `normalise` or `sink`.
+    /// Creates the operator for a `pass`, `aggregate`, `join`, `rank`, `normalise` or `sink` stage.
     static func make(_ stage: StreamQuery.Stage, _ context: StreamContext) throws(QueryError) -> any StreamOperator {
         switch stage.operation {
         case .pass, .sink(_, .append): PassOperator(stage)
@@ -38,7 +38,7 @@ extension StatelessOperator {
     }
 }
 
-/// An operator whose output is its input.
+/// An operator that passes its input through unchanged.
 final class PassOperator: StatelessOperator {
     private(set) var watermark = Int64.min
     private let onlyAppends: Bool

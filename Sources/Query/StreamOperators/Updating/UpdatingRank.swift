@@ -4,10 +4,11 @@ internal import QueryEngine
 internal import RowState
 internal import StreamQuery
 
-/// An operator that keeps the rows of each key whose rank is in a range.
+/// An updating top-N operator, which maintains each key's rows whose rank is within a range.
 ///
-/// An entry key is a row with its sort keys first, and its value is the row's multiplicity. If only the first row of an
-/// append-only input is needed, that row is the value of the empty entry key instead.
+/// Each state entry's key is an encoded row, sort keys first, and its value is the row's multiplicity. If only the
+/// first row of an append-only input is needed, that row is instead stored as the value of a single entry with an empty
+/// key.
 final class UpdatingRank: ExpiringOperator {
     let state: OperatorState
     private let step: RankStep
@@ -21,7 +22,7 @@ final class UpdatingRank: ExpiringOperator {
     private var merge: RankMerge
     private var isDraining = false
 
-    /// The rows of the last step with their remaining runs, in reverse order.
+    /// The rows from the last step, and the rank changes that remain to be output, in reverse order.
     private var pending: (columns: [Column], runs: [RankRun]) = ([], [])
 
     init(_ stage: StreamQuery.Stage, _ step: RankStep, _ context: StreamContext) throws(QueryError) {
@@ -94,7 +95,7 @@ final class UpdatingRank: ExpiringOperator {
     }
 }
 
-/// A change of one row that applies at each rank in a range.
+/// An insertion or retraction of one row at each rank in a range.
 private struct RankRun {
     let row: UInt32
     var first: Int64
@@ -102,9 +103,9 @@ private struct RankRun {
     let weight: Int64
 }
 
-/// A pausable merge of buffered changes with the stored rows, which computes the old and the new rank of each row.
+/// A resumable merge of buffered changes with the stored rows, which computes the old and the new rank of each row.
 private struct RankMerge {
-    /// The position of a scan over the rows of a key.
+    /// The rank position of a scan over one key's rows.
     private struct Position: Equatable {
         /// The number of ranks that the preceding groups of tied rows occupy.
         var before: Int64 = 0
@@ -125,17 +126,17 @@ private struct RankMerge {
 
     /// The index of the current key in the buffer, and its sorted changes.
     ///
-    /// The list of changes is empty between two keys.
+    /// The list is empty while no key is being processed.
     private var key = 0
     private var changes: [Int32] = []
     private var changeIndex = 0
 
-    /// The multiplicity of the cursor's entry, or nil if no further stored row is needed.
+    /// The multiplicity of the stored row at the cursor, or nil if no more stored rows are needed.
     private var storedCount: Int64?
     private var (old, new) = (Position(), Position())
     private var peers = ByteString()
 
-    /// The output of the last step: rows with their keys, and the runs that refer to them.
+    /// The output of the last step: the rows, their keys, and the rank changes that refer to them.
     private(set) var keys = ByteRows()
     private(set) var rows = ByteRows()
     private(set) var runs: [RankRun] = []
@@ -150,7 +151,7 @@ private struct RankMerge {
         self.isAppending = isAppending
     }
 
-    /// Performs one step, and returns whether all changes of the buffer have been applied.
+    /// Performs one step, and returns whether all buffered changes have been applied.
     mutating func advance(_ buffer: RankBuffer) throws(QueryError) -> Bool {
         self.keys.removeAll()
         self.rows.removeAll()
@@ -208,7 +209,8 @@ private struct RankMerge {
         let isBeyond = self.old.before >= self.last && self.new.before >= self.last
         if self.isAppending, self.storedCount == nil, self.new.before >= self.last { return false }
         if isBeyond, !self.isAppending {
-            // No later row was or will be in the result, so the remaining changes need no scan.
+            // All later rows are outside both the old and the new result, so the remaining changes can be applied
+            // without a scan.
             self.storedCount = nil
             guard let change else { return false }
             _ = try self.state.add(buffer.weights[Int(self.changes[self.changeIndex])], to: key, change)
@@ -244,7 +246,8 @@ private struct RankMerge {
         self.new = Position(before: self.new.before &+ self.new.current)
     }
 
-    /// Adds the runs for a row with an old and a new multiplicity, and counts it in the current group.
+    /// Emits the rank changes for a row whose multiplicity goes from `oldCount` to `newCount`, and adds the row to the
+    /// current group of ties.
     private mutating func emitDifference(_ oldCount: Int64, _ newCount: Int64) throws(QueryError) {
         let (oldRank, newRank) = (try self.old.before.plus(1), try self.new.before.plus(1))
         let limit = self.function == .denseRank ? 1 : Int64.max
@@ -279,7 +282,7 @@ private struct RankMerge {
         if other.last < ranks.last { self.emit(max(ranks.first, other.last + 1), ranks.last, weight: weight) }
     }
 
-    /// Adds a run for the next row that is passed to `keep`, unless the run is empty.
+    /// Records a rank change for the next row that is passed to `keep`, unless the rank range is empty.
     @inline(__always) private mutating func emit(_ first: Int64, _ last: Int64, weight: Int64) {
         guard first <= last, weight != 0 else { return }
         self.runs.append(RankRun(row: UInt32(self.rows.count), first: first, last: last, weight: weight))
@@ -292,7 +295,7 @@ private struct RankMerge {
 }
 
 extension OperatorState {
-    /// Prefetches the keys that start at a position, if that position is a multiple of ``prefetchCount``.
+    /// Prefetches the next group of keys if the given position is a multiple of ``prefetchCount``.
     @inline(__always) func prefetch(_ hashes: [UInt64], at position: Int) {
         guard position % Self.prefetchCount == 0 else { return }
         unsafe hashes[position..<min(position + Self.prefetchCount, hashes.count)].withUnsafeBufferPointer {

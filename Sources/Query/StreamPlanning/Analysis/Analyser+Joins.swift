@@ -5,14 +5,15 @@ internal import StreamQuery
 
 /// The algorithm that a streaming query uses for a join.
 struct JoinMethod {
-    /// The event times of both sides, and the permitted range of the right time minus the left time.
+    /// The time bounds of an interval join: each side's event time, and the allowed range for the right time minus the
+    /// left time.
     struct Bound {
         let left: (value: Expression, time: TimeColumn)
         let right: (value: Expression, time: TimeColumn)
         var lowest: Int64?
         var highest: Int64?
 
-        /// The join conditions that the range replaces.
+        /// The join conditions that are subsumed by the time bounds.
         var conditions: [Expression] = []
     }
 
@@ -21,7 +22,7 @@ struct JoinMethod {
     var residual: [Expression] = []
     var interval: (bound: Bound, difference: ClosedRange<Int64>)?
 
-    /// The right side, if it is loaded before the stream starts.
+    /// The plan for the right side, if it is a lookup table that is loaded before the stream starts.
     var lookup: LogicalPlan?
 
     init(_ kind: JoinKind, _ condition: Expression, left: Set<Int>, right: Set<Int>) {
@@ -89,8 +90,8 @@ extension Analyser {
         return Node(plan, [left, right], place, .join(method), facts)
     }
 
-    /// Returns whether a lookup has at most one row per join key, because it is an aggregate that groups only by join
-    /// keys.
+    /// Returns whether a lookup table has at most one row per join key, because it is an aggregate that groups only by
+    /// join keys.
     private static func hasOneMatch(_ lookup: LogicalPlan, _ method: JoinMethod) -> Bool {
         switch lookup.operation {
         case .filter, .extend: return self.hasOneMatch(lookup.input, method)
@@ -129,7 +130,7 @@ extension Analyser {
             facts.assume(condition.conjuncts)
             preserved = [left, right]
         case .full, .right:
-            // Two unmatched rows can be duplicates of each other if the keys of both are NULL.
+            // Unmatched rows from the two sides can be identical if both have NULL keys.
             let known = left.plan.nonNullColumnIDs.union(right.plan.nonNullColumnIDs).union(Self.primaryKey(left))
                 .union(Self.primaryKey(right))
             facts.keys = pairs.filter { !$0.isDisjoint(with: known) }
@@ -162,7 +163,7 @@ extension Analyser {
         }
     }
 
-    /// Returns the narrowest range to which the join condition restricts the difference of two event times.
+    /// Derives the tightest bounds on the difference between two event times from the join condition.
     private func interval(
         in condition: Expression,
         _ left: Node,
@@ -210,7 +211,7 @@ extension Analyser {
         return closed.min { $0.1.upperBound - $0.1.lowerBound < $1.1.upperBound - $1.1.lowerBound }
     }
 
-    /// Returns the column that a time is computed from.
+    /// Returns the column from which a time expression is derived.
     private static func base(of value: Expression, _ facts: Facts, _ time: TimeColumn) -> (Expression, TimeColumn) {
         guard let inner = value.arguments.first, let known = facts.time(of: inner) else { return (value, time) }
         return self.base(of: inner, facts, known)

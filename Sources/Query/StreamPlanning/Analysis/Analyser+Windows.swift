@@ -7,7 +7,7 @@ internal import StreamQuery
 struct RankMethod {
     enum Kind {
         case updating
-        /// The partition key at this position is the time of a window.
+        /// A windowed top-N, in which the partition key at this index is the window's time column.
         case window(key: Int)
         case firstRow
     }
@@ -103,7 +103,7 @@ extension Analyser {
         if size > slide { facts.keys = facts.keys.map { $0.union([start]) } }
     }
 
-    /// Returns the position of the value that is a window's time column.
+    /// Returns the index of the expression that is a window's time column.
     ///
     /// If there are several, the most recent window is chosen.
     private func window(among values: [Expression], _ facts: Facts) -> (key: Int, time: TimeColumn)? {
@@ -170,7 +170,7 @@ extension Analyser {
     /// A limit above this value has no effect.
     private static let rankLimit = 1 << 40
 
-    /// Returns a top-N node if the filter limits a rank that its input computes, and nil otherwise.
+    /// Returns a top-N node if the filter puts an upper bound on a rank computed by its input, or nil otherwise.
     func topN(_ plan: LogicalPlan, _ condition: Expression, _ outer: Place) throws(QueryError) -> Node? {
         let window = plan.input
         guard case .window(let specification) = window.operation, specification.calls.count == 1,
@@ -255,7 +255,8 @@ extension Analyser {
         if method.function == .rowNumber, !method.partition.contains(where: \.isVolatile) {
             var key: Set<Int> = []
             for value in method.partition {
-                // A computed key is determined by its columns, and by any column that has the same expression.
+                // A computed key is functionally dependent on the columns that it reads, and on any column with the
+                // same expression.
                 let column = value.columnID == nil ? self.identifiers.makeColumn(for: value) : nil
                 if let column { facts.define(column, as: value, over: input.facts) }
                 key.insert(value.columnID ?? column?.id ?? 0)
@@ -328,7 +329,7 @@ extension Analyser {
 }
 
 extension TimeColumn {
-    /// The shift in microseconds, rounded up to a whole number of milliseconds.
+    /// The event-time offset in microseconds, rounded up to a whole number of milliseconds.
     var delay: Int64 { self.shift + (-self.shift).modulo(1_000) }
 }
 

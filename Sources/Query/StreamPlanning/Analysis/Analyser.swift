@@ -16,7 +16,7 @@ struct Place {
 /// A logical operator together with the streaming algorithm that was chosen for it.
 final class Node {
     enum Method {
-        /// The default algorithm for the logical operator.
+        /// The default implementation of the logical operator.
         case plain
         case source(any StreamTable, fields: [Int])
         /// Rows that a batch query computes before the stream starts.
@@ -24,7 +24,7 @@ final class Node {
         case shared(Int)
         /// Deduplication that emits the first row of each key as soon as it arrives.
         case distinct
-        /// An aggregate whose key at this position is the time of a window.
+        /// A window aggregation, in which the grouping key at this index is the window's time column.
         case windowAggregate(key: Int)
         case join(JoinMethod)
         case rank(RankMethod)
@@ -47,7 +47,7 @@ final class Node {
     var input: Node { self.inputs[0] }
 }
 
-/// The pass that chooses a streaming operator for each logical one, and refuses what a stream cannot compute.
+/// The pass that chooses a streaming operator for each logical one, and rejects queries that cannot run as streams.
 final class Analyser {
     let identifiers: PlanIdentifiers
     let rewritten: RewrittenStream
@@ -61,9 +61,9 @@ final class Analyser {
         self.identifiers = identifiers
     }
 
-    /// Returns a new number for a time group or a hidden column.
+    /// Allocates an ID for a group of equal event-time columns or for a hidden column.
     ///
-    /// The number differs from all column identifiers.
+    /// It is distinct from all column IDs.
     func makeNumber() -> Int {
         self.lastNumber -= 1
         return self.lastNumber
@@ -178,7 +178,8 @@ final class Analyser {
             }
         self.definitions[shared.id] = definition
         var ids = Dictionary(zip(definition.plan.columns.map(\.id), plan.columns.map(\.id))) { first, _ in first }
-        // Two references have unrelated rows, so they must not share hidden columns or time groups.
+        // The rows of two references to the same plan are unrelated, so give each its own hidden columns and event-time
+        // groups.
         let facts = definition.facts.renamed { id in
             let known = ids[id] ?? self.makeNumber()
             ids[id] = known
@@ -190,7 +191,7 @@ final class Analyser {
 
     func definition(of shared: SharedPlan) -> LogicalPlan { self.rewritten.definitions[shared.id] ?? shared.plan }
 
-    /// Returns whether all tables of a plan end and have no watermark.
+    /// Returns whether all tables in a plan are bounded and have no watermark.
     func isStatic(_ plan: LogicalPlan) -> Bool {
         switch plan.operation {
         case .scan(let table as any StreamTable, _):

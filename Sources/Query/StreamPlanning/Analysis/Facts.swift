@@ -2,9 +2,10 @@ internal import Columns
 internal import Expressions
 internal import QueryPlan
 
-/// The relation of a timestamp column to the watermark: the column's value plus `shift` is an event time.
+/// The relationship between a timestamp column and the watermark: adding `shift` to the column's value gives an event
+/// time.
 struct TimeColumn: Hashable {
-    /// The times at which windows can end: `phase` plus each multiple of `period`, in microseconds.
+    /// The possible window end times, which are `phase` plus any multiple of `period`, in microseconds.
     struct Grid: Hashable {
         let period: Int64
         let phase: Int64
@@ -16,14 +17,14 @@ struct TimeColumn: Hashable {
     var group: Int
     var shift: Int64
 
-    /// The possible window ends if the event time is the last millisecond of a window, and nil otherwise.
+    /// The possible window end times if this event time is a window's last millisecond, or nil otherwise.
     var grid: Grid?
 
     /// Whether an outer join can make the column NULL.
     var isNullable = false
 }
 
-/// The properties that the planner has derived for the output of an operator, expressed with column identifiers.
+/// The properties that the planner has inferred for an operator's output, in terms of column IDs.
 struct Facts {
     /// The operator that causes a result to contain updates.
     struct Cause {
@@ -32,18 +33,18 @@ struct Facts {
         let range: Range<Int>?
     }
 
-    /// The reason why rows may be retracted, or nil if they are only appended.
+    /// The reason why rows may be retracted, or nil if the result is append-only.
     var cause: Cause?
     var isUnbounded = false
 
-    /// Whether the rows come from a table that does not end or has a watermark.
+    /// Whether the rows come from a table that is unbounded or has a watermark.
     var isLive = false
 
     /// The names of the streams that the rows come from.
     var tables: Set<String> = []
     var times: [Int: TimeColumn] = [:]
 
-    /// The event time of a table, if it is computed from the columns.
+    /// The table's event time, if it is a computed column.
     var computedTime: (value: Expression, time: TimeColumn)?
 
     /// A description of the operator that last removed a column's watermark, for error messages.
@@ -52,7 +53,7 @@ struct Facts {
     /// The columns that are computed from the wall clock.
     var clocks: Set<Int> = []
 
-    /// The unique keys: sets of columns in which no two rows are equal.
+    /// The unique keys of the result, each as a set of columns.
     ///
     /// NULL is considered equal to NULL.
     var keys: [Set<Int>] = []
@@ -66,12 +67,12 @@ struct Facts {
     static let keyLimit = 16
     private static let dependencyLimit = 1_024
 
-    /// The largest shift in microseconds, about 1,000 years, so that sums of shifts cannot overflow.
+    /// The maximum event-time offset in microseconds (about 1,000 years), which keeps sums of offsets from overflowing.
     static let shiftLimit = 366_000 * Interval.dayMicroseconds
 
     var updates: Bool { self.cause != nil }
 
-    /// Returns the facts that any operator inherits from the given inputs.
+    /// Returns the properties that every operator inherits from its inputs.
     static func derived(from inputs: [Facts], by subject: String) -> Facts {
         var facts = Facts()
         for input in inputs {
@@ -115,7 +116,8 @@ struct Facts {
         }
     }
 
-    /// Keeps only the event times of the given groups, for which an operator holds back the watermark.
+    /// Discards all event-time columns except those in the given groups, for which the operator holds back the
+    /// watermark.
     mutating func keepTimes(of groups: Set<Int>, after subject: String) {
         let kept = self.times.filter { groups.contains($0.value.group) }
         if kept.count < self.times.count { self.timeLoss = subject }
@@ -133,7 +135,9 @@ struct Facts {
         for (from, to) in other.dependencies { self.addDependency(from: from, to: to) }
     }
 
-    /// Records that a column has the value of an expression over the columns that `input` describes.
+    /// Records that a column is defined by an expression.
+    ///
+    /// `input` describes the columns that the expression reads.
     mutating func define(_ column: PlanColumn, as value: Expression, over input: Facts) {
         self.times[column.id] = input.time(of: value)
         if input.readsClock(value) { self.clocks.insert(column.id) }
@@ -144,7 +148,7 @@ struct Facts {
         }
     }
 
-    /// Records the column equalities that follow from conditions that all rows satisfy.
+    /// Records the column equalities implied by conditions that hold for all rows.
     mutating func assume(_ conditions: [Expression]) {
         for condition in conditions where condition.kind == .compare(.equal) || condition.kind == .isSame {
             for side in 0...1 where !condition.isVolatile {
@@ -154,7 +158,7 @@ struct Facts {
         }
     }
 
-    /// Returns whether no two rows are equal in the given columns.
+    /// Returns whether the given columns form a unique key.
     func isUnique(_ columns: Set<Int>) -> Bool {
         var (known, count) = (columns, -1)
         while count != known.count, !self.keys.isEmpty {
@@ -165,7 +169,7 @@ struct Facts {
         return false
     }
 
-    /// Returns the same facts with the columns and time groups renumbered.
+    /// Returns a copy with the column IDs and event-time group IDs remapped.
     func renamed(_ rename: (Int) -> Int) -> Facts {
         var copy = self
         (copy.times, copy.computedTime, copy.mergedKeys) = ([:], nil, [:])

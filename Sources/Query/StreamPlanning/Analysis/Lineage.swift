@@ -5,19 +5,21 @@ internal import StreamQuery
 
 /// A description of how each column is computed from table fields, which is used to name and identify stored state.
 ///
-/// A description contains no alias and no identifier, so it is the same after a column has been renamed or moved.
+/// Descriptions contain no aliases or column IDs, so they do not change if a column is renamed or reordered.
 final class Lineage {
     private struct Description {
         let exact: String
 
-        /// The same text with `?` for each constant.
+        /// The description with each constant replaced by `?`.
         let masked: String
     }
 
     private var descriptions: [Int: Description] = [:]
     private var recordedPlans: Set<Int> = []
 
-    /// The length in bytes beyond which the end of a description is replaced by a digest.
+    /// The maximum length of a description in bytes.
+    ///
+    /// Longer ones are truncated and end with a digest.
     private static let lengthLimit = 120
 
     func exact(_ value: Expression) -> String { Self.shortened(value.text { self.descriptions[$0]?.exact ?? "?" }) }
@@ -78,7 +80,7 @@ final class Lineage {
         }
     }
 
-    /// Returns the masked descriptions, but uses the exact description for any that would otherwise be ambiguous.
+    /// Returns the descriptions with constants masked, except for those that masking would make ambiguous.
     static func distinguished(masked: [String], exact: [String]) -> [String] {
         let counts = Dictionary(masked.map { ($0, 1) }, uniquingKeysWith: +)
         return zip(masked, exact).map { counts[$0] == 1 ? $0 : $1 }
@@ -116,7 +118,7 @@ final class Lineage {
         for (source, column) in zip(sources, columns) { self.descriptions[column.id] = self.descriptions[source.id] }
     }
 
-    /// Describes the columns of all operators of a plan.
+    /// Records the lineage of every column in a plan.
     func record(all plan: LogicalPlan, definition: (SharedPlan) -> LogicalPlan) {
         for input in plan.inputs { self.record(all: input, definition: definition) }
         guard case .shared(let shared) = plan.operation else { return self.record(plan) }
@@ -126,9 +128,9 @@ final class Lineage {
         self.copy(definition(shared).columns, to: plan.columns)
     }
 
-    /// Describes the columns that an operator defines.
+    /// Records the lineage of the columns that an operator defines.
     ///
-    /// The columns of its inputs must already have been described.
+    /// Its input columns must already have been recorded.
     func record(_ plan: LogicalPlan) {
         switch plan.operation {
         case .scan(let table, let fields):
@@ -141,7 +143,7 @@ final class Lineage {
             for (column, value) in zip(plan.columns.suffix(values.count), values) { self.record(column, as: [value]) }
         case .expand(let rows):
             for (index, column) in plan.columns.enumerated() {
-                // The pattern of NULLs says which grouping set has which number.
+                // The pattern of NULLs identifies which number belongs to which grouping set.
                 self.set(
                     column,
                     rows.allSatisfy { $0[index] == rows[0][index] }

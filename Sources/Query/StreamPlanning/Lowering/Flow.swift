@@ -3,17 +3,18 @@ internal import Expressions
 internal import QueryPlan
 internal import StreamQuery
 
-/// The edges that will lead to the next stage to be created, and the columns that they produce.
+/// A partially built stream plan: the pending input edges of the next stage, and their output columns.
 struct Flow {
     struct Branch {
         var edge: StreamQuery.Edge
 
-        /// The source and the source fields that the first step reads.
+        /// The source that the first step reads, and the fields that it needs.
         ///
-        /// The positions of the fields are known only when planning ends.
+        /// The fields' positions are not known until planning is complete.
         var selection: (source: Int, fields: [Int])?
 
-        /// A description of the steps that filter or multiply rows, which becomes part of a stage's shape.
+        /// A description of the steps that filter or duplicate rows, which is included in the stage's state signature
+        /// (`shape`).
         var history: [String] = []
 
         /// The same description of the steps over append-only rows, which becomes part of a stage's fingerprint.
@@ -49,7 +50,9 @@ struct Flow {
 }
 
 extension StreamQuery.Edge {
-    /// Adds a step, and merges a projection with the previous step if either only selects columns.
+    /// Appends a step.
+    ///
+    /// A projection is merged with the previous step if either of them only selects columns.
     mutating func append(_ step: StreamQuery.Step, _ label: String) {
         if case .project(let values) = step {
             let selected = values.compactMap(\.columnID)
@@ -72,7 +75,7 @@ extension StreamQuery.Edge {
         self.labels.append(label)
     }
 
-    /// A value that is equal for edges that produce the same rows, or nil if equality cannot be determined.
+    /// A signature for detecting edges that produce the same rows, or nil if the edge cannot be compared.
     var signature: [AnyHashable]? {
         var parts: [AnyHashable] = [self.producer, self.routing, self.input]
         for step in self.steps {
@@ -98,7 +101,7 @@ extension StreamQuery.Step {
         }
     }
 
-    /// Whether the step can safely be duplicated for each reader of its input.
+    /// Whether the step can safely be duplicated for each consumer.
     var isRepeatable: Bool {
         if case .transform = self { false } else { !self.expressions.contains(where: \.isVolatile) }
     }

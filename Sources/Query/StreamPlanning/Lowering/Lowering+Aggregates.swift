@@ -7,14 +7,15 @@ extension Lowering {
     private typealias Output = (column: PlanColumn, value: Expression)
     private typealias Call = (column: PlanColumn, call: AggregateCall)
 
-    /// The maximum number of copies that a hopping window may make of a row if no aggregate directly follows the
-    /// window.
+    /// The maximum number of hopping windows per row if the windowing is not directly followed by an aggregation.
+    ///
+    /// Each row is then copied once per window.
     private static let copyLimit: Int64 = 1_024
 
     /// The maximum number of nodes in an expression after its computed columns have been inlined.
     private static let inlinedNodeLimit = 256
 
-    /// Returns the keys and the needed calls of an aggregate, in an order that does not depend on the select list.
+    /// Returns an aggregate's keys and required calls, in a canonical order that is independent of the select list.
     private func parts(of node: Node, needed: Set<Int>) -> (keys: [Output], calls: [Call]) {
         guard case .aggregate(let keys, let calls) = node.plan.operation else { return ([], []) }
         let used = zip(node.plan.columns.suffix(calls.count), calls).filter { needed.contains($0.0.id) }
@@ -116,8 +117,9 @@ extension Lowering {
         )
     }
 
-    /// Returns an aggregate that assigns rows to windows itself, or nil if an operator between the window and the
-    /// aggregate needs a copy of each row per window.
+    /// Fuses window assignment into the aggregation.
+    ///
+    /// Returns nil if an operator between the two needs a separate copy of each row per window.
     private func fusedWindowAggregate(_ node: Node, _ outputs: [Output], _ calls: [Call], needed: Set<Int>) -> Flow? {
         var (outputs, calls, conditions, below) = (outputs, calls, [Expression](), node.input)
         while case .plain = below.method {
@@ -218,7 +220,7 @@ extension Lowering {
         )
     }
 
-    /// Adds the start and the end of its windows to each row.
+    /// Assigns rows to windows by appending window start and end columns.
     func assignWindows(_ node: Node, _ windowing: TimeWindowing, needed: Set<Int>) -> Flow {
         var flow = self.flow(node.input, needed: needed.union(node.plan.readColumnIDs))
         let (added, known) = (node.plan.addedColumns, node.input.facts.time(of: windowing.time))

@@ -4,7 +4,7 @@ internal import QueryPlan
 internal import StreamQuery
 
 extension Lowering {
-    /// The maximum number of edges and steps of a view that are duplicated for each of its readers.
+    /// The maximum size of a view, in edges and steps, that is duplicated for each consumer instead of being shared.
     private static let repeatedStepLimit = 16
 
     // MARK: Sources
@@ -41,10 +41,10 @@ extension Lowering {
         return Flow(branches: [Flow.Branch(edge: edge, selection: (index, columns.map(\.1)))], layout: columns.map(\.0))
     }
 
-    /// Returns the rows of `VALUES` or of a table that cannot be read as a stream.
+    /// Plans `VALUES` or a table that cannot be read as a stream.
     ///
-    /// An aggregate over no rows produces one row, exactly once during the job's lifetime. A lookup joins the rows to
-    /// it.
+    /// A global aggregate over an empty input emits a single row, exactly once in the job's lifetime, and a lookup join
+    /// attaches the constant rows to it.
     func constant(_ node: Node, needed: Set<Int>) -> Flow {
         var nothing = Flow(branches: [Flow.Branch(edge: StreamQuery.Edge(from: .source(0)))], layout: [])
         nothing.append(.filter([.never], output: []), "filter false", layout: [])
@@ -111,7 +111,7 @@ extension Lowering {
         if let error { throw error }
     }
 
-    /// Returns the sink mode of a result, and the columns by which its rows are routed.
+    /// Returns the sink mode for a query result, and the columns by which its rows are partitioned.
     private func mode(of root: StreamRoot, _ node: Node) throws(QueryError) -> (SinkMode, [Int]?) {
         let columns = node.plan.columns
         func isUnique(_ positions: [Int]) -> Bool { node.facts.isUnique(Set(positions.map { columns[$0].id })) }
@@ -162,7 +162,8 @@ extension Lowering {
 
     // MARK: Completion
 
-    /// Completes the query, and makes each edge from a source select its own fields from those that the source decodes.
+    /// Finishes the plan, adding a projection to each source edge that selects the fields it needs from those the
+    /// source decodes.
     func finish() throws(QueryError) -> StreamQuery {
         guard !self.sources.isEmpty else {
             let help = "read a table that is declared WITH (connector = '…'), or run the query as a batch job"

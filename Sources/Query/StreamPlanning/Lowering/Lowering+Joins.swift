@@ -71,7 +71,7 @@ extension Lowering {
         }
     }
 
-    /// Returns the bound residual condition of a join, and the positions and the columns of its output.
+    /// Returns a join's bound residual condition, its output column positions and its output columns.
     private func result(
         of method: JoinMethod,
         _ inputs: [PlanColumn],
@@ -86,7 +86,7 @@ extension Lowering {
         )
     }
 
-    /// Joins the rows of a flow with the result of a batch query.
+    /// Adds a lookup join between a stream and the result of a batch query.
     func lookUp(_ lookup: LogicalPlan, _ method: JoinMethod, in flow: inout Flow, needed: Set<Int>) {
         let kept = method.residual.reduce(into: needed) { $1.addColumnIDs(to: &$0) }
         let probes = self.project(&flow, values: method.keys.map(\.left), keeping: kept)

@@ -3,15 +3,15 @@ internal import Expressions
 internal import QueryPlan
 internal import StreamQuery
 
-/// The pass that turns analysed operators into stages and edges, with only the columns that are needed.
+/// The pass that turns analysed operators into stages and edges, and prunes unused columns.
 final class Lowering {
-    /// A stage whose edges may still read fields of a source.
+    /// A stage under construction, whose references to source fields are not yet resolved.
     struct Draft {
         var stage: StreamQuery.Stage
         var branches: [Flow.Branch]
     }
 
-    /// A source with the fields that are needed so far, and the stage that normalises its changes.
+    /// A source under construction, with the fields needed so far and the stage that normalises its changelog.
     struct SourceDraft {
         let name: String
         let table: any StreamTable
@@ -33,7 +33,9 @@ final class Lowering {
     /// The maximum number of stages, and the maximum number of edges into one stage.
     static let stageLimit = 2_048
 
-    /// The length of a name in bytes beyond which its end is replaced by a digest.
+    /// The maximum length of a name in bytes.
+    ///
+    /// Longer names are truncated and end with a digest.
     private static let nameLimit = 96
 
     init(_ analyser: Analyser, options: StreamPlanner.Options) {
@@ -55,7 +57,7 @@ final class Lowering {
         return self.names[name] == 1 ? name : self.uniqueName("\(name)#\(self.names[name, default: 0])")
     }
 
-    /// The properties of a stage that depend on its operator.
+    /// The operator-specific properties of a stage.
     struct Outline {
         let kind: String
         let operation: StreamOperation
@@ -66,7 +68,8 @@ final class Lowering {
         /// The key expressions, which become part of the stage's name.
         var keys: [Expression] = []
 
-        /// The operator's parameters, if stages with equal parameters and equal input can be merged.
+        /// The operator's parameters, used to merge identical stages that have the same input, or nil if it cannot be
+        /// merged.
         var signature: [AnyHashable]?
 
         init(_ kind: String, _ operation: StreamOperation, label: String) {
@@ -124,7 +127,7 @@ final class Lowering {
         if !node.facts.tables.isEmpty {
             parts.append("from " + node.facts.tables.sorted().joined(separator: ", ").lowercased())
         }
-        // A retraction must find the row that was stored, so the steps of an updating edge cannot change.
+        // A retraction must match the stored row, so include the steps of an updating edge in the state signature.
         for branch in branches where branch.edge.updates {
             let steps = branch.history.isEmpty ? "" : " " + Lineage.shortened(branch.history.joined(separator: ", "))
             parts.append("input \(branch.edge.input + 1) updates\(steps)")
@@ -146,7 +149,7 @@ final class Lowering {
 
     // MARK: Expressions
 
-    /// Returns a function that replaces the identifiers in an expression with positions in a layout.
+    /// Returns a function that rewrites an expression's column IDs to column positions in the given layout.
     func binding(to layout: [PlanColumn]) -> (Expression) -> Expression {
         let positions = Dictionary(zip(layout.map(\.id), 0...)) { first, _ in first }
         return { expression in
@@ -159,14 +162,14 @@ final class Lowering {
         }
     }
 
-    /// Throws if an expression could return a different value for the retraction of a row than for the row itself.
+    /// Throws if an expression is non-deterministic in a way that could make a retraction differ from the original row.
     func checkRepeatable(_ values: [Expression], over node: Node) {
         guard let cause = node.facts.cause, var value = values.first(where: \.isVolatile) else { return }
         while let inner = value.arguments.first(where: \.isVolatile) { value = inner }
         self.fail(Analyser.afterUpdates(self.identifiers.text(value), cause, at: value.range ?? node.place.range))
     }
 
-    /// Makes a flow produce exactly the given columns.
+    /// Appends a projection so that the stream outputs exactly the given columns.
     func project(_ flow: inout Flow, _ outputs: [(column: PlanColumn, value: Expression)]) {
         let (layout, values) = (outputs.map(\.column), outputs.map(\.value))
         guard values != flow.layout.map(\.expression) else { return flow.layout = layout }
@@ -177,7 +180,8 @@ final class Lowering {
         flow.append(.project(values.map(self.binding(to: flow.layout))), label, layout: layout)
     }
 
-    /// Projects a flow to the given values followed by the needed columns, and returns the positions of the values.
+    /// Appends a projection of the given values followed by the needed columns, and returns the positions of the
+    /// values.
     func project(_ flow: inout Flow, values: [Expression], keeping needed: Set<Int>) -> [Int] {
         var (outputs, known) = ([(column: PlanColumn, value: Expression)](), [Expression: Int]())
         let columns = Dictionary(flow.layout.map { ($0.id, $0) }) { first, _ in first }

@@ -2,24 +2,24 @@ internal import CKernels
 internal import Columns
 internal import Engine
 
-/// An index of the cells of consecutive regular records, which is built 64 bytes at a time.
+/// An index of the cell boundaries in a run of regular CSV records, built 64 bytes at a time.
 ///
-/// A record is regular if it has the expected number of fields and its quotes enclose whole fields. The index ends before
-/// any other record, which `CSVScanner` then reads.
+/// A record is regular if it has the expected number of fields and its quotes enclose whole fields. The index stops at
+/// the first irregular record, which `CSVScanner` then reads.
 struct CSVBlockIndex {
-    /// The state that is carried from one window of 64 bytes to the next.
+    /// The state carried over from one 64-byte chunk to the next.
     private struct Carry {
-        /// A mask with all bits set if the previous window ended inside quotes.
+        /// A mask with all bits set if the previous chunk ended inside quotes.
         var inQuotes: UInt64 = 0
         var mayOpen: UInt64 = 1
         var afterClose: UInt64 = 0
         var afterReturn: UInt64 = 0
     }
 
-    /// The maximum number of cells in an index, unless one record has more.
+    /// The maximum number of cells in an index, unless a single record exceeds it.
     private static let cellLimit = 1 << 16
 
-    /// The number of entries that one window may write beyond a limit.
+    /// The number of spare entries, which allows one 64-byte chunk to write past the limit.
     private static let slack = 80
 
     private let syntax: CSVSyntax
@@ -35,7 +35,7 @@ struct CSVBlockIndex {
 
     private(set) var rowCount = 0
 
-    /// Whether the record after the indexed ones is irregular.
+    /// Whether indexing stopped at an irregular record.
     private(set) var isBlocked = false
 
     init(_ syntax: CSVSyntax, fieldCount: Int, header: [UInt8]) {
@@ -47,9 +47,9 @@ struct CSVBlockIndex {
         self.cellEnds = Buffer(byteCount: 4 * (self.capacity + Self.slack))
     }
 
-    /// Returns the index of the first byte of a record.
+    /// Returns the byte offset of a record.
     ///
-    /// For `rowCount`, it returns the end of the indexed bytes.
+    /// Passing `rowCount` gives the end of the indexed bytes.
     func start(ofRow row: Int) -> Int { Int(self.cellEnds.cells(Int32.self)[row * self.fieldCount]) + 1 }
 
     /// Indexes the records that start within `starts`.
@@ -124,7 +124,7 @@ struct CSVBlockIndex {
         return (cellCount, lineCount, irregular != 0)
     }
 
-    /// Returns a mask in which each bit is the parity of the bits up to and including it.
+    /// Returns the prefix XOR of a mask, in which each bit is the parity of all bits up to and including it.
     @inline(__always) private static func prefixParity(_ bits: UInt64) -> UInt64 {
         var mask = bits ^ bits &<< 1
         mask ^= mask &<< 2
@@ -134,7 +134,7 @@ struct CSVBlockIndex {
         return mask ^ mask &<< 32
     }
 
-    /// Writes the positions of the set bits in groups, because a branch for each bit would often be mispredicted.
+    /// Appends the positions of the set bits several at a time, because a branch per bit would often be mispredicted.
     @inline(__always) private static func append(_ bits: UInt64, at window: Int, to ends: Cells<Int32>, from: Int) {
         var (rest, index) = (bits, from)
         repeat {

@@ -3,9 +3,9 @@ internal import ConnectorKit
 internal import Engine
 internal import JobPlan
 
-/// A reader of the cells of CSV files, which matches their columns by name.
+/// A CSV cell reader, which matches each file's columns to the table's columns by name.
 ///
-/// A batch comes either from ``CSVBlockIndex`` or, after an irregular record, from ``CSVRecordParser``.
+/// Batches come from ``CSVBlockIndex`` or, after an irregular record, from ``CSVRecordParser``.
 final class CSVCellReader: CellReader {
     private let input: TableInput
     private let settings: CSVSettings
@@ -25,14 +25,14 @@ final class CSVCellReader: CellReader {
     private var split: Split?
     private var needsParser = false
 
-    /// The columns and record positions of a batch that was read by the parser.
+    /// The columns and record offsets of a batch that was read by the slow-path parser.
     private var parsed: (columns: [Column], offsets: [Int64])?
     private var unescaped = Arena(limitBytes: 4 * CellRequest.recordBytesLimit)
 
     private(set) var consumedBytes: Int64 = 0
     private(set) var rejectedCount: Int64 = 0
 
-    /// The total weight of the earlier splits, and the window's byte count when the current split was opened.
+    /// The total size of the completed splits, and the number of bytes read when the current split was opened.
     private var progress: (done: Int64, base: Int64) = (0, 0)
 
     init(_ input: TableInput, settings: CSVSettings, keys: [String], request: CellRequest, starts: CSVSplitStarts) {
@@ -61,7 +61,7 @@ final class CSVCellReader: CellReader {
         } else {
             let start = try self.starts.first(atOrAfter: split.start, in: file, mayGuess: self.request.isSampling)
             self.window.close()
-            // A split inside one long record has no rows.
+            // A split that lies entirely within one long record has no rows.
             guard start < split.end ?? .max else { return self.consumedBytes += split.weightBytes }
             try self.window.open(split.moved(to: start), of: self.input.source, framing: .stream)
         }
@@ -220,7 +220,8 @@ extension CSVCellReader {
         while offsets.count < capacity, window.index < limit {
             guard let end = parser.parse(text, from: window.index, isAtEnd: window.isAtEnd) else { break }
             if let (problem, help) = self.problem(with: parser, file) {
-                // The records before it are returned first, so that a query with a limit may not reach the error.
+                // Return the records before the bad one first, so that a query with a limit may finish without hitting
+                // the error.
                 guard self.request.skipsErrors || offsets.isEmpty else { break }
                 guard self.request.skipsErrors else { throw self.error(problem, help: help, at: window.offset) }
                 self.rejectedCount += 1
@@ -237,7 +238,7 @@ extension CSVCellReader {
         return offsets.count
     }
 
-    /// Returns whether a line contains only white space, or the control character with which old editors end a file.
+    /// Returns whether a line contains only white space or the legacy end-of-file control character.
     private func isBlank(_ parser: borrowing CSVRecordParser) -> Bool {
         let record = parser.record
         guard self.fieldCount > 1 else { return record.count == 1 && record[0] == 0x1A }
@@ -266,7 +267,7 @@ extension CSVCellReader {
         return (problem, "\(help), or \(skip)")
     }
 
-    /// Returns whether a well-formed line is a row of the table.
+    /// Returns whether a well-formed line is a data row.
     private func isRecord(_ parser: borrowing CSVRecordParser, _ file: CSVFile) -> Bool {
         guard !parser.scanner.isComment, !self.isBlank(parser) else { return false }
         let (record, syntax, offset) = (parser.record.engineBytes, file.layout.syntax, self.window.offset)
@@ -324,7 +325,9 @@ extension CSVCellReader: RecordCellReader {
         return Int64(file.firstRecord)
     }
 
-    /// Sets the header of the records that follow, or nil if they have the table's columns in order.
+    /// Sets the header for subsequent records.
+    ///
+    /// Nil means that their fields are in the table's column order.
     func adoptHeader(_ header: Columns.Bytes?, of resource: String) throws(QueryError) {
         var settings = self.settings
         let separator = settings.dialect.separator ?? CSVDialect.standardSeparator

@@ -11,7 +11,8 @@ final class CSVEncoder: TableEncoder {
         var separator = UInt8(ascii: ",")
         var nullText = ""
 
-        /// Whether an apostrophe is put before formulas, or nil if they are written unchanged with a warning.
+        /// Whether spreadsheet formulas are escaped with a leading apostrophe, or nil to write them unchanged with a
+        /// warning.
         var escapesFormulas: Bool?
     }
 

@@ -10,19 +10,19 @@ struct CSVSettings: Sendable {
     var hasHeader: Bool?
     var nulls = NullTexts([""])
 
-    /// Whether a record without any value is skipped, or nil if it is read with a warning.
+    /// Whether records with only empty fields are skipped, or nil to read them with a warning.
     var skipsEmptyRows: Bool?
 
-    /// The names that the user gave to the columns, if any.
+    /// The user-specified column names, if any.
     var declaredNames: [String]?
 }
 
-/// A parser for single records, which accepts all the syntax that Lisp jobs accept.
+/// A parser for individual CSV records, which accepts the same syntax as the CSV reader for FluentAI jobs.
 struct CSVRecordParser: ~Copyable {
     private(set) var scanner: CSVScanner
     private(set) var fields = CSVFieldList()
 
-    /// The last record, without its line terminator.
+    /// The most recently parsed record, without its line terminator.
     private(set) var record: Columns.Bytes
 
     init(_ syntax: CSVSyntax, empty: Columns.Bytes) {
@@ -46,14 +46,16 @@ struct CSVRecordParser: ~Copyable {
 
     var found: CSVRecord { CSVRecord(bytes: self.record.engineBytes, escape: self.scanner.syntax.escape) }
 
-    /// The number of fields up to the last one that is not empty.
+    /// The number of fields, excluding trailing empty fields.
     var usedFieldCount: Int {
         var count = self.fields.count
         while count > 0, self.fields[count - 1].start >= self.fields[count - 1].end { count -= 1 }
         return count
     }
 
-    /// The text of each field, for use outside the data path.
+    /// The fields as strings.
+    ///
+    /// This is not intended for the hot path.
     var texts: [String] {
         var texts: [String] = []
         for index in 0..<self.fields.count { texts.append(CSVHeader.trimmed(self.found.text(of: self.fields[index]))) }
@@ -95,7 +97,7 @@ struct CSVFile {
     /// Whether the first record was treated as data although it contains text.
     private(set) var isHeaderDoubtful = false
 
-    /// Examines a window that was opened at the start of the file, and leaves its index unchanged.
+    /// Detects the layout from a read buffer positioned at the start of the file, without advancing it.
     init(_ window: TextWindow, resource: String, settings: CSVSettings) throws(QueryError) {
         while window.count < CSVLayout.headBytes, !window.isAtEnd { try window.refill() }
         self.resource = resource
@@ -153,7 +155,8 @@ struct CSVFile {
         var parser = CSVRecordParser(self.layout.syntax, empty: window.bytes)
         var (lines, start) = ([Line](), self.layout.start)
         while lines.count < Self.lineLimit, lines.isEmpty || start < CSVLayout.headBytes {
-            // The result must not depend on the block size, so only the first record may extend beyond the head.
+            // The result must not depend on the block size, so only the first record may extend beyond the initial
+            // sample.
             let text = lines.isEmpty ? window.bytes : window.bytes[0..<min(window.count, CSVLayout.headBytes)]
             let isWhole = lines.isEmpty ? window.isAtEnd : window.count < CSVLayout.headBytes
             guard let end = parser.parse(text, from: start, isAtEnd: isWhole) else {
@@ -173,7 +176,7 @@ struct CSVFile {
         return lines
     }
 
-    /// Returns the number of title lines that a spreadsheet has padded with separators to the width of the table.
+    /// Returns the number of leading title lines, which spreadsheets pad with separators to the table's width.
     private static func titleCount(of lines: [Line]) -> Int {
         let count = lines.prefix { $0.texts.count > 2 && $0.texts.dropFirst().allSatisfy(\.isEmpty) }.count
         guard count < lines.count else { return 0 }
@@ -197,7 +200,7 @@ struct CSVFile {
         for (index, kind) in kinds.enumerated() where kind == false {
             let below = lines.dropFirst().compactMap { index < $0.texts.count ? Self.isValue($0.texts[index]) : nil }
             guard 2 * below.count(where: { $0 }) > below.count else { continue }
-            // With declared columns, a record that contains other typed values is more likely to be data with an
+            // If the columns are declared, a record that contains other typed values is more likely a data row with an
             // invalid cell than a header.
             if declared == nil || !kinds.contains(true) { return true }
         }

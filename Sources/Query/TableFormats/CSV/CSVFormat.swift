@@ -4,7 +4,7 @@ internal import Engine
 internal import JobPlan
 internal import WireFormat
 
-/// Delimited text with an optional header.
+/// The CSV format: delimited text with an optional header.
 struct CSVFormat: TableFormat {
     let names = ["csv", "tsv"]
     let extensions = ["csv", "tsv"]

@@ -3,9 +3,9 @@ internal import ConnectorKit
 internal import Engine
 internal import JobPlan
 
-/// The inference of the types, number formats and statistics of CSV columns.
+/// A sampler that infers the types, number formats and statistics of CSV columns.
 ///
-/// Numbers and booleans are classified as in Lisp jobs. Dates and timestamps are added to those types.
+/// Numbers and booleans are detected as they are in FluentAI jobs. Dates and timestamps are also detected.
 struct CSVSampler {
     private var schema: TextSchema
     private var evidence = TableEvidence()
@@ -15,7 +15,7 @@ struct CSVSampler {
     /// For each column, whether it has an integer that does not fit in 64 bits, and whether it has an infinity.
     private var extremes: [(isWide: Bool, isInfinite: Bool)]
 
-    /// Creates a sampler that infers the columns without a type, unless the schema is declared.
+    /// Creates a sampler that infers types for the untyped columns, unless the schema is declared.
     init(_ schema: TextSchema, types: [SQLType?]) {
         self.schema = schema
         self.times = types.map { _ in .times }
@@ -116,7 +116,7 @@ struct CSVSampler {
         case .bothSeparators(let point, let comma):
             return start + "it contains both '\(point.text)' and '\(comma.text)'; use one number format in the column"
         case .outliers(let first, let loss, _, _, let type):
-            // Codes with leading zeros are meant to be text.
+            // Values with leading zeros are probably codes, so keep them as text.
             guard loss != .prefix else { return nil }
             let reason = loss == .digits ? "has too many digits for DOUBLE" : "is not a number"
             return start + "'\(first.text)' \(reason); declare the type, as in types => {'\(name)': "

@@ -3,7 +3,7 @@ internal import ConnectorKit
 internal import Engine
 internal import Synchronization
 
-/// A search for the first record of each split that takes line breaks in quoted fields into account.
+/// A locator for the first record in each CSV split, which handles line breaks inside quoted fields.
 ///
 /// After a line break, the scanner is either at the start of a record or inside quotes. If both assumptions lead to the
 /// same record, a short scan before the split gives the exact result. Otherwise the file is scanned for quotes from the
@@ -11,22 +11,22 @@ internal import Synchronization
 ///
 /// Isolation: any thread. A lock is held during a long scan, because the other readers need its result too.
 final class CSVSplitStarts: Sendable {
-    /// The number of bytes before a split in which the two assumptions can converge.
+    /// The number of bytes scanned before a split to determine whether it starts inside a quoted field.
     private static let lookBackBytes: Int64 = 32 << 10
 
     private let input: TableInput
 
-    /// The positions of known records in each resource.
+    /// The known record start offsets in each file.
     private let known = Mutex<[String: [Int64]]>([:])
 
     init(_ input: TableInput) { self.input = input }
 
-    /// Records that a reader has reached the start of a record.
+    /// Records an offset that a reader has found to be the start of a record.
     func note(_ start: Int64, in resource: String) { self.known.withLock { $0[resource, default: []].append(start) } }
 
     /// Returns the position of the first record that starts at or after `edge`, or `Int64.max` if there is none.
     ///
-    /// If `mayGuess` is set, an inconclusive short scan is assumed to start outside quotes.
+    /// If `mayGuess` is set and the short scan is inconclusive, the scan is assumed to have started outside quotes.
     func first(atOrAfter edge: Int64, in file: CSVFile, mayGuess: Bool) throws(QueryError) -> Int64 {
         let first = Int64(file.firstRecord)
         guard edge > first else { return first }

@@ -119,7 +119,7 @@ extension TableStatistics {
 }
 
 extension MessageReader {
-    /// Reads a part of a table's description.
+    /// Decodes part of a serialised table description.
     mutating func described<Part>(_ read: (inout MessageReader) throws(MessageError) -> Part) throws(QueryError) -> Part
     {
         do {

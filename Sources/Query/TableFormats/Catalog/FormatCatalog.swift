@@ -61,7 +61,7 @@ package struct FormatCatalog: TableResolver, Sendable {
         return (try paths.table(stored, columns: columns, source: input.source), writer.bytes)
     }
 
-    /// Opens a table with the fields, statistics and dialect that another process has found for the same reference.
+    /// Opens a table using the fields, statistics and dialect that another process has already inferred for it.
     package func reopen(_ reference: TableReference, from description: [UInt8]) throws(QueryError) -> any Table {
         var reader = MessageReader(description)
         let (formatName, folders) = try reader.described { reader throws(MessageError) in
@@ -162,7 +162,7 @@ package struct FormatCatalog: TableResolver, Sendable {
         options.formatName = formatName
         let source =
             reference.isOfFiles ? try self.source(of: reference) : try self.source(of: reference, format, known)
-        // The first record of a CSV split can be found only in a file.
+        // CSV input can be split only if it is a file, because finding a split's first record requires random access.
         let isDivided = format.content == .json || format.content == .csv && reference.isOfFiles
         let input = TableInput(
             source,
@@ -192,7 +192,7 @@ package struct FormatCatalog: TableResolver, Sendable {
         }
     }
 
-    /// Returns the source of a connector other than the one for files.
+    /// Returns the source for a non-file connector.
     private func source(
         of reference: TableReference,
         _ format: any TableFormat,
@@ -229,7 +229,7 @@ extension FormatOptions {
 extension TableReference {
     private static let fileConnectors = ["files", "filesystem", "distributed-files", "distributed-path", "stdin"]
 
-    /// Whether the reference is to files or standard input, and not to another connector.
+    /// Whether the reference is to files or standard input, rather than to another connector.
     var isOfFiles: Bool { self.connector.map(Self.fileConnectors.contains) ?? true }
 
     fileprivate var isStandardInput: Bool {
@@ -241,8 +241,7 @@ extension TableReference {
         self.options.filter { name, _ in known.contains { $0.names.contains(name) } }
     }
 
-    /// Returns the settings of a connector other than the one for files, with the options that do not belong to the
-    /// format.
+    /// Returns the settings for a non-file connector, built from the options that are not format options.
     func call(_ format: any TableFormat, without known: [FormatOption]) -> ConnectorSettings {
         var options = ["format": SettingValue.string(format.content.rawValue)]
         let own = self.options(in: known)
@@ -258,7 +257,7 @@ extension TableReference {
 }
 
 extension TableOption.Value {
-    /// The value as an option of a connector.
+    /// The value converted to a connector setting.
     package var setting: SettingValue {
         switch self {
         case .text(let text): Bool(text).map { .boolean($0) } ?? Int64(text).map { .integer($0) } ?? .string(text)

@@ -2,7 +2,7 @@ internal import Columns
 internal import ConnectorKit
 internal import SQLBinder
 
-/// An option of a format or of the files that hold it.
+/// An option for a file format or for the files themselves.
 struct FormatOption: Sendable {
     enum Kind: Sendable {
         case flag
@@ -15,7 +15,7 @@ struct FormatOption: Sendable {
         case word([String])
     }
 
-    /// The canonical name, followed by the names that other systems use.
+    /// The canonical name, followed by aliases from other systems.
     let names: [String]
     let kind: Kind
 
@@ -24,7 +24,7 @@ struct FormatOption: Sendable {
         self.kind = kind
     }
 
-    /// Returns the value in its canonical spelling, or nil if it is invalid.
+    /// Returns the value in canonical form, or nil if it is invalid.
     fileprivate func normalised(_ value: TableOption.Value) -> [String]? {
         if case .texts = self.kind, case .list(let items) = value {
             let texts = items.compactMap { TableOption($0).text }
@@ -63,16 +63,16 @@ struct FormatOption: Sendable {
 struct FormatOptions: Sendable {
     private var values: [String: [String]] = [:]
 
-    /// The name of the format as the user or the file extension gave it, such as `tsv`.
+    /// The format name as given by the user or by the file extension, such as `tsv`.
     var formatName = ""
 
     /// Validates options.
     ///
     /// - Parameters:
-    ///   - given: The options of the statement.
-    ///   - known: The options that apply.
+    ///   - given: The options given in the statement.
+    ///   - known: The supported options.
     ///   - ignored: Further options that are accepted without effect.
-    ///   - purpose: The use of the options in messages, such as `reading csv`.
+    ///   - purpose: A description of the operation for error messages, such as `reading csv`.
     /// - Throws: An error for the first option that is unknown, repeated or invalid.
     init(
         _ given: [String: TableOption],

@@ -2,11 +2,11 @@ package import Columns
 package import ConnectorKit
 package import SQLBinder
 
-/// The output of `COPY … TO` or `INSERT`: a sink, and the encoder of each of its parts.
+/// The destination of `COPY … TO` or `INSERT`: a sink, and an encoder for each output part.
 package struct TableDestination: Sendable {
     package let sink: any Sink
 
-    /// Whether the sink takes exactly one part, which one subtask must write in order.
+    /// Whether the sink accepts only one output part, which a single subtask must write in order.
     package let isSingleOutput: Bool
 
     /// The content type for the sink's writers.
@@ -86,7 +86,7 @@ extension FormatCatalog {
         )
     }
 
-    /// Throws if a path that would become a directory of CSV parts looks like a file of another format.
+    /// Throws if a path would be written as a directory of CSV files, but its name suggests a file in another format.
     private static func checkDirectoryName(_ path: String) throws(QueryError) {
         let parts = path.split(separator: "/").last?.split(separator: ".") ?? []
         guard !path.hasSuffix("/"), parts.count > 1, let suffix = parts.last, suffix.allSatisfy(\.isLetter) else {
@@ -115,7 +115,7 @@ extension FormatCatalog {
         throw QueryError("unsupported", "cannot write '\(path)': \(name) is not supported for this output", help: help)
     }
 
-    /// Returns the sink for a directory whose parts have the given suffix, or for one file if it is nil.
+    /// Returns a sink for a directory of part files with the given suffix, or for a single file if the suffix is nil.
     private func fileSink(
         _ reference: TableReference,
         options: FormatOptions,

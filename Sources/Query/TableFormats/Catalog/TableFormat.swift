@@ -4,7 +4,7 @@ internal import WireFormat
 
 /// A file format that queries can read and write.
 ///
-/// A format is a folder of this target and an entry in ``FormatCatalog/formats``.
+/// Each format has its own folder in this target and an entry in ``FormatCatalog/formats``.
 protocol TableFormat: Sendable {
     /// The accepted values of the `format` option.
     ///
@@ -16,19 +16,19 @@ protocol TableFormat: Sendable {
     /// The first is used for the part files of a directory.
     var extensions: [String] { get }
 
-    /// The format's own options for reading, in addition to those that all formats accept.
+    /// The format-specific read options, in addition to those that all formats accept.
     var readOptions: [FormatOption] { get }
     var writeOptions: [FormatOption] { get }
 
-    /// The kind of the encoded bytes, which is `.bytes` for a binary format.
+    /// The content type of the encoded output, which is `.bytes` for binary formats.
     ///
-    /// Files of a binary format are not decompressed or compressed as a whole.
+    /// Whole-file compression is not applied to binary formats.
     var content: SinkContent { get }
 
-    /// Returns whether a file with an unknown extension has this format, given its first bytes.
+    /// Detects from its first bytes whether a file with an unknown extension is in this format.
     func recognises(_ head: [UInt8]) -> Bool
 
-    /// Opens a table, and writes what ``reopen(_:options:from:)`` needs to `description`.
+    /// Opens a table, and writes the metadata that ``reopen(_:options:from:)`` needs to `description`.
     func open(
         _ input: TableInput,
         options: FormatOptions,
@@ -36,14 +36,14 @@ protocol TableFormat: Sendable {
         description: inout MessageWriter
     ) throws(QueryError) -> any Table
 
-    /// Opens a table that another process has opened, without examining its files.
+    /// Reopens a table from the description written by another process, without examining its files.
     func reopen(
         _ input: TableInput,
         options: FormatOptions,
         from description: inout MessageReader
     ) throws(QueryError) -> any Table
 
-    /// Checks the options, and returns a function that creates the encoder of one file.
+    /// Checks the options, and returns a function that creates an encoder for each file.
     func encoders(
         for fields: [Field],
         options: FormatOptions,
@@ -56,10 +56,10 @@ struct DeclaredColumns {
     /// All columns that are stored in the files, or nil if they are inferred.
     var fields: [Field]?
 
-    /// The types of some of the inferred columns.
+    /// The explicit types that override inference for individual columns.
     var types: [Field] = []
 
-    /// Returns the declared type of each of the columns that the files have.
+    /// Returns the declared type, if any, for each of the named file columns.
     func types(of names: [String]) throws(QueryError) -> [SQLType?] {
         var types = [SQLType?](repeating: nil, count: names.count)
         for (field, place) in zip(self.types, names.places(of: self.types.map(\.name))) {
@@ -73,7 +73,7 @@ struct DeclaredColumns {
 extension [String] {
     /// Returns the index of each name.
     ///
-    /// An exact match is preferred to one that ignores case, and no index is used twice.
+    /// Case-sensitive matches are preferred to case-insensitive ones, and no index is used twice.
     func places(of names: [String]) -> [Int?] {
         let exact = Dictionary(zip(self, self.indices)) { first, _ in first }
         let places = names.map { exact[$0] }
@@ -84,7 +84,7 @@ extension [String] {
         return zip(names, places).map { $1 ?? folded.removeValue(forKey: $0.lowercased()) }
     }
 
-    /// The first names, quoted for a message.
+    /// The first few names, quoted for an error message.
     var listed: String {
         let limit = 20
         let shown = self.prefix(limit).map { "'\($0.prefix(60))'" }.joined(separator: ", ")

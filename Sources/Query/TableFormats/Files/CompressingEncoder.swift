@@ -1,7 +1,7 @@
 internal import Columns
 internal import Compression
 
-/// A compression that is applied to a whole text file.
+/// A compression codec that is applied to a whole text file.
 enum FileCompression: String, Sendable {
     case gzip
     case zstd
@@ -9,7 +9,7 @@ enum FileCompression: String, Sendable {
     var suffix: String { self == .gzip ? ".gz" : ".zst" }
 }
 
-/// An encoder that compresses the output of another one as consecutive gzip members or zstd frames.
+/// An encoder that compresses another encoder's output as consecutive gzip members or zstd frames.
 final class CompressingEncoder: TableEncoder {
     /// The amount of uncompressed text in each gzip member or zstd frame.
     private static let frameBytes = 1 << 20

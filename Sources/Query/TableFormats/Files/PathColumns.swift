@@ -4,20 +4,21 @@ internal import CoreTypes
 
 /// The columns that are derived from the paths of a table's files.
 struct PathColumns {
-    /// The keys of directories with names such as `day=2024-03-05`, with the types of their values.
+    /// The partition columns from Hive-style directory names such as `day=2024-03-05`.
     var folders: [Field] = []
 
-    /// The name of the column that holds the path, if the user asked for it.
+    /// The name of the column that holds the file path, if one was requested.
     var fileName: String?
 
-    /// Splits the declared columns into those that the files must provide and those that the paths may provide.
+    /// Splits the declared columns into those that must come from the files and those that may come from their paths.
     func stored(of columns: DeclaredColumns) -> DeclaredColumns {
         let names = Set(self.folders.map { $0.name.lowercased() } + [self.fileName?.lowercased()])
         let isStored = { (field: Field) in !names.contains(field.name.lowercased()) }
         return DeclaredColumns(fields: columns.fields?.filter(isStored), types: columns.types.filter(isStored))
     }
 
-    /// Returns a table with the declared columns, or else with the stored columns followed by those of the paths.
+    /// Returns a table with the declared columns or, if none are declared, the file columns followed by the path
+    /// columns.
     func table(_ stored: any Table, columns: DeclaredColumns, source: any Source) throws(QueryError) -> any Table {
         var fields = stored.fields
         var origins = fields.indices.map { ProjectedTable.Origin.stored($0) }
@@ -52,9 +53,9 @@ struct PathColumns {
             ? stored : ProjectedTable(stored, fields: fields, origins: origins, source: source)
     }
 
-    /// Returns the keys of the directories.
+    /// Returns the partition columns found in the directory names.
     ///
-    /// If `isEnabled` is nil, they are used only if all files have the same keys.
+    /// If `isEnabled` is nil, they are used only if all files have the same partition keys.
     static func folders(of input: TableInput, isEnabled: Bool?) throws(QueryError) -> [Field] {
         guard isEnabled != false, input.isFiles else { return [] }
         var keys: [String] = []
@@ -84,7 +85,7 @@ struct PathColumns {
 }
 
 extension Source {
-    /// Returns the keys and values in the directory names of a file's path.
+    /// Returns the `key=value` pairs in the directory names of a file's path.
     func folders(of resource: String) -> [(key: String, value: String?)] {
         let split = Split(id: SplitID(rawValue: 0), resource: resource, start: 0, end: nil, weightBytes: 1)
         guard let place = self.place(of: split) else { return [] }

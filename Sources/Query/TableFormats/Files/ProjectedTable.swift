@@ -2,10 +2,10 @@ internal import Columns
 internal import ConnectorKit
 internal import Expressions
 
-/// A table whose columns are taken from the columns of files or from their paths.
+/// A table whose columns come from the contents of its files or from their paths.
 final class ProjectedTable: Table {
     enum Origin: Sendable {
-        /// A column of the files, which is converted if its type differs.
+        /// A column stored in the files, which is cast if its type differs.
         case stored(Int)
         /// The value in a directory name of the form `key=value`.
         case folder(String)
@@ -34,7 +34,7 @@ final class ProjectedTable: Table {
         return statistics
     }
 
-    /// Returns the stored column that provides a field, if it has the same type.
+    /// Returns the index of the file column for a field, or nil if there is none or it needs a cast.
     private func unconverted(_ field: Int) -> Int? {
         guard case .stored(let index) = self.origins[field] else { return nil }
         return self.stored.fields[index].type == self.fields[field].type ? index : nil
@@ -68,7 +68,7 @@ final class ProjectedTable: Table {
         return try ProjectedReader(self, columns: request.columns, reader: reader)
     }
 
-    /// Returns the value of a field in all rows of a file, or nil if the field is stored in the file.
+    /// Returns the constant value that a field takes from a file's path, or nil if the field is stored in the file.
     fileprivate func pathValue(of index: Int, in resource: String) throws(QueryError) -> Scalar? {
         let field = self.fields[index]
         let text: String?
@@ -101,7 +101,7 @@ private final class ProjectedReader: TableReader {
     private let columns: [Int]
     private let reader: any TableReader
 
-    /// For each requested column, its position in the request to the stored table and its conversion.
+    /// For each requested column, its index in the underlying table's scan request and the cast to apply, if any.
     private var stored: [(position: Int, cast: Evaluator?)] = []
     private var constants: [Scalar?] = []
     private var resource = ""

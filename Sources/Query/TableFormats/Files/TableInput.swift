@@ -3,11 +3,11 @@ internal import ConnectorKit
 internal import CoreTypes
 internal import Synchronization
 
-/// The files or other resources of a table, as a connector provides them.
+/// The files or other resources of a table, as provided by a connector.
 ///
 /// Isolation: any thread.
 final class TableInput: Sendable {
-    /// A whole resource.
+    /// A complete file or other resource.
     struct File: Sendable {
         let resource: String
         var byteCount: Int64
@@ -21,7 +21,7 @@ final class TableInput: Sendable {
             Double(self.byteCount) * (FileName(self.resource).compression == nil ? 1 : 5)
         }
 
-        /// Returns one of `count` consecutive parts.
+        /// Divides the file into `count` consecutive parts and returns the one at `index`.
         ///
         /// The last part is short, so that a sample of it includes the end of the file.
         func part(_ index: Int, of count: Int) -> Split {
@@ -67,7 +67,7 @@ final class TableInput: Sendable {
                 let splits = try self.source.enumerateSplits(framing: self.framing, targetBytes: self.splitBytes) {
                     self.warnings.report($0.inSQLTerms, about: $0)
                 }
-                // The content of a small compressed file can extend beyond its listed end.
+                // A small compressed file may decompress to more than its listed size.
                 let whole = splits.indices.map { index in
                     let isLast = index + 1 == splits.count || splits[index + 1].start == 0
                     return self.isFiles && splits[index].start == 0 && isLast ? splits[index].unlimited : splits[index]
@@ -95,7 +95,7 @@ final class TableInput: Sendable {
         return files
     }
 
-    /// Returns the files from which the columns are inferred, which are spread evenly over the table.
+    /// Returns the files to sample for schema inference, spread evenly across the table.
     func sampledFiles(isAll: Bool) throws(QueryError) -> [File] {
         let files = try self.files()
         let filled = files.filter { $0.byteCount > 0 }
@@ -105,7 +105,7 @@ final class TableInput: Sendable {
         return (0..<count).map { filled[$0 * (filled.count - 1) / (count - 1)] }
     }
 
-    /// Returns the connector's form of a split that this or another process has listed.
+    /// Converts a table split, which another process may have listed, to a connector split.
     func split(for split: TableSplit) -> Split {
         let id = SplitID(rawValue: 0)
         let plain = Split(
@@ -119,7 +119,7 @@ final class TableInput: Sendable {
         return (try? self.splits())?.first { $0.resource == split.resource && $0.start == split.start } ?? plain
     }
 
-    /// Opens the text of a file from an offset to its end.
+    /// Opens a reader for a file's text, from the given offset to the end.
     func makeReader(of resource: String, from start: Int64) throws(ConnectorError) -> any SourceReader {
         let split = Split(id: SplitID(rawValue: 0), resource: resource, start: start, end: nil, weightBytes: 0)
         return try self.source.makeReader(for: split, framing: .stream)
@@ -157,16 +157,16 @@ extension Split {
     }
 }
 
-/// The extensions of a path, in lower case.
+/// The file extensions of a path, in lower case.
 struct FileName {
     private static let compressions = [
         "gz": "gzip", "gzip": "gzip", "zst": "zstd", "zstd": "zstd", "bz2": "bzip2", "xz": "xz", "lz4": "lz4",
     ]
 
-    /// The extension before that of the compression, if any.
+    /// The format extension, which precedes any compression extension.
     let formatExtension: String?
 
-    /// The name of the compression that the last extension indicates.
+    /// The compression codec indicated by the last extension.
     let compression: String?
 
     init(_ path: String) {

@@ -2,7 +2,7 @@ package import Columns
 package import ConnectorKit
 internal import Synchronization
 
-/// A destination for the warnings about one table, which delivers one warning for each subject.
+/// A collector for the warnings about one table, which reports at most one warning per topic.
 ///
 /// Isolation: any thread.
 final class TableWarnings: Sendable {
@@ -21,7 +21,7 @@ final class TableWarnings: Sendable {
 }
 
 extension QueryError {
-    /// Converts the error of a connector, and rewrites its advice for SQL.
+    /// Converts a connector error, rewriting its hint in SQL terms.
     package init(_ error: ConnectorError) {
         let cause: Cause =
             switch (error.domain, error.retry) {
@@ -47,6 +47,6 @@ extension String {
         ("a job that reads (stdin)", "a query that reads '-'"),
     ]
 
-    /// The text of a connector's message, with options spelled as in SQL.
+    /// This connector message with its option names rewritten in SQL syntax.
     var inSQLTerms: String { Self.sqlPhrases.reduce(self) { $0.replacing($1.0, with: $1.1) } }
 }

@@ -4,7 +4,7 @@ internal import ConnectorKit
 internal import Engine
 internal import JobPlan
 
-/// A reader of the top-level fields of JSON lines and of JSON documents.
+/// A reader for the top-level fields of JSON Lines files and JSON documents.
 final class JSONCellReader: CellReader {
     /// The rule for converting a JSON value to the text of a cell.
     enum Form {
@@ -27,18 +27,18 @@ final class JSONCellReader: CellReader {
     private var resource = ""
     private var unescaped = Arena(limitBytes: 4 * CellRequest.recordBytesLimit)
 
-    /// The keys of the table's columns.
+    /// The JSON key of each column.
     ///
-    /// A sampling reader appends the new keys that it finds.
+    /// A sampling reader appends any new keys that it finds.
     private(set) var keys: [String]
 
-    /// The column of each key as it is written, or -1 for a key that is ignored.
+    /// The column index for each raw JSON key, or -1 if the key is ignored.
     private var columns: [[UInt8]: Int] = [:]
 
-    /// The key and column of each member of the previous record, which usually predict those of the next.
+    /// The keys and column indexes of the previous record's members, used to predict those of the next record.
     private var expected: [(key: Buffer, column: Int)] = []
 
-    /// For each column, the index of its member in each record plus one, or nil if the column is not requested.
+    /// For each column, the one-based index of its member in each record, or nil if the column is not requested.
     private var members: [Buffer?]
     private var rowCount = 0
     private(set) var rejectedCount: Int64 = 0
@@ -114,7 +114,7 @@ final class JSONCellReader: CellReader {
         return QueryError("invalid-record", message, help: help)
     }
 
-    /// Finds the member of each requested column in each record.
+    /// Locates the JSON member for each requested column in each record.
     private func assignMembers() throws(QueryError) {
         for case let buffer? in self.members {
             unsafe buffer.base.initializeMemory(as: UInt32.self, repeating: 0, count: self.rowCount)
@@ -205,7 +205,7 @@ final class JSONCellReader: CellReader {
         return cells.finish(count: count, owners: [self.window.buffer])
     }
 
-    /// Returns the content of the strings in a column of JSON values.
+    /// Unquotes and unescapes the strings in a column of JSON values.
     func contents(of values: Column) -> Column {
         var cells = CellColumn(capacity: values.count)
         for row in 0..<values.count {
@@ -220,7 +220,7 @@ final class JSONCellReader: CellReader {
     }
 
     @inline(__always) private func cell(_ value: Columns.Bytes, form: Form, in arena: inout TextArena) -> TextView {
-        // The codes of `[` and `{` differ in one bit.
+        // The ASCII codes of `[` and `{` differ in only one bit, so this matches both.
         if value[0] | 0x20 == UInt8(ascii: "{") { return Self.compacted(value, in: &arena) }
         guard form == .content, value[0] == UInt8(ascii: "\"") else { return TextView(padded: value) }
         let content = value[1..<value.count &- 1]
@@ -232,7 +232,8 @@ final class JSONCellReader: CellReader {
         return unsafe arena.store(Columns.Bytes(text.start, count: text.count))
     }
 
-    /// Removes the white space between tokens, so that equal values have equal text in every layout of a file.
+    /// Removes the white space between tokens, so that equal values have equal text regardless of the file's
+    /// formatting.
     private static func compacted(_ value: Columns.Bytes, in arena: inout TextArena) -> TextView {
         let output = arena.reserve(value.count)
         var (count, isInString, isEscaped) = (0, false, false)

@@ -2,7 +2,7 @@ internal import Columns
 internal import ConnectorKit
 internal import WireFormat
 
-/// JSON objects, one on each line or as the elements of an array.
+/// The JSON format: objects that are either one per line or the elements of an array.
 struct JSONFormat: TableFormat {
     let names = ["json", "jsonl", "ndjson"]
     let extensions = ["json", "jsonl", "ndjson"]
@@ -85,7 +85,8 @@ struct JSONFormat: TableFormat {
         schema.statistics = try sample.statistics(of: input, columns: schema.columns, options: cellOptions)
     }
 
-    /// Returns the error of the first malformed record, which the sample has skipped, or else that of an empty input.
+    /// Explains why no columns were found, by returning the error for the first malformed record or, failing that, for
+    /// an empty input.
     private static func explainMissingColumns(in input: TableInput) -> QueryError {
         let request = CellRequest(columns: [], skipsErrors: false)
         let reader = JSONCellReader(input, columns: [], isDeclared: true, request: request)
@@ -110,7 +111,7 @@ struct JSONFormat: TableFormat {
     }
 }
 
-/// The kinds of values in the sample of one JSON field.
+/// The kinds of values seen in a sample of one JSON field.
 private struct JSONEvidence {
     private var (hasStrings, hasNumbers, hasBooleans, hasContainers) = (false, false, false, false)
     private var numbers = TypeCandidates.numbers

@@ -5,17 +5,19 @@ final class JSONRowEncoder: TableEncoder {
     private let fields: [Field]
     private let isArray: Bool
 
-    /// The text before each value, which is a bracket or comma and the key.
+    /// The text to write before each value: a brace or comma, followed by the key.
     private let prefixes: [Buffer]
     private let null = Buffer(copying: Array("null".utf8))
     private var text = EncodedText()
     private var hasRows = false
 
-    /// Creates an encoder, which numbers names that differ only in case unless `keepsNames` is set.
+    /// Creates an encoder.
+    ///
+    /// Names that differ only in case get numeric suffixes, unless `keepsNames` is set.
     init(_ fields: [Field], isArray: Bool, keepsNames: Bool = false) {
         self.fields = fields
         self.isArray = isArray
-        // A reader would keep only one of several equal keys.
+        // Make the keys unique, because a reader would keep only one of several duplicates.
         let names = [TextColumn](keys: fields.map(\.name)).map { keepsNames ? $0.key : $0.field.name }
         self.prefixes = fields.indices.map { index in
             let opening = UInt8(ascii: index == 0 ? "{" : ",")

@@ -3,7 +3,7 @@ internal import ConnectorKit
 internal import Parquet
 internal import WireFormat
 
-/// Apache Parquet.
+/// The Apache Parquet format.
 struct ParquetFormat: TableFormat {
     let names = ["parquet"]
     let extensions = ["parquet", "parq", "pq"]
@@ -93,7 +93,7 @@ struct ParquetFormat: TableFormat {
     }
 }
 
-/// A file of a connector, as the Parquet reader requires it.
+/// An adapter that exposes a connector's file to the Parquet reader.
 private final class ConnectorFile: ByteRangeFile {
     let name: String
     private let file: any RandomAccessFile

@@ -247,7 +247,7 @@ final class ParquetRecordWriter: SinkWriter {
     private func place(_ value: Columns.Bytes, isLast: Bool) throws(QueryError) {
         guard !self.isRecord(value) else { return }
         guard let next = self.nextColumn else {
-            // A key that repeats a field of the value, or is nil, needs no column.
+            // A key needs no column if it is nil or duplicates a field of the value.
             if value[0] == UInt8(ascii: "n") || !isLast && self.row.contains(where: { $0?.equals(value) == true }) {
                 return
             }
@@ -271,7 +271,7 @@ final class ParquetRecordWriter: SinkWriter {
         }
     }
 
-    /// Returns the text from which a value is parsed, or nil for NULL.
+    /// Returns the text to parse for a cell, or nil for NULL.
     private func cell(
         _ value: Columns.Bytes,
         of field: Field,
@@ -292,7 +292,7 @@ final class ParquetRecordWriter: SinkWriter {
             let isWhole = field.type == .bigint && value.count > 2 && value.word(at: value.count - 2) & 0xFFFF == 0x302E
             return TextView(padded: isWhole ? value[0..<value.count - 2] : value)
         }
-        // The marker distinguishes milliseconds from the text of a date.
+        // The marker distinguishes a number of milliseconds from a date string.
         let output = arena.reserve(value.count + 1)
         output[0] = Self.numberMarker
         for index in 0..<value.count { output[index + 1] = value[index] }

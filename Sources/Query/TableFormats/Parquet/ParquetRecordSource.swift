@@ -12,12 +12,12 @@ internal import Synchronization
 ///
 /// A stream reads a file like a compressed one instead: it is one split, whose positions are offsets in its lines.
 struct ParquetRecordSource: DecodingSource {
-    /// The most recently opened file, which the splits of a large file share.
+    /// A cache of the most recently opened file, shared by the splits of a large file.
     private final class Cache: Sendable {
         let table = Mutex<ParquetTable?>(nil)
     }
 
-    /// The number of bits of a position that hold the offset of a record in its block.
+    /// The number of low bits in a position that hold the record's offset within its block.
     fileprivate static let rowShift = 18
 
     private let files: any FileSource
@@ -82,7 +82,7 @@ struct ParquetRecordSource: DecodingSource {
         return splits
     }
 
-    /// Throws if the job reads a field without a default, and no file has it.
+    /// Throws if the job reads a field that has no default and is missing from every file.
     private func checkRequiredFields(in files: [Split]) throws(ConnectorError) {
         var (missing, known) = (self.required, [String]())
         for file in files where !missing.isEmpty {
@@ -144,11 +144,11 @@ private final class ParquetRecordReader: SourceReader {
     private let reader: any TableReader
     private let encoder: JSONRowEncoder
 
-    /// The runs of row groups that remain to be opened, in reverse order.
+    /// The ranges of row groups that remain to be opened, in reverse order.
     private var runs: [(split: TableSplit, rows: Range<Int64>)] = []
     private var isOpen = false
 
-    /// The lines of the current batch, and the part of them that has been delivered.
+    /// The JSON lines of the current batch, and how many of their bytes have been delivered.
     private var text: [UInt8] = []
     private var deliveredBytes = 0
     private var nextRow: Int64 = 0
@@ -198,7 +198,7 @@ private final class ParquetRecordReader: SourceReader {
             throw ConnectorError(error)
         }
         guard self.deliveredBytes < self.text.count else { return .end }
-        // Each record of a block must start at an offset that a position can express.
+        // Limit the block size, so that each record's offset fits in the bits reserved for it in a position.
         var end = min(self.text.count, self.deliveredBytes + 1 << ParquetRecordSource.rowShift)
         while self.text[end - 1] != UInt8(ascii: "\n") { end += 1 }
         let lines = self.text[self.deliveredBytes..<end]
@@ -214,7 +214,8 @@ private final class ParquetRecordReader: SourceReader {
         return .block
     }
 
-    /// Replaces the text with that of the next batch, if there is one, and returns its share of the split's weight.
+    /// Decodes the next batch, if any, into the text buffer, and returns the number of split bytes that it accounts
+    /// for.
     private func decodeBatch() throws(QueryError) -> Int64 {
         self.text.removeAll(keepingCapacity: true)
         self.deliveredBytes = 0

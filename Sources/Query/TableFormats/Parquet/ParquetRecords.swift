@@ -1,15 +1,15 @@
 package import Columns
 package import ConnectorKit
 
-/// The adapters through which Lisp jobs read and write Parquet files as JSON records.
+/// The adapters through which FluentAI jobs read and write Parquet files as JSON records.
 package enum ParquetRecords {
-    /// Returns the source of a call, wrapped in a Parquet decoder if the call has that format.
+    /// Wraps a source in a Parquet decoder if its settings specify the Parquet format.
     package static func wrapping(_ source: any Source, of call: ConnectorSettings) -> any Source {
         guard call.text("format") == "parquet", let files = source as? any FileSource else { return source }
         return ParquetRecordSource(files, rules: RecordRules(call))
     }
 
-    /// Returns the sink of a call, wrapped in a Parquet encoder if the call has that format.
+    /// Wraps a sink in a Parquet encoder if its settings specify the Parquet format.
     package static func wrapping(_ sink: any Sink, of call: ConnectorSettings) throws(ConnectorError) -> any Sink {
         guard call.text("format") == "parquet", let files = sink as? any FileSink else { return sink }
         return try ParquetRecordSink(files, call: call)
@@ -32,7 +32,7 @@ extension ConnectorError {
     }
 }
 
-/// The rules by which typed values become the values of a Lisp record.
+/// The rules for converting typed SQL values to the values of a FluentAI record.
 struct RecordRules: Sendable {
     private let times: String?
     private let decimals: String?
@@ -77,7 +77,7 @@ struct RecordRules: Sendable {
         let day = Int128(Interval.dayMicroseconds / (isExact ? 1 : 1_000))
         for row in 0..<column.count {
             let value = from[row]
-            // Milliseconds are rounded down, also before 1970.
+            // Round milliseconds down, even for times before 1970.
             let milliseconds = value / 1_000 - (value % 1_000 < 0 ? 1 : 0)
             to[row] = isDate ? Int128(value) * day : Int128(isExact ? value : milliseconds)
         }

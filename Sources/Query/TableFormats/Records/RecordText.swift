@@ -1,8 +1,8 @@
 package import Columns
 
-/// Copies of records whose boundaries are known, such as messages, with a newline after each.
+/// A buffer of already delimited records, such as messages, each followed by a newline.
 package struct RecordText {
-    /// The number of readable bytes after the content, which covers the widest load of any scanner.
+    /// The number of padding bytes after the content, enough for the widest load that any scanner performs.
     private static let readAhead = 128
 
     private(set) var buffer: Buffer
@@ -50,7 +50,7 @@ package struct RecordText {
         }
     }
 
-    /// Clears the bytes after the content, which scanners may read.
+    /// Zeroes the padding after the content, which scanners may read.
     func terminate() {
         unsafe (self.buffer.base + self.byteCount).initializeMemory(as: UInt8.self, repeating: 0, count: Self.readAhead)
     }
@@ -58,7 +58,7 @@ package struct RecordText {
 
 /// A record that cannot be decoded.
 package struct MalformedRecord: Hashable, Sendable {
-    /// The index of the record among those that were decoded together.
+    /// The record's index within its decoded batch.
     package var index: Int
     package var reason: String
 
@@ -68,10 +68,10 @@ package struct MalformedRecord: Hashable, Sendable {
     }
 }
 
-/// A ``CellReader`` that can also read records whose boundaries are known.
+/// A ``CellReader`` that can also read already delimited records, such as messages.
 protocol RecordCellReader: CellReader {
-    /// Moves to the next rows of the text, starting at the record `next`, and returns the record index of each row.
+    /// Reads the next rows, starting at record `next`, and returns each row's record index.
     ///
-    /// It advances `next` past at least one record.
+    /// It always advances `next` by at least one record.
     func read(_ text: RecordText, next: inout Int, malformed: inout [MalformedRecord]) throws(QueryError) -> Selection
 }

@@ -2,16 +2,16 @@ package import Columns
 package import ConnectorKit
 internal import Glibc
 
-/// A decoder of individual JSON or CSV records, by the same rules as the batch reader of their table.
+/// A decoder for individual JSON or CSV records, which follows the same rules as the table's batch reader.
 ///
 /// Isolation: one thread.
 package final class TextRecordDecoder {
-    /// The rows of some records.
+    /// The rows decoded from a batch of records.
     package struct Result {
         package var rows: ColumnBatch
         /// The index of each row's record, in ascending order.
         package var records: Selection
-        /// The records that have no row because they are malformed, in ascending order.
+        /// The malformed records, in ascending order.
         package var malformed: [MalformedRecord]
     }
 
@@ -49,7 +49,9 @@ package final class TextRecordDecoder {
         return try (self.cells as? CSVCellReader)?.adoptLayout(of: split) ?? 0
     }
 
-    /// Sets the header of the CSV records that follow, or nil if they have the table's columns in order.
+    /// Sets the header for subsequent CSV records.
+    ///
+    /// Nil means that their fields are in the table's column order.
     package func adoptHeader(_ header: Bytes?, of resource: String) throws(QueryError) {
         try (self.cells as? CSVCellReader)?.adoptHeader(header, of: resource)
         self.resetConverters()

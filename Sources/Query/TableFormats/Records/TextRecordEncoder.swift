@@ -15,7 +15,7 @@ package final class TextRecordEncoder {
         self.isCSV = isCSV
     }
 
-    /// Calls `body` with the records of a batch that has rows, and the length of each including its newline.
+    /// Encodes a non-empty batch, and calls `body` with the records and their lengths, including newlines.
     package func encode(
         _ batch: ColumnBatch,
         _ body: (Bytes, _ lengths: [Int]) throws(QueryError) -> Void
@@ -47,13 +47,13 @@ package final class TextRecordEncoder {
 }
 
 extension FormatCatalog {
-    /// Returns the names of the options of a format, for reading and for writing.
+    /// Returns the names of a format's read and write options.
     package static func optionNames(ofFormat name: String) throws(QueryError) -> Set<String> {
         let format = try self.format(named: name)
         return Set((format.readOptions + format.writeOptions).flatMap(\.names))
     }
 
-    /// Returns a table with declared columns whose records a ``TextRecordDecoder`` decodes, and which has no input.
+    /// Returns a table with declared columns and no input, for use with a ``TextRecordDecoder``.
     package func recordTable(
         format name: String,
         fields: [Field],
@@ -92,7 +92,7 @@ extension FormatCatalog {
     ) throws(QueryError) -> @Sendable () throws(QueryError) -> TextRecordEncoder {
         let format = try Self.format(named: name)
         let isCSV = format.content == .csv
-        // These options describe a file. A table that has them can still be written one record at a time.
+        // These options apply only to whole files, so ignore them when writing individual records.
         var given = options.filter { !["header", "array", "compression"].contains($0.key) }
         if isCSV { given["header"] = TableOption(.text("false")) }
         var checked = try FormatOptions(

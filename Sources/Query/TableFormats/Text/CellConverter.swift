@@ -6,7 +6,9 @@ package import Engine
 struct TextColumn: Sendable {
     var field: Field
 
-    /// The name of the column in the files, which differs from the field's name if that had to be made unique.
+    /// The column's name in the files.
+    ///
+    /// It differs from the field name if the field was renamed to make it unique.
     var key: String
 
     /// Whether the type was inferred, so that a conversion must not lose any information.
@@ -21,7 +23,7 @@ struct TextColumn: Sendable {
 
 /// The options that affect how the cells of all columns are converted.
 struct CellOptions: Sendable {
-    /// Whether cells may have blanks, thousands separators and words for missing values, as in CSV.
+    /// Whether cells may contain surrounding white space, thousands separators and missing-value markers, as in CSV.
     var isLoose = false
     var decimalSeparator: UInt8?
     var dateFormat: TimeFormat?
@@ -30,7 +32,7 @@ struct CellOptions: Sendable {
     var hasEpochDates = false
 }
 
-/// A converter from the text cells of one column to its type.
+/// A converter that parses one column's text cells into the column's type.
 struct CellConverter {
     private enum Cleaned {
         case value(TextView)
@@ -44,7 +46,9 @@ struct CellConverter {
     private let style: CSVNumberStyle
     private let format: TimeFormat?
 
-    /// Whether cells must be rewritten before they are parsed, which is assumed once a batch has needed it.
+    /// Whether cells must be cleaned up before parsing.
+    ///
+    /// It stays set once any batch has needed it.
     private var needsCleaning: Bool
 
     init(_ column: TextColumn, options: CellOptions, separator: UInt8) {
@@ -125,7 +129,8 @@ struct CellConverter {
         return rows
     }
 
-    /// Returns whether the parser alone is guaranteed to reject every cell that does not match the inferred type.
+    /// Returns whether the standard parser will reject every cell that does not match the inferred type, so that no
+    /// extra checks are needed.
     private func hasOnlyUsualCells(_ cells: Column) -> Bool {
         let texts = cells.texts
         let type = self.field.type
@@ -142,7 +147,7 @@ struct CellConverter {
             }
             if isDouble, text.count > Self.exactDigitLimit, !self.fitsDouble(text) { return false }
         }
-        // The parser of decimals rounds fractions.
+        // The decimal parser rounds fractions instead of rejecting them.
         return !type.isDecimal
     }
 
@@ -226,7 +231,7 @@ extension Columns.Bytes {
 
     package var isUTF8: Bool { unsafe weir_is_utf8(self.base.assumingMemoryBound(to: UInt8.self), self.count) != 0 }
 
-    /// Whether the text starts like `2024-03-05`.
+    /// Whether the text starts with a date of the form `2024-03-05`.
     @inline(__always) var startsWithDate: Bool {
         self.count >= 10 && self[4] == UInt8(ascii: "-") && self[7] == UInt8(ascii: "-") && self.isDigit(at: 0)
             && self.isDigit(at: 9)

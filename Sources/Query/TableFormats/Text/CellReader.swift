@@ -1,29 +1,29 @@
 internal import Columns
 internal import ConnectorKit
 
-/// A reader that finds the cells of a text format, without converting them.
+/// A reader that splits a text format into cells, without converting them to types.
 protocol CellReader: AnyObject {
     func open(_ split: Split) throws(QueryError)
 
-    /// Moves to the next records and returns their number, or 0 at the end of the split.
+    /// Advances to the next batch of records and returns its size, or 0 at the end of the split.
     func advance() throws(QueryError) -> Int
 
     /// Returns the text of the requested column at `position`, for all current records or the selected ones.
     func cells(_ position: Int, rows: Selection?) -> Column
 
-    /// Returns the position of a current record in its resource.
+    /// Returns the file offset of a record in the current batch.
     func offset(ofRow row: Int) -> Int64
 
-    /// The position in the resource after the current records.
+    /// The file offset after the current batch.
     var offset: Int64 { get }
 
-    /// The field separator of the current resource, or 0 if the format has none.
+    /// The field separator of the current file, or 0 if the format has none.
     var separator: UInt8 { get }
     var consumedBytes: Int64 { get }
     var rejectedCount: Int64 { get }
 }
 
-/// The purpose for which a ``CellReader`` is used.
+/// The settings for a ``CellReader``.
 struct CellRequest {
     /// The indexes of the columns to read.
     var columns: [Int]
@@ -31,10 +31,11 @@ struct CellRequest {
     /// Whether malformed records are skipped and counted.
     var skipsErrors: Bool
 
-    /// Whether a field that the table lacks must be reported, because the query may have asked for all fields.
+    /// Whether to report fields that are not in the table's schema, because the query may have selected all columns.
     var reportsUnknownFields = false
 
-    /// Whether the reader collects a sample, so that it reports no warnings and may start at an approximate position.
+    /// Whether the reader is only sampling, in which case it reports no warnings and may start at an approximate
+    /// position.
     var isSampling = false
 
     /// The size of the blocks to read.
@@ -65,7 +66,9 @@ struct CellColumn {
         self.views[row] = TextView()
     }
 
-    /// Returns the first `count` cells, which may point into `owners`.
+    /// Returns the first `count` cells as a column.
+    ///
+    /// `owners` are the buffers that the cells may point into.
     func finish(count: Int, owners: [Buffer]) -> Column {
         var column = self.column
         column.count = count
@@ -91,7 +94,7 @@ extension Bytes {
 
     @inline(__always) func isDigit(at index: Int) -> Bool { index < self.count && self[index] &- 0x30 < 10 }
 
-    /// The start of the bytes, shortened for a message.
+    /// A prefix of the bytes, for use in an error message.
     var excerpt: String {
         let limit = 80
         let text = self[0..<min(self.count, limit)].string.map { $0.isNewline ? " " : $0 }

@@ -1,6 +1,6 @@
 internal import Columns
 
-/// A growing buffer for the output of a text encoder.
+/// A growable buffer for the output of a text encoder.
 struct EncodedText {
     private var buffer = Buffer(byteCount: 0)
     private var count = 0
@@ -23,7 +23,9 @@ struct EncodedText {
         self.count &+= 1
     }
 
-    /// Appends bytes that are followed by the padding of a ``Buffer``.
+    /// Appends bytes.
+    ///
+    /// The source must be followed by ``Buffer`` padding.
     @inline(__always) mutating func append(padded bytes: Bytes) {
         if bytes.count <= 16 {
             unsafe (self.buffer.base + self.count).copyMemory(from: bytes.base, byteCount: 16)

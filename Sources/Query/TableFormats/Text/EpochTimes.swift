@@ -1,6 +1,6 @@
 internal import Columns
 
-/// The conversion of times that JSON producers write as whole numbers since 1970.
+/// Conversions for JSON timestamps that are written as integer offsets from the Unix epoch.
 enum EpochTimes {
     /// Converts a number with 10, 13, 16 or 19 digits to microseconds.
     ///
@@ -16,10 +16,10 @@ enum EpochTimes {
         }
     }
 
-    /// The largest number of days that is accepted as a date, which is the end of the year 9999.
+    /// The largest day number that is accepted as a date, corresponding to the end of the year 9999.
     private static let dayLimit: Int64 = 2_932_896
 
-    /// Returns the stored value of a timestamp or date that is written as a number, or nil for any other text.
+    /// Parses a numeric timestamp or date to its stored value, or returns nil if the text is not such a number.
     static func value(of text: Bytes, isDate: Bool) -> Int64? {
         let first = isDate && text.count > 1 && text[0] == UInt8(ascii: "-") ? 1 : 0
         guard (1...19).contains(text.count) else { return nil }
@@ -33,7 +33,9 @@ enum EpochTimes {
         return text[0] == UInt8(ascii: "0") ? nil : self.microseconds(number, digitCount: text.count)
     }
 
-    /// Converts the cells that are numbers, and returns them with the remaining rows, or returns nil if there are none.
+    /// Converts the numeric cells, and returns their values together with the non-numeric rows.
+    ///
+    /// Returns nil if no cell is numeric.
     static func convert(_ cells: Column, isDate: Bool) -> (values: Column, otherRows: Selection)? {
         var values = Column(.int64, count: cells.count)
         var others = Selection(capacity: cells.count)

@@ -1,7 +1,7 @@
 internal import Columns
 internal import ConnectorKit
 
-/// Records from several files and offsets of a text table, as text.
+/// A sample of unparsed records, taken from several files and offsets of a text table.
 struct TextSample {
     /// Consecutive records of one file.
     struct Piece {
@@ -19,7 +19,7 @@ struct TextSample {
     /// The number of positions at which a table is sampled.
     static let placeCount = 8
 
-    /// The maximum number of bytes that are read for each requested record, which limits the sample of a wide table.
+    /// The maximum number of bytes to read per requested record, which limits the sample size for wide tables.
     private static let bytesPerRowLimit: Int64 = 512
 
     /// The first records at each sampling position, from which the statistics are estimated.
@@ -30,12 +30,12 @@ struct TextSample {
     /// Whether the sample contains every record of the table.
     private var isComplete = true
 
-    /// Whether the sample comes from several positions.
+    /// Whether the sample was taken from more than one position.
     private var isSpread = false
 
     /// Reads about `rowCount` records, or all if it is nil, and passes each batch to `visit`.
     ///
-    /// `columnCount` returns the number of columns after each batch, because a reader may discover them.
+    /// `columnCount` returns the number of columns after each batch, because a reader may discover new columns.
     init(
         of input: TableInput,
         rowCount: Int?,
@@ -78,14 +78,14 @@ struct TextSample {
         }
     }
 
-    /// Replaces each column of the sample, given its index.
+    /// Applies a transformation to each column of the sample.
     mutating func rewrite(_ transform: (Int, Column) -> Column) {
         for index in self.pieces.indices {
             self.pieces[index].batch.columns = self.pieces[index].batch.columns.enumerated().map(transform)
         }
     }
 
-    /// Estimates the statistics of the table, whose columns have been given their types.
+    /// Estimates the table's statistics, after its column types have been determined.
     func statistics(
         of input: TableInput,
         columns: [TextColumn],
@@ -111,7 +111,8 @@ struct TextSample {
 }
 
 extension ColumnStatistics {
-    /// Estimates the statistics of a column of `rowCount` rows from runs of consecutive rows.
+    /// Estimates the statistics of a column with `rowCount` rows, from a sample that consists of runs of consecutive
+    /// rows.
     init(sample: Column, rowCount: Double, isSpread: Bool) {
         self.init()
         let rows = (0..<sample.count).filter { !sample.isNull($0) }
@@ -141,10 +142,11 @@ extension ColumnStatistics {
         self.distinctCount = distinct.rounded()
     }
 
-    /// Estimates the number of distinct values from those that occur once and twice in a sample without replacement.
+    /// Estimates the number of distinct values from the number of values that occur exactly once and twice in a sample
+    /// drawn without replacement.
     ///
-    /// A run of equal values is one observation, because consecutive rows of a sorted file are not independent.
-    /// The estimator is that of Chao and Lin (2012).
+    /// A run of equal values is one observation, because consecutive rows of a sorted file are not independent. The
+    /// estimator is that of Chao and Lin (2012).
     private static func distinctCount(of sample: Column, rows: [Int], share: Double) -> Double {
         let hashes = RowHashes(of: [sample], count: sample.count)
         let slotBits = Int.bitWidth - rows.count.leadingZeroBitCount + 1

@@ -8,7 +8,7 @@ struct TextSchema: Sendable {
     var columns: [TextColumn]
     var statistics: TableStatistics
 
-    /// Whether the user listed the columns, so that other fields are ignored on purpose.
+    /// Whether the user listed the columns, in which case other fields are deliberately ignored.
     var isDeclared: Bool
 
     private static let styles: [CSVNumberStyle] = [.plain, .point, .comma, .unclear]
@@ -111,7 +111,7 @@ private final class TextTableReader: TableReader {
     private var resource = ""
     private var invalidCount: Int64 = 0
 
-    /// If errors are skipped, the converted columns of the current records and the records that are valid.
+    /// The current batch's converted columns and valid rows, if malformed records are being skipped.
     private var checked: (columns: [Column], rows: Selection)?
 
     init(_ table: TextTable, columns: [Int], cells: any CellReader) {

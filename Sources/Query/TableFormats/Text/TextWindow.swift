@@ -1,9 +1,11 @@
 internal import Columns
 internal import ConnectorKit
 
-/// The unread bytes of a resource, in a buffer that text columns may keep alive.
+/// A read buffer that holds the unconsumed bytes of an input file.
+///
+/// Text columns may retain its memory.
 final class TextWindow {
-    /// The number of readable bytes after the content, which covers the widest load of any scanner.
+    /// The number of padding bytes after the content, enough for the widest load that any scanner performs.
     private static let readAhead = 128
 
     private let block: SourceBlock
@@ -14,7 +16,7 @@ final class TextWindow {
     /// The index of the first unread byte.
     var index = 0
 
-    /// The position of the buffer's first byte in the resource.
+    /// The file offset of the buffer's first byte.
     private(set) var position: Int64 = 0
     private(set) var consumedBytes: Int64 = 0
 

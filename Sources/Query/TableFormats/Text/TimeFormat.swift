@@ -1,6 +1,6 @@
 internal import Columns
 
-/// A `strftime` pattern, with which dates and timestamps are rewritten in the ISO 8601 form.
+/// A `strftime` pattern, used to convert dates and timestamps to ISO 8601 format.
 struct TimeFormat: Sendable {
     private struct Parts {
         var (year, month, day, hour, minute, second, microsecond) = (1970, 1, 1, 0, 0, 0, 0)

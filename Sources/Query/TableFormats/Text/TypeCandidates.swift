@@ -4,7 +4,7 @@ internal import Columns
 struct TypeCandidates {
     private var types: [SQLType]
 
-    /// Whether any sampled cell had a value.
+    /// Whether any sampled cell was non-NULL.
     private var hasValues = false
 
     /// The type of integers that do not fit in 64 bits.
@@ -14,12 +14,12 @@ struct TypeCandidates {
     static var integers: TypeCandidates { TypeCandidates(types: [.bigint, Self.wideInteger]) }
     static var numbers: TypeCandidates { TypeCandidates(types: [.bigint, Self.wideInteger, .double]) }
 
-    /// The preferred type, or nil if none fits or no cell had a value.
+    /// The preferred type, or nil if no type fits or all cells were NULL.
     var best: SQLType? { self.hasValues ? self.types.first : nil }
 
     /// Removes the candidate types to which a cell cannot be converted.
     mutating func add(_ cells: Column, options: CellOptions) throws(QueryError) {
-        // Most columns that have a different type are rejected within their first few rows.
+        // A type that does not fit is usually ruled out within the first few rows.
         let probeCount = 4
         if cells.count > probeCount { try self.add(cells[0..<probeCount], options: options) }
         var remaining: [SQLType] = []
@@ -40,7 +40,7 @@ struct TypeCandidates {
 }
 
 extension [TextColumn] {
-    /// Creates text columns with the given names, which are numbered if they differ only in case.
+    /// Creates text columns with the given names, adding numeric suffixes to names that differ only in case.
     init(keys: [String]) {
         let reserved = Set(keys.map { $0.lowercased() })
         var taken: Set<String> = []

@@ -30,8 +30,8 @@ struct ActorBuiltins {
 
     /// The interfaces to the actors in this process.
     ///
-    /// Only the last one covers all actor types. The earlier ones are retained because program values still point to
-    /// their strings.
+    /// Only the last interface covers all actor types. The earlier ones are retained because program values still point
+    /// to their strings.
     var localActors: [LocalActors] = []
 
     /// The number of messages sent so far with the program's trace context.
@@ -309,7 +309,7 @@ struct ActorBuiltins {
             let (reply, hasRow) = try client.reply(to: request, by: calls) { context.noteLongWait() }
             let outcome = CallNote.Outcome(reply)
             guard hasRow else { return outcome }
-            // After a restart, the program finds the reply either in its row or in the journal.
+            // After a restart, the program finds the reply either in the store or in the journal.
             let notes = call.map { [CallNote($0, outcome).encoded] } ?? []
             try client.writer.post([.remove(request.replyKey)], noting: notes, isUrgent: false, by: calls)
             return outcome

@@ -96,7 +96,7 @@ final class ActorClient: DataFollower {
     ) throws(EvaluationError.Code) -> [ActorAddress] {
         try self.writer.flush(by: calls)
         let (space, prefix) = (ActorAddress.space(of: program), Array(type.utf8) + [0])
-        // Read the mailboxes first: an actor whose mailbox is emptied in the meantime then has a state.
+        // Read the mailboxes before the states, so that an actor whose mailbox is emptied in between is still found.
         let waiting = try calls.queues(in: space).filter { $0.key.starts(with: prefix) }
         let begun =
             isDurable
@@ -130,8 +130,8 @@ final class ActorClient: DataFollower {
     func isIdle(by calls: DataCalls) throws(EvaluationError.Code) -> Bool {
         try self.writer.flush(by: calls)
         let (space, version) = (ActorAddress.space(of: self.program), self.writer.version)
-        // Messages move between the log and memory, so the transient actors must have been idle throughout the check of
-        // the log.
+        // Messages move between the log and memory, so the transient actors must stay idle for the whole time that the
+        // log is being checked.
         let transients = self.transients
         let rest = transients?.rest
         guard transients == nil || rest != nil, self.services.isIdle else { return false }

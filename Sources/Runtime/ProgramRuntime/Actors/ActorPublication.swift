@@ -157,7 +157,7 @@ struct ActorPublication {
     ) throws -> String {
         let before = try self.running(access)
         if let before, !replaces, before.includes(program) || program.includes(before) {
-            // The job continues with the extended source, and transient actors keep their state.
+            // The existing job continues with the extended source code, and transient actors keep their state.
             try self.publish(program, for: ClusterActors(job: before.job, epoch: 0, endsWhenIdle: false) { _ in true })
             return JobName.text(of: before.job)
         }

@@ -186,9 +186,9 @@ final class ProgramActors: Sendable {
         return system
     }
 
-    /// Returns whether nothing other than the program's top-level code can still change its data.
+    /// Returns whether only the program's top-level code can still change its data.
     ///
-    /// Simulated actors are run to completion first.
+    /// Simulated actors are first run to completion.
     func leaveDataAlone(_ context: ProgramContext) -> Bool {
         if case .simulated(let log) = context.options.actors {
             log.finish()
@@ -215,7 +215,7 @@ final class ProgramActors: Sendable {
         case .cluster(let cluster) where !cluster.endsWhenIdle:
             let pause = Wakeup()
             while !context.wasCancelled { pause.wait(milliseconds: Self.pollMilliseconds) }
-        default: try? client.waitUntilIdle(by: context.calls(client.writer))  // Only cancellation throws.
+        default: try? client.waitUntilIdle(by: context.calls(client.writer))  // Throws only if cancelled.
         }
     }
 

@@ -112,7 +112,7 @@ extension ClusterBuiltins {
             operation.text.string == "cas"
             ? try self.exchange(change.member("expected") ?? .nil, command, in: group, at: range)
             : try self.change(command, in: group, at: range)
-        // Changes made by the function that saves the state are saved with the next change.
+        // Changes made by the `:persist` function itself are saved together with the next change.
         let isSaving = self.forms.running == index
         if isDone, !isSaving, self.forms.raftNodes[index].savesState { self.forms.add(.changed(node: index)) }
         return isDone

@@ -17,14 +17,14 @@ struct ClusterForms {
         var isMade = false
     }
 
-    /// A program function that is called either when a node joins the cluster or when one leaves.
+    /// A callback that a program registers for nodes joining or leaving the cluster.
     struct Hook {
         let function: Int
         let isForJoins: Bool
         let range: SourceRange
     }
 
-    /// An event whose handler in the program is called between top-level forms.
+    /// An event whose handler is called between the program's top-level forms.
     enum Event {
         case defined(node: Int)
         case changed(node: Int)

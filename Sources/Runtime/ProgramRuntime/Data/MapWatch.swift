@@ -88,10 +88,11 @@ struct MapWatch {
             self.keys.apply(changes)
             return changes
         }
-        // The previous run of the job knew keys that this run has never seen.
+        // The previous run may have seen keys that this run does not know about.
         if isResuming { self.keys.markIncomplete() }
         let rows = try self.calls.rows(in: space)
-        // The removals keep the old version, so that the bookmark does not advance before the values.
+        // Give the removals the old version, so that the saved position does not advance until the values have been
+        // delivered.
         return self.removals(leaving: rows.map(\.key), version: seen)
             + rows.filter { $0.row.version > seen && $0.row.version <= reply.through }
             .map { MapChanges.Change(key: $0.key, value: $0.row.value, version: $0.row.version) }

@@ -15,7 +15,7 @@ final class StreamFeed: Sendable {
     private let requests = Mutex<[StreamRequest]>([])
     private let wakeup = Wakeup()
 
-    /// A function that receives an event when a stream has ended.
+    /// A callback that reports the end of a stream.
     let send = Mutex<(@Sendable (ProgramEvent) -> Void)?>(nil)
 
     private static let pollMilliseconds: Int64 = 100

@@ -45,7 +45,8 @@ final class CallJournal {
         let writer = try self.context.openData()
         self.left = try writer.takeOver(by: self.context.calls(writer))[...]
         self.isOn = true
-        // A run that was suspended while another run ended the job finds no journal, and will soon be cancelled.
+        // If this run was suspended while another run ended the job, the journal is gone and this run will soon be
+        // cancelled.
         while !cluster.isOpen(cluster.job) {
             if self.context.wasCancelled { throw .cancelled }
             Wakeup().wait(milliseconds: Self.pauseMilliseconds)
@@ -114,7 +115,7 @@ final class CallJournal {
         guard let call = self.call.take() else { return }
         let note = CallNote(call, outcome()).encoded
         guard self.transactionNotes == nil else {
-            // Entries that exceed one page end the journal, so later ones are not needed.
+            // The journal stops recording once the entries exceed one page, so later entries are not needed.
             guard self.transactionNoteBytes <= DataStore.contentBytesLimit else { return }
             self.transactionNotes?.append(note)
             self.transactionNoteBytes += note.count

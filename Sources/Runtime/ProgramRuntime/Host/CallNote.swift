@@ -6,7 +6,7 @@ internal import WireFormat
 struct CallNote {
     enum Outcome {
         case value([UInt8])
-        /// The result cannot be serialised, so it must be the call's last argument: the default value passed to `get`.
+        /// The result is the call's last argument (the default value passed to `get`), which cannot be serialised.
         case lastArgument
         indirect case failure(EvaluationError.Code)
 
@@ -38,7 +38,7 @@ struct CallNote {
 
         fileprivate init(hash: UInt32) { self.hash = hash }
 
-        /// The fingerprint of the end of a transaction.
+        /// The fingerprint that marks the end of a transaction.
         static let end = Fingerprint(hash: 0)
     }
 

@@ -13,7 +13,7 @@ struct DataflowEndpoints: DataflowConnectors {
     let connectors: StoreConnectors
     var warnings: DataWarnings?
 
-    /// A function that returns whether the existing output of a sink is replaced.
+    /// A function that returns whether a sink's existing output should be overwritten.
     var overwrites: (ConnectorCall) -> Bool = { _ in false }
 
     func makeSource(_ call: ConnectorCall) throws(ConnectorError) -> any Source {
@@ -37,7 +37,7 @@ extension EvaluationError {
 }
 
 extension ProgramContext {
-    /// Plans a batch dataflow for the processes and the memory that the options give it.
+    /// Plans a batch dataflow for the process count and memory limit in the run options.
     func plan(_ dataflow: DataflowDefinition, limits: MachineLimits) -> Result<PlannedDataflow, DataflowRefusal> {
         var description = JobDescription()
         self.describeResources(in: &description, memoryBytes: self.processBytes(of: dataflow), limits: limits)

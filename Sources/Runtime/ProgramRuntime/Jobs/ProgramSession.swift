@@ -158,7 +158,7 @@ package final class ProgramSession: Sendable {
         if description.job == StreamRequest.jobName { options.streamFeed = self.feed }
         options.streaming.stateDirectory = self.stateDirectory
         options.jobData = StoreRelay.parentStore(nodeDirectory: self.nodeDirectory, parameters: [:])
-        // A node names the state directory after the job.
+        // On a node, the state directory is named after the job.
         options.clusterJob = self.stateDirectory.split(separator: "/").last.flatMap { JobName.number(of: String($0)) }
         options.streaming.resumes = true
         if !description.savepoint.isEmpty { options.streaming.beginning = description.savepoint }
@@ -223,10 +223,10 @@ package final class ProgramSession: Sendable {
         guard self.clock.now - self.state.withLock({ $0.lastContact }) < Self.silenceLimit else {
             return self.onEnd("the job's manager has stopped responding")
         }
-        // The manager must learn of a failure before the checkpoints that it causes.
+        // Report a failure to the manager before the final checkpoints that it triggers.
         let hasFailure = self.report.hasFailure
         self.link.withLock { $0 }?.send(.progress(self.report.streams + self.report.failures))
-        // The other streams stop after a final checkpoint, and all of them resume from there.
+        // The other streams stop after a final checkpoint, and all streams later resume from their checkpoints.
         if hasFailure { self.state.withLock { $0.program }?.cancel() }
     }
 }

@@ -4,7 +4,8 @@ internal import FluentSyntax
 internal import JobExecution
 internal import Synchronization
 
-/// A stream that assumes that its input is ordered by time, and reruns without that assumption if a record violates it.
+/// A stream that optimistically assumes time-ordered input, and reruns without that assumption if a record is out of
+/// order.
 final class ReorderedStream: JobDriver {
     private struct State {
         var job: StreamJob

@@ -3,7 +3,7 @@ internal import JobPlan
 internal import WorkerService
 
 extension StreamAssembly {
-    /// Returns the assumption to make about the time order of a bounded input for which no lateness is specified.
+    /// Chooses the time-ordering assumption for a bounded input that has no lateness setting.
     ///
     /// The results for such an input must include all records, regardless of their order. `allowsRestart` specifies
     /// whether the stream can be restarted if a record is out of order, which requires that nothing has been delivered
@@ -14,13 +14,13 @@ extension StreamAssembly {
         let graph = plan.graph
         let hasBound = graph.sources.contains { $0.settings.outOfOrdernessBound != nil }
         guard sources.areComplete, !hasBound, !plan.expectsLateRecords, graph.dependsOnTime else { return nil }
-        // Early results are wanted immediately and may be delivered, because they are not final.
+        // Early window results should appear immediately, and are safe to deliver because they are not final.
         let triggers = graph.windows.map(\.trigger) + [plan.definition.settings.trigger]
         let firesEarly = triggers.contains { $0.earlyCount != nil || $0.earlyMilliseconds != nil }
         return allowsRestart && !firesEarly ? .assumed : .unknown
     }
 
-    /// Returns the time order of each source of a dataflow, or nil for the other forms.
+    /// Returns the time-ordering assumption for each source of a dataflow, or nil for other kinds of stream.
     ///
     /// Files without a `:watermark` have no late records, regardless of the other sources.
     static func sourceOrders(of plan: StreamPlan, _ sources: StreamSources) -> [TimeOrder]? {

@@ -26,7 +26,8 @@ extension ProgramContext {
             throw EvaluationError(.unsetParameter(name: unset.name), at: unset.range)
         }
         if self.options.cluster != nil { try ProgramDefinition.stream(stream).checkHasNoPipe() }
-        // Each incarnation creates its own endpoints, but creating them now reveals errors before the stream starts.
+        // Each run of the stream creates its own endpoints, but creating them now reveals errors before the stream
+        // starts.
         let endpoints = try self.endpoints(of: stream)
         try Self.checkHasEventTime(stream, endpoints.sources)
         let memoryBytes = self.memoryBytes(stream.settings.memoryBytes)
@@ -123,9 +124,9 @@ extension ProgramContext {
         { [observer] in observer.log(.warning, "stream \(stream.name): \($0)") }
     }
 
-    /// Creates one incarnation of a stream.
+    /// Creates one run of a stream.
     ///
-    /// Every incarnation after the first resumes from the newest checkpoint.
+    /// Every run after the first resumes from the latest checkpoint.
     private func makeJob(
         _ job: (id: JobID, number: Int),
         _ stream: StreamDefinition,

@@ -11,7 +11,7 @@ package struct ExternalBuiltins: Sendable {
     /// A function that fetches the cluster status, or nil if the program has no cluster.
     private let status: (@Sendable (@escaping @Sendable (NodeStatus) -> Void) -> Void)?
 
-    /// Whether HTTP calls obey the allow-list of a node.
+    /// Whether HTTP calls are restricted by the node's allow-list.
     private let isRestricted: Bool
 
     /// The memory limit for decoded arguments.
@@ -50,7 +50,7 @@ package struct ExternalBuiltins: Sendable {
         for call: ExternalCall,
         _ completion: @escaping @Sendable (CallOutcome) -> Void
     ) {
-        // The caller attaches its own position to an error.
+        // The caller attaches its own source position to any error.
         let nowhere = SourceRange(start: 0, end: 0)
         var request: OutboundRequest
         do throws(EvaluationError) {

@@ -31,7 +31,8 @@ struct ServiceBuiltins {
         switch try self.caller.perform(builtin, arguments, on: services, at: range, in: &arena) {
         case .value(let value): return value
         case .wait(let request):
-            // A restarted program then repeats at most the call that was in progress, with the same arguments.
+            // Commit the journal first, so that a restarted program repeats at most the call in progress, with the same
+            // arguments.
             if builtin == .remoteCall, self.journal.isOn {
                 try EvaluationError.locating(at: range) { [context] () throws(EvaluationError.Code) in
                     try context.flushData()

@@ -17,7 +17,7 @@ internal import WorkerService
 /// It reads the job's real input and writes no output.
 package struct JobSimulation {
     package enum Problem: Error, Sendable {
-        /// The fault-free run failed, with this human-readable reason.
+        /// The fault-free run failed, for the given reason.
         case undisturbed(String)
         case environment(String)
     }
@@ -27,7 +27,7 @@ package struct JobSimulation {
         package let seed: UInt64
         package let outcome: SimulatedJob.Outcome
 
-        /// The difference between this run's output and dead letters and those of the fault-free run.
+        /// The difference between this run and the fault-free run, in both output and dead letters.
         package let difference: ResultDifference
     }
 

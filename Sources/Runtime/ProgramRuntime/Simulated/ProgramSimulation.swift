@@ -31,7 +31,7 @@ package struct ProgramSimulation: Sendable {
         package var refusalCount = 0
         package var refusal: String?
 
-        /// Whether every run had a failed message, in which case the runs may not have exercised the invariants.
+        /// Whether message handling failed in every run, in which case the runs may not have exercised the invariants.
         package var failsEveryRun: Bool { self.refusalCount > 0 && self.refusalCount == self.runCount }
     }
 

@@ -20,9 +20,9 @@ extension Column {
         return least...greatest
     }
 
-    /// Groups the rows of a column of small non-negative integers by value.
+    /// Groups row indexes by value, for a column of small non-negative integers.
     ///
-    /// Both the values and their rows are in ascending order.
+    /// The groups, and the rows within each group, are in ascending order.
     func rowsByValue(below limit: Int) -> [(value: Int, rows: Selection)] {
         let (counts, order) = (Buffer(byteCount: 8 * limit, isZeroed: true), Buffer(byteCount: 4 * self.count))
         defer { extendLifetime((counts, order)) }
@@ -61,7 +61,9 @@ extension Selection {
         self.count = selected
     }
 
-    /// Appends a row, for which the selection must have capacity.
+    /// Appends a row index.
+    ///
+    /// The selection must have spare capacity.
     @inline(__always) mutating func push(_ row: Int) {
         self.rows[self.count] = UInt32(truncatingIfNeeded: row)
         self.count &+= 1

@@ -13,7 +13,9 @@ struct RowOrdering {
     private let positions: [Int]
     private let orders: [KeyOrder]
 
-    /// Creates an ordering, in which the remaining columns follow in ascending order if `breaksTies` is set.
+    /// Creates an ordering.
+    ///
+    /// If `breaksTies` is set, the remaining columns are used as ascending tie-breakers.
     init(_ keys: [(column: Int, order: KeyOrder)], breaksTies: Bool, of types: [SQLType]) {
         let others = types.indices.filter { column in breaksTies && !keys.contains { $0.column == column } }
         let all = keys + others.map { ($0, KeyOrder()) }
@@ -25,7 +27,7 @@ struct RowOrdering {
         self.schema = SortSchema(storages: storages, keys: self.positions, orders: self.orders)
     }
 
-    /// Returns the rows with the columns of ``schema``.
+    /// Appends the normalised interval columns, so that the rows match ``schema``.
     func extended(_ rows: ColumnBatch) -> ColumnBatch {
         rows.adding(self.intervals.map { rows.columns[$0].asKey(of: .interval) })
     }
@@ -36,16 +38,17 @@ struct RowOrdering {
     }
 }
 
-/// A reader that takes the rows that the watermark has passed from ``TimedRows``, one bucket at a time, and sorts them.
+/// A reader that removes rows from ``TimedRows`` once the watermark has passed them, and returns them sorted, one
+/// bucket at a time.
 ///
-/// All rows of one time are in the same sorted run, and the runs ascend in time.
+/// Rows with the same timestamp are always in the same sorted run, and runs are returned in time order.
 final class DueRows {
     private let rows: TimedRows
     private let ordering: RowOrdering
     private var sorting: (input: HeldRows.Cursor, sort: ExternalSort)?
     private var output: BatchSequence?
 
-    /// The number of rows of the current run that have not been returned.
+    /// The number of rows remaining in the current sorted run.
     private(set) var remainingCount = 0
 
     init(_ rows: TimedRows, _ ordering: RowOrdering) {
@@ -53,7 +56,9 @@ final class DueRows {
         self.ordering = ordering
     }
 
-    /// Returns the next rows, an empty batch after a step of sorting, or nil if no row is due.
+    /// Returns the next rows up to the given time, or nil if there are none.
+    ///
+    /// An empty batch means that sorting is still in progress.
     func next(through time: Int64) throws(QueryError) -> ColumnBatch? {
         if let output = self.output, let batch = try output() {
             self.remainingCount -= batch.count
@@ -89,7 +94,7 @@ final class DueRows {
 }
 
 extension ColumnBatch {
-    /// Returns the columns at the given positions in the form in which they are compared.
+    /// Returns the given columns, normalised for comparison.
     func keys(_ positions: [Int], of types: [SQLType]) -> ColumnBatch {
         ColumnBatch(positions.map { self.columns[$0].asKey(of: types[$0]) }, count: self.count)
     }

@@ -1,7 +1,7 @@
 internal import Columns
 internal import QueryEngine
 
-/// A growing list of rows that owns the memory of its strings.
+/// A growable list of rows that owns the memory of its strings.
 ///
 /// Older rows may be spilled to disk.
 struct RowBlocks {
@@ -41,7 +41,7 @@ struct RowBlocks {
         self.count += added
     }
 
-    /// Moves all rows of another list to this one.
+    /// Moves all rows from another list into this one.
     mutating func absorb(_ other: inout RowBlocks) {
         self.spilled += other.spilled
         self.diskBytes += other.diskBytes

@@ -2,26 +2,27 @@ internal import Columns
 internal import QueryEngine
 internal import RowState
 
-/// The incremental checkpoints of ``TimedRows``, with the watermark of their operator.
+/// The incremental checkpoint state for ``TimedRows`` and the owning operator's watermark.
 ///
-/// A piece has the rows that were added since the previous checkpoint, and is dropped when all of them have been
-/// removed. A header precedes the pieces and records the time up to which rows have been removed, so that a restore can
-/// skip them. Each chunk is a version byte followed by a batch in the form of `BatchCodec`.
+/// Each piece (an increment) holds the rows added since the previous checkpoint, and is dropped once all of them have
+/// been removed. A header precedes the pieces and records the time up to which rows have been removed, so that a
+/// restore can skip them. Each chunk is a version byte followed by a batch encoded with `BatchCodec`.
 final class TimedCheckpoints {
-    /// The number of pieces at which a full checkpoint is written instead of an increment.
+    /// The number of increments at which a full checkpoint is written instead of another increment.
     private static let pieceLimit = 32
 
-    /// The maximum ratio of the rows in all pieces to the current rows, beyond which a full checkpoint is written.
+    /// The maximum ratio of checkpointed rows to live rows, above which a full checkpoint is written.
     private static let growthLimit = 4
 
     private let rows: TimedRows
     private let name: String
     private let keys: [Int]
 
-    /// The pieces that the next checkpoint may refer to, each with its greatest time, or nil if it must write all rows.
+    /// The earlier increments that the next checkpoint may reuse, each with its latest timestamp, or nil if a full
+    /// checkpoint is required.
     private var pieces: [(piece: RowStatePiece, lastTime: Int64)]?
 
-    /// For each key group, the time up to which its rows had been removed, if a header has been restored for it.
+    /// For each key group, the time up to which rows had been removed, or nil if no header has been restored for it.
     private var removedThrough = [Int64?](repeating: nil, count: KeyGroups.count)
 
     /// For each key group, the watermark of the subtask that stored it.
@@ -29,7 +30,7 @@ final class TimedCheckpoints {
     /// The watermarks can differ if the subtasks disagreed about which inputs were idle.
     private(set) var restoredWatermarks = [Int64?](repeating: nil, count: KeyGroups.count)
 
-    /// Creates the checkpoints for rows that are partitioned by the given columns.
+    /// Creates the checkpoint state for rows that are partitioned by the given key columns.
     init(of rows: TimedRows, name: String, keys: [Int]) {
         self.rows = rows
         self.name = name
@@ -43,9 +44,9 @@ final class TimedCheckpoints {
 
     func owns(piece: String) -> Bool { piece == self.name || piece == self.headerName }
 
-    /// Returns the pieces of a checkpoint.
+    /// Takes a snapshot for a checkpoint and returns its pieces.
     ///
-    /// The new pieces use two indexes, starting at `firstIndex`.
+    /// The new pieces are numbered `firstIndex` and `firstIndex + 1`.
     func freeze(_ checkpoint: Int64, watermark: Int64, firstIndex: Int) -> [RowStatePiece] {
         var kept = self.pieces?.filter { $0.lastTime > self.rows.removedThrough } ?? []
         let storedCount = kept.reduce(0) { $0 + $1.piece.keyCount }
@@ -78,7 +79,7 @@ final class TimedCheckpoints {
         return result
     }
 
-    /// Makes the next checkpoint independent of all earlier ones.
+    /// Forces the next checkpoint to be a full checkpoint.
     func forgetPieces() { self.pieces = nil }
 
     func restore(_ chunk: [UInt8], piece: String) throws(QueryError) {
@@ -109,7 +110,7 @@ final class TimedCheckpoints {
     }
 }
 
-/// The content of a piece that consists of batches.
+/// A state snapshot that consists of column batches.
 struct FrozenBatches: FrozenRowState {
     private static let version: UInt8 = 1
 
@@ -136,7 +137,7 @@ struct FrozenBatches: FrozenRowState {
         return batch
     }
 
-    /// Decodes the chunk of a piece that consists of a list of integers.
+    /// Decodes a checkpoint chunk that contains a list of integers.
     static func numbers(in chunk: [UInt8], count: Int) throws(QueryError) -> [Int64] {
         let batch = try self.decode(chunk, as: [.int64])
         defer { extendLifetime(batch) }
@@ -146,7 +147,7 @@ struct FrozenBatches: FrozenRowState {
 }
 
 extension RowStatePiece {
-    /// Creates a piece that consists of a list of integers.
+    /// Creates a checkpoint piece that contains a list of integers.
     init(_ name: String, _ checkpoint: Int64, index: Int, numbers: [Int64]) {
         let batch = ColumnBatch([.generated(count: numbers.count) { numbers[$0] }], count: numbers.count)
         let content = FrozenBatches(rows: HeldRows([.int64], batches: [batch]))

@@ -1,23 +1,25 @@
 internal import Columns
 internal import QueryEngine
 
-/// Rows that wait for a watermark, as column batches in buckets that cover consecutive ranges of time.
+/// A buffer for rows that are waiting for the watermark, stored as column batches in buckets of consecutive time
+/// ranges.
 ///
-/// The time is any `int64` column. A bucket either has few rows or covers a single time, so a read of a range examines
-/// few other rows, and nothing is kept sorted. The largest buckets spill if the rows exceed their memory.
+/// Any `int64` column can serve as the time. Each bucket is either small or covers a single timestamp, so range reads
+/// examine few extra rows even though nothing is kept sorted. The largest buckets are spilled if the memory limit is
+/// exceeded.
 final class TimedRows {
-    /// A function that replaces batches of rows with the same timestamp by fewer, equivalent rows.
+    /// A function that combines rows with the same timestamp into fewer, equivalent rows.
     typealias Combiner = (_ time: Int64, [ColumnBatch]) throws(QueryError) -> [ColumnBatch]
 
-    /// The rows whose time is between this bucket's start and the next bucket's start.
+    /// A bucket of rows, covering the time range from its start to the next bucket's start.
     final class Bucket {
-        /// The rows that have been written to a checkpoint, and those that have not.
+        /// The bucket's rows in two lists: those already written to a checkpoint, and those not yet written.
         var lists: [RowBlocks]
 
         /// The earliest and latest time of the rows, or nil if there are no rows.
         var bounds: ClosedRange<Int64>?
 
-        /// The number of rows in memory after they were last combined.
+        /// The number of rows in memory after the bucket was last compacted by the combiner.
         var combinedCount = 0
 
         init(_ storages: [Storage]) { self.lists = [RowBlocks(storages), RowBlocks(storages)] }
@@ -29,17 +31,17 @@ final class TimedRows {
         var rows: [HeldRows] { self.lists.filter { $0.count > 0 }.map(\.rows) }
     }
 
-    /// The positions in ``Bucket/lists``.
+    /// The indexes into ``Bucket/lists``.
     static let written = 0
     static let unwritten = 1
 
-    /// The number of rows beyond which a bucket that covers several times is split.
+    /// The row count above which a bucket with more than one distinct timestamp is split.
     private static let mixedRowLimit = 2 * ColumnBatch.rowLimit
 
-    /// The number of rows at which a split starts a new bucket, or moves a single timestamp to its own bucket.
+    /// The row count at which splitting starts a new bucket, or gives a single timestamp its own bucket.
     private static let splitRowCount = ColumnBatch.rowLimit / 2
 
-    /// The factor by which a bucket grows before it is combined again, which limits the repeated work to a third.
+    /// The factor by which a bucket must grow before it is combined again, which limits repeated work to one third.
     private static let combineFactor = 4
 
     let types: [SQLType]
@@ -54,7 +56,7 @@ final class TimedRows {
     private(set) var memoryBytes = 0
     private(set) var diskBytes = 0
 
-    /// The time up to which the rows have been removed.
+    /// The time up to which rows have been removed, inclusive.
     private(set) var removedThrough = Int64.min
 
     init(_ types: [SQLType], time: Int, budgetBytes: Int, _ context: StreamContext, combiner: Combiner? = nil) {
@@ -101,7 +103,7 @@ final class TimedRows {
         return HeldRows(self.storages, joining: parts)
     }
 
-    /// Returns the number of rows in a range of time, or any number above the limit if there are more.
+    /// Counts the rows in a time range, stopping early once the count exceeds the limit.
     func count(in range: ClosedRange<Int64>, limit: Int) throws(QueryError) -> Int {
         var count = 0
         for bucket in self.buckets(in: range) {
@@ -116,7 +118,7 @@ final class TimedRows {
         return count
     }
 
-    /// Removes the rows up to a time.
+    /// Removes all rows at or before the given time.
     func remove(through time: Int64) throws(QueryError) {
         self.removedThrough = max(self.removedThrough, time)
         let last = self.index(of: time)
@@ -227,7 +229,7 @@ final class TimedRows {
         }
         let end = index + 1 < self.starts.count ? self.starts[index + 1] - 1 : .max
         let cuts = Self.cuts(times.column).filter { $0 > self.starts[index] && $0 <= end }
-        // No bucket can start after the maximum time.
+        // There may be no split point, because a bucket cannot start after the maximum timestamp.
         guard !cuts.isEmpty else { return }
         self.account(old, sign: -1)
         self.starts.insert(contentsOf: cuts, at: index + 1)
@@ -270,7 +272,7 @@ final class TimedRows {
         self.account(bucket, sign: 1)
     }
 
-    /// Spills the largest buckets until half of the budget is free.
+    /// Spills the largest buckets until half of the memory budget is free.
     private func spill() throws(QueryError) {
         for bucket in self.buckets.filter({ $0.memoryBytes > 0 }).sorted(by: { $0.memoryBytes > $1.memoryBytes }) {
             guard self.memoryBytes > self.budgetBytes / 2 else { return }

@@ -5,7 +5,7 @@ internal import RowState
 final class TimedState {
     private static let pieceName = "operator"
 
-    /// The number of piece indexes that the keyed store uses.
+    /// The number of checkpoint piece indexes reserved for the keyed store.
     private static let keyedIndexCount = 2
 
     let keyed: OperatorState?
@@ -27,8 +27,7 @@ final class TimedState {
         self.keyed = keyed
     }
 
-    /// Registers rows so that they are included in checkpoints and metrics, and returns the object that checkpoints
-    /// them.
+    /// Registers a row buffer for checkpoints and metrics, and returns its checkpoint state.
     @discardableResult
     func add(_ rows: TimedRows, name: String, keys: [Int]) -> TimedCheckpoints {
         let checkpoints = TimedCheckpoints(of: rows, name: name, keys: keys)
@@ -139,7 +138,7 @@ struct EntryKey {
         return self.buffer.bytes
     }
 
-    /// Returns an upper bound for all entries with this tag and first number.
+    /// Returns an upper bound for all entry keys that start with the given tag and number.
     @inline(__always) func after(_ tag: UInt8, _ first: Int64) -> Bytes {
         first == .max ? self(tag &+ 1) : self(tag, first &+ 1)
     }
@@ -152,7 +151,7 @@ struct EntryKey {
 }
 
 extension Bytes {
-    /// Returns a little-endian integer of a stored value, whose position is given in words.
+    /// Reads the little-endian 64-bit integer at the given word index of a stored value.
     @inline(__always) func storedInteger(_ index: Int) throws(QueryError) -> Int64 {
         guard self.count >= 8 &* index &+ 8 else { throw .damagedState }
         return Int64(bitPattern: self.word(at: 8 &* index))

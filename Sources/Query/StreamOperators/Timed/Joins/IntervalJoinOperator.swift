@@ -4,12 +4,13 @@ internal import QueryEngine
 internal import RowState
 internal import StreamQuery
 
-/// A join of rows whose event times differ by a bounded amount, which outputs each match as soon as it has both rows.
+/// An interval join, which matches rows whose event times are within a bounded distance and outputs each match as soon
+/// as both rows have arrived.
 ///
-/// A key has an entry for each row that a later row could match, ordered by side, time and sequence number. Its value
-/// is a byte that says whether the row has had a match, followed by the row. A row expires when the watermark has
-/// passed the end of its interval. Any matching row would then be late and be dropped, so a row that was output as
-/// unmatched never gets a match.
+/// For each key, the state has one entry per row that could still match, ordered by side, time and sequence number. The
+/// entry's value is a one-byte matched flag followed by the row. A row expires when the watermark passes the end of its
+/// interval. Any matching row would then be dropped as late, so a row that was output as unmatched can never match
+/// afterwards.
 final class IntervalJoinOperator: TimedOperator {
     /// The properties of one input.
     private struct Side {
@@ -17,16 +18,16 @@ final class IntervalJoinOperator: TimedOperator {
         let codec: RowCodec
         var keys: StreamKeys
 
-        /// The key columns in which NULL matches nothing.
+        /// The key columns for which NULL never matches.
         let strictKeys: [Int]
 
-        /// The permitted range of a matching row's time minus the time of this side's row.
+        /// The allowed time offset of a matching row, relative to a row on this side.
         let reach: ClosedRange<Int64>
 
         /// Whether a row without a match produces output.
         let keepsUnmatched: Bool
 
-        /// Whether only the first match of a row matters.
+        /// Whether the search for a row's matches can stop at the first one.
         let stopsAtMatch: Bool
     }
 
@@ -36,7 +37,7 @@ final class IntervalJoinOperator: TimedOperator {
         let rows: ColumnBatch
         let times: Column
 
-        /// Per-row flags for the rows that have a NULL key, and for the rows that have had a match.
+        /// Per-row flags that mark rows with a NULL key, and rows that have matched.
         let unmatchable: Buffer?
         let matched: Buffer
         var row = 0
@@ -46,7 +47,7 @@ final class IntervalJoinOperator: TimedOperator {
     /// The number of entries and keys that one step visits.
     private static let stepLimit = 4 * ColumnBatch.rowLimit
 
-    /// The number of candidates that are read for a row before they are tested, if only its first match is needed.
+    /// The number of candidates to read at a time for a row that needs only its first match.
     private static let trialCount = 32
 
     let state: TimedState
@@ -65,7 +66,7 @@ final class IntervalJoinOperator: TimedOperator {
     private var entries = ByteRows()
     private var values = ByteRows()
 
-    /// The key whose timer has fired, and the side whose expired rows the cursor is reading.
+    /// The key whose timer has fired, and the join side whose expired rows are being read.
     private var expiring: (key: RowKey, side: Int)?
 
     init(
@@ -97,7 +98,7 @@ final class IntervalJoinOperator: TimedOperator {
         }
     }
 
-    /// The input watermark, held back by the longest time for which a row is stored.
+    /// The output watermark: the input watermark delayed by the maximum row retention time.
     var watermark: Int64 {
         guard self.state.watermark != .max else { return .max }
         let longest = self.sides.reduce(0) { max($0, $1.reach.upperBound) }
@@ -164,7 +165,7 @@ final class IntervalJoinOperator: TimedOperator {
             if needsEntries { self.entries.append(value[0] == 0 ? self.cursor.entryBytes : .empty) }
             candidates.append(value.dropFirst(1))
             owners.push(probe.row)
-            // Without a residual condition a candidate is a match, which the next rows need not read again.
+            // Without a residual condition, every candidate is a match, so later rows need not read it again.
             if self.sides[Int(other)].stopsAtMatch, self.residual == nil {
                 try self.store.remove(side.keys.key(probe.row), self.cursor.entryBytes)
             }
@@ -199,7 +200,7 @@ final class IntervalJoinOperator: TimedOperator {
         }
     }
 
-    /// Flags or removes a stored row that has a match, and returns whether this is its first match.
+    /// Marks a stored row as matched or removes it, and returns whether this was its first match.
     private func recordMatch(_ key: RowKey, _ entry: Bytes, removes: Bool) throws(QueryError) -> Bool {
         do {
             if removes { return self.residual == nil ? true : try unsafe self.store.store.remove(key, entry.raw) }
@@ -211,7 +212,7 @@ final class IntervalJoinOperator: TimedOperator {
         } catch { throw .init(error) }
     }
 
-    /// Stores the rows of a joined batch that a later row could match, and outputs those whose result is now known.
+    /// Stores the probe rows that could still match a later row, and outputs those whose result is now final.
     private func insert(_ probe: Probe) throws(QueryError) {
         let (side, tag, count) = (self.sides[probe.side], UInt8(probe.side), probe.rows.count)
         let (times, matched, unmatchable) = (
@@ -243,9 +244,9 @@ final class IntervalJoinOperator: TimedOperator {
         self.emit(probe.rows.keeping(Selection(count) { matched[$0] == 1 }), side: 0, isMatched: true)
     }
 
-    /// Returns the time at which a row is removed.
+    /// Returns the expiry time of a row.
     ///
-    /// If its removal produces no output, the time is rounded up, so that one timer removes many rows of a key.
+    /// If expiry produces no output, the time is rounded up so that one timer can remove many rows with the same key.
     @inline(__always) private func timer(_ time: Int64, _ side: Side) -> Int64 {
         let expiry = time.clampedSum(side.reach.upperBound)
         guard !side.keepsUnmatched, side.reach.upperBound > 0 else { return expiry }
@@ -285,7 +286,7 @@ final class IntervalJoinOperator: TimedOperator {
         self.cursor.start(key, from: self.lower(UInt8(side)), to: self.upper(UInt8(side + 1)))
     }
 
-    /// Outputs rows of one side, with NULL in the columns of the other.
+    /// Outputs rows from one side, padded with NULL for the other side's columns.
     private func emit(_ rows: ColumnBatch, side: Int, isMatched: Bool) {
         guard rows.count > 0 else { return }
         let (leftWidth, rightWidth) = (self.sides[0].codec.types.count, self.sides[1].codec.types.count)

@@ -9,7 +9,7 @@ internal import StreamQuery
 /// Both sides are buffered as column batches, and are then joined by the hash join of batch queries, with the smaller
 /// side as the build side.
 final class WindowJoinOperator: TimedOperator {
-    /// The hash join for one choice of the build side.
+    /// The hash join for one of the two possible build sides.
     private struct Direction {
         let step: JoinStep
         let probe: JoinProbe
@@ -21,7 +21,7 @@ final class WindowJoinOperator: TimedOperator {
     private let types: [SQLType]
     private let context: StreamContext
 
-    /// The rows of each side, followed by a column with their event time.
+    /// The buffered rows for each side, with their event time appended as a column.
     private var sides: [TimedRows] = []
 
     /// The two hash joins: one with the right side as the build side, and one with the left side.

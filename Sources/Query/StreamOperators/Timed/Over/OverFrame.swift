@@ -3,37 +3,37 @@ internal import Expressions
 internal import QueryEngine
 internal import RowState
 
-/// The aggregates over one frame of an `OVER` operator, in constant amortised time for each row and without
-/// subtraction.
+/// The sliding-window aggregates for one frame specification of an `OVER` operator, computed in amortised constant time
+/// per row without an inverse operation.
 ///
-/// Each row of a key has a position, and a coordinate in the frame's unit. The rows that a later frame can contain are
-/// stored by position, and a *pivot* divides them. A row before the pivot stores the merged states from itself to the
-/// pivot, a later row stores its own state, and the key's summary has the merged states from the pivot to the end of
-/// the last frame. A result merges one state from each side. When a frame starts after the pivot, its end becomes the
-/// pivot.
+/// Each row of a key has a position, and a coordinate in the frame's unit. Rows that a later frame may contain are
+/// stored by position and divided at a *pivot*. A row before the pivot stores the suffix aggregate from itself to the
+/// pivot, and a later row stores only its own state. The key's summary stores the aggregate from the pivot to the end
+/// of the last frame. Each result merges one state from each side of the pivot. When a frame starts after the pivot,
+/// the pivot moves to that frame's end.
 ///
-/// The states that a batch needs are laid out as one sequence, the *tape*, which the batch engine scans for all keys.
+/// The states that a batch needs are laid out in one sequence, the *tape*, which the batch engine scans for all keys.
 final class OverFrame {
-    /// The maximum number of frames, which is limited by the size of an entry's tag.
+    /// The maximum number of frames, limited by the size of the tag in a state entry's key.
     static let countLimit = 250
 
-    /// The row positions that are stored in the summary of a key.
+    /// The row positions stored in a key's summary.
     private struct Marks {
-        /// The first stored row.
+        /// The position of the first stored row.
         var front: Int64 = 0
         var pivot: Int64 = 0
-        /// The end of the last frame.
+        /// The end position of the most recent frame.
         var end: Int64 = 0
     }
 
-    /// The part of the tape that belongs to one key.
+    /// The location of one key's states on the tape (the batch's combined state sequence).
     private struct Layout {
         var marks: Marks
-        /// The tape index of the first stored row, and the position after the last row that was read before the pivot.
+        /// The tape index of the first stored row, and the end position of the rows that were read before the pivot.
         var frontIndex = 0
         var frontEnd: Int64 = 0
-        /// The tape index and the position of the first row after the running state, and the position after the last
-        /// row.
+        /// The tape index and row position of the first row after the running state, and the end position of those
+        /// rows.
         var backIndex = 0
         var back: Int64 = 0
         var backEnd: Int64 = 0
@@ -46,7 +46,7 @@ final class OverFrame {
         }
     }
 
-    /// A state to store, which is a row of the backward scan or of the new states.
+    /// A pending state write, which takes its value from either the backward scan or the new states.
     private struct Write {
         let run: Int
         let position: Int64
@@ -68,13 +68,13 @@ final class OverFrame {
     private let (lowerKey, upperKey) = (EntryKey(), EntryKey())
     private let isUnbounded: Bool
 
-    /// For each row of the batch, its coordinate and the lower and upper coordinates of its frame.
+    /// For each row of the batch, its coordinate in the frame's unit and the lower and upper bounds of its frame.
     private var (coordinates, lowers, uppers) = (
         Column(.int64, count: 0), Column(.int64, count: 0), Column(.int64, count: 0)
     )
     private var loaded = ByteRows()
 
-    /// For each state on the tape, its coordinate and its index among the new and loaded states.
+    /// The sequence of states to scan, each with its coordinate and its index among the new and loaded states.
     ///
     /// The index is -1 for an empty state.
     private var tape: [(coordinate: Int64, source: Int)] = []
@@ -87,7 +87,7 @@ final class OverFrame {
     private var writes: [Write] = []
     private var marks: [Marks] = []
 
-    /// This frame's part of the key summaries, with one row for each key run of the last batch.
+    /// This frame's section of the per-key summaries, with one row for each key in the last batch.
     private(set) var summaries = ByteRows()
 
     init(
@@ -109,12 +109,12 @@ final class OverFrame {
         self.isUnbounded = frame.start == .unbounded
     }
 
-    /// Returns the distance from the start of a row's frame to the row, for the last batch.
+    /// Returns the distance between a row in the last batch and the start of its frame.
     func length(at row: Int) -> Int64 {
         Int64(clamping: max(Int128(self.coordinates.int64s[row]) - Int128(self.lowers.int64s[row]), 0))
     }
 
-    /// Returns the results of the calls for a batch, and stores the rows that later frames need.
+    /// Computes the aggregate results for a batch, and stores the rows that later frames need.
     func compute(_ batch: inout OverBatch) throws(QueryError) -> [Column] {
         try self.computeBounds(batch)
         self.loaded.removeAll()
@@ -171,7 +171,7 @@ final class OverFrame {
         )
     }
 
-    /// Reads this frame's part of a key's summary.
+    /// Reads this frame's section of a key's summary.
     private func readSummary(_ index: Int, _ batch: inout OverBatch) throws(QueryError) -> (Marks, running: Bytes) {
         let (summary, offset) = (batch.summaries[index], batch.runs[index].summaryOffset)
         guard summary.count > 0 else { return (Marks(), .empty) }
@@ -189,7 +189,7 @@ final class OverFrame {
         return (marks, part[32..<32 + Int(length)])
     }
 
-    /// Appends to the tape the states that are needed for the frames of one key run.
+    /// Appends the states needed for one key's frames to the tape.
     private func load(_ index: Int, _ batch: inout OverBatch) throws(QueryError) -> Layout {
         let (marks, running) = try self.readSummary(index, &batch)
         let (run, key, rowCount) = (batch.runs[index], batch.keys.key(index), batch.rows.count)
@@ -199,7 +199,7 @@ final class OverFrame {
             (lower, upper) = (max(lower, lowers[row]), max(upper, uppers[row], lowers[row].clampedSum(-1)))
         }
         var layout = Layout(marks: marks, frontIndex: self.tape.count, frontEnd: self.isUnbounded ? 0 : marks.front)
-        // The position of the entry that the cursor returns next, if it is open.
+        // The position of the cursor's next entry, or nil if the cursor is not open.
         var next: Int64?
         func read(_ position: Int64) throws(QueryError) -> Int64 {
             guard position < run.position else {
@@ -241,7 +241,7 @@ final class OverFrame {
         return layout
     }
 
-    /// Finds the frames of a run on the tape, and decides which states are stored.
+    /// Locates one key's frames on the tape, and decides which states to store.
     private func place(_ index: Int, _ layout: Layout, _ batch: OverBatch) throws(QueryError) {
         let run = batch.runs[index]
         let (coordinates, lowers, uppers) = (self.coordinates.int64s, self.lowers.int64s, self.uppers.int64s)
@@ -310,7 +310,7 @@ final class OverFrame {
         extendLifetime((states, encoded, value))
     }
 
-    /// Returns the results of aggregates that have no running states, by merging every row of every frame.
+    /// Computes aggregates that do not support running states, by merging all rows of each frame from scratch.
     private func recomputed(_ states: ColumnBatch) throws(QueryError) -> [Column] {
         let merged = GroupStates(self.layout, context: self.context)
         var (rows, groups) = ([Int](), [Int]())

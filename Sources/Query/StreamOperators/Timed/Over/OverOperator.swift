@@ -4,14 +4,14 @@ internal import QueryEngine
 internal import RowState
 internal import StreamQuery
 
-/// The consecutive rows of one key in a sorted batch.
+/// A run of consecutive rows with the same key in a sorted batch.
 struct KeyRun {
     let rows: Range<Int>
 
     /// The position of the run's first row, which equals the number of earlier rows of the key.
     let position: Int64
 
-    /// The offset in the key's stored summary at which the part of the next frame starts.
+    /// The offset of the next frame's section in the key's stored summary.
     var summaryOffset: Int
 }
 
@@ -32,8 +32,8 @@ struct OverBatch {
 
 /// The operator that appends the results of window functions to rows, in the order of their event times.
 ///
-/// Rows wait until the watermark has passed them. Each key has a summary, which consists of its last row number, rank
-/// and dense rank, its last time, the time at which it expires, and a part for each ``OverFrame``.
+/// Rows are buffered until the watermark has passed them. Each key has a summary, which consists of its last row
+/// number, rank and dense rank, its last time, the time at which it expires, and a section for each ``OverFrame``.
 final class OverOperator: TimedOperator {
     /// The number of integers at the start of a summary.
     private static let summaryWordCount = 5
@@ -49,7 +49,7 @@ final class OverOperator: TimedOperator {
     private let due: DueRows
     private var frames: [OverFrame] = []
 
-    /// The trailing rows of the previous batches that share one key and time.
+    /// The trailing rows from previous batches that have the same key and timestamp (an incomplete peer group).
     ///
     /// More rows with that key and time may follow.
     private var peers: BatchBuilder?
@@ -100,7 +100,7 @@ final class OverOperator: TimedOperator {
         return self.output.popLast().map { ChangeBatch($0) } ?? .empty(self.types)
     }
 
-    /// Returns the rows whose peers are all known, and holds back the others.
+    /// Returns the rows whose peer groups are complete, and buffers the rest.
     private func completingPeers(_ sorted: ColumnBatch) -> ColumnBatch? {
         guard self.plan.needsPeers, self.peers != nil || self.due.remainingCount > 0 else { return sorted }
         if self.peers == nil { (self.peers, self.peerChanges) = (BatchBuilder(self.pending.storages), KeyChanges()) }
@@ -146,7 +146,7 @@ final class OverOperator: TimedOperator {
         return output
     }
 
-    /// Divides sorted rows into runs, reads the summaries of their keys, and numbers the rows.
+    /// Groups sorted rows by key, reads each key's summary, and numbers the rows.
     private func load(_ rows: ColumnBatch) throws(QueryError) -> OverBatch {
         var changes = KeyChanges()
         let starts = Selection(whereTrue: changes.next(rows.keys(self.keys, of: self.inputTypes)))
@@ -192,7 +192,7 @@ final class OverOperator: TimedOperator {
                 byteCount += frame.summaries[index].count
                 if expires { length = max(length, frame.length(at: last)) }
             }
-            // The extra eighth allows for intervals in months or days, which can make a later frame longer than this
+            // Add a margin of one eighth, because intervals in months or days can make a later frame longer than this
             // one.
             let expiry = times[last].clampedSum(length).clampedSum(length / 8)
             let space = unsafe summary.reserve(byteCount)

@@ -3,18 +3,18 @@ internal import Expressions
 internal import QueryEngine
 internal import StreamQuery
 
-/// The calls of an `OVER` operator, rewritten as counters and as aggregates over a few frames.
+/// The window function calls of an `OVER` operator, rewritten as counters and as aggregates over a small set of frames.
 ///
-/// For example, `lag(x, 2)` is the first `x` in a frame that consists of the second row before the current one.
+/// For example, `lag(x, 2)` becomes the first `x` in a frame that contains only the row two before the current one.
 struct OverPlan {
-    /// A frame with the aggregates over it.
+    /// A window frame and the aggregates computed over it.
     struct Frame {
         let unit: WindowCall.FrameUnit
         let start: WindowCall.FrameBound
         let end: WindowCall.FrameBound
         var calls: [AggregateCall] = []
 
-        /// Whether the aggregates have running states, so that a frame is not read again for each row.
+        /// Whether the aggregates support running states, so that each frame need not be recomputed from scratch.
         let isScannable: Bool
     }
 
@@ -25,7 +25,7 @@ struct OverPlan {
         case aggregate(frame: Int, call: Int)
         /// An aggregate that is replaced by a default value if the frame is empty.
         ///
-        /// The next call counts the frame's rows.
+        /// The call after it in the frame's list counts the frame's rows.
         case defaulted(frame: Int, call: Int, Evaluator)
     }
 
@@ -39,7 +39,7 @@ struct OverPlan {
         }
     }
 
-    /// Whether a result depends on the later rows of the same key and time.
+    /// Whether a result depends on peer rows, which are later rows with the same key and timestamp.
     var needsPeers: Bool { self.frames.contains { $0.unit != .rows } }
 
     /// Whether the state of a key can be discarded after enough event time has passed.
@@ -87,7 +87,7 @@ struct OverPlan {
         return call
     }
 
-    /// Adds calls to the frame of a window call, and returns the position of the first.
+    /// Adds aggregate calls to a window call's frame, and returns the index of the first one.
     private mutating func add(_ calls: [AggregateCall], over window: WindowCall) throws(QueryError) -> (Int, Int) {
         var (unit, looksAhead) = (window.unit, window.end == .unbounded)
         for case .offset(let offset) in [window.start, window.end] {

@@ -1,11 +1,11 @@
 internal import Columns
 internal import QueryEngine
 
-/// A cache of the merged states of aligned ranges of slices, which lets a long window read a few ranges instead of
-/// every slice.
+/// A cache of pre-merged states for aligned ranges of time slices, which lets a long window read a few ranges instead
+/// of every slice.
 ///
-/// A range of level `n` has 8 to the power of `n` slices, so a window consists of at most 14 ranges of each level. The
-/// states come from the memory pool of the batch operators and spill like their rows. They are not checkpointed.
+/// A range at level `n` covers 8^n slices, so a window needs at most 14 ranges per level. The states use the batch
+/// operators' memory pool and spill in the same way. They are not checkpointed.
 final class MergedRanges {
     private struct Place: Hashable {
         let level: Int
@@ -28,10 +28,10 @@ final class MergedRanges {
     private let levelCount: Int
     private var cache: [Place: HeldRows] = [:]
 
-    /// The latest slice that any cached range has contained.
+    /// The latest time slice that has been included in any cached range.
     private var lastSlice = Int64.min
 
-    /// The number of cached ranges that triggers the next removal of ranges before the current window.
+    /// The cache size at which ranges before the current window are next evicted.
     private var cleanupCount = 0
 
     /// Creates a cache, or returns nil if it would not help.
@@ -93,7 +93,9 @@ final class MergedRanges {
         return rows
     }
 
-    /// Returns the merged states, in which a group appears several times if not all groups fit in memory.
+    /// Merges the states by group.
+    ///
+    /// A group may appear more than once if the groups do not all fit in memory.
     private func merged(_ rows: HeldRows) throws(QueryError) -> HeldRows {
         let context = self.slices.context
         let (input, writer) = (rows.makeCursor(), HeldRowsWriter(rows.storages, context.batch))

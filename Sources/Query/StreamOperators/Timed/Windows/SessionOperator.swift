@@ -2,13 +2,13 @@ internal import Columns
 internal import RowState
 internal import StreamQuery
 
-/// The operator that keeps the rows of each key until their session closes, and then outputs them with the session's
-/// start and end.
+/// A session window operator, which buffers each key's rows until their session closes and then outputs them with the
+/// session's start and end.
 ///
-/// A row is accepted if it falls within an open session, or if its own session would still be open and would not
-/// overlap one that has been output. The end of a key's last session is therefore kept for one more gap.
+/// A row is accepted if it falls within an open session, or if it would start a session that is still open and does not
+/// overlap one already output. The end of a key's last session is therefore kept for one more gap interval.
 final class SessionOperator: TimedOperator {
-    /// The kinds of a key's entries.
+    /// The kinds of state entries that are stored for a key.
     private enum Tag {
         /// The end of the last session that was output.
         static let closed: UInt8 = 0
@@ -29,7 +29,7 @@ final class SessionOperator: TimedOperator {
     private let (lower, upper) = (EntryKey(), EntryKey())
     private var encoded = ByteRows()
 
-    /// The key whose timer has fired, and its session whose rows the cursor is reading.
+    /// The key whose timer has fired, and the session whose rows are being read.
     private var firing: (key: RowKey, session: Range<Int64>?)?
 
     init(keys: [Int], time: Int, gap: Int64, _ stage: StreamQuery.Stage, _ context: StreamContext) throws(QueryError) {
@@ -75,7 +75,7 @@ final class SessionOperator: TimedOperator {
         return try self.cursor.step() ? self.cursor.valueBytes.storedInteger(0) > time : false
     }
 
-    /// Merges the session of a single row with the sessions that it overlaps, of which there are at most two.
+    /// Adds a row's time to the key's sessions, merging it with up to two overlapping sessions.
     private func extendSessions(_ key: RowKey, to time: Int64) throws(QueryError) {
         var (start, end) = (time, time + self.gap)
         var isNew = true
@@ -120,15 +120,13 @@ final class SessionOperator: TimedOperator {
             ? .empty(self.types) : ChangeBatch(try self.codec.decode(self.encoded).adding([starts, ends]))
     }
 
-    /// Returns whether a key's timer is being processed.
-    ///
-    /// If none is, the function first takes the next timer that is due.
+    /// Returns whether a timer is being processed, after taking the next due timer if none was.
     private func isFiring(_ passed: Int64) throws(QueryError) -> Bool {
         if self.firing == nil { self.firing = try self.store.popTimer(through: passed).map { ($0, nil) } }
         return self.firing != nil
     }
 
-    /// Starts to read the first session of a key if it has closed, and otherwise sets the key's next timer.
+    /// Starts reading a key's first session if it has closed, and otherwise sets the key's next timer.
     private func openSession(of key: RowKey, passed: Int64) throws(QueryError) {
         self.firing = nil
         self.cursor.start(key, from: self.lower(Tag.session), to: self.upper(Tag.row))

@@ -6,12 +6,12 @@ internal import StreamQuery
 /// Window `k` starts at the offset plus `k` slides. Each slide consists of one slice, or of two if the size is not a
 /// multiple of the slide.
 struct SliceGrid {
-    /// The slice for rows whose time is NULL.
+    /// The slice number for rows with a NULL time.
     ///
     /// It precedes all other slices, so those rows are late.
     static let unknownSlice = Int64.min
 
-    /// The limits in microseconds within which no computation of a boundary overflows.
+    /// The maximum magnitude of a time in microseconds, chosen so that window boundary calculations cannot overflow.
     private static let timeLimit: Int64 = 1 << 61
     private static let lengthLimit: Int64 = 1 << 59
 
@@ -41,7 +41,7 @@ struct SliceGrid {
     /// The maximum number of windows that contain one slice.
     var overlap: Int64 { (self.size + self.slide - 1) / self.slide }
 
-    /// Returns the slice of each time.
+    /// Returns the slice number for each timestamp.
     func slices(of column: Column) throws(QueryError) -> Column {
         let (times, bounds) = (column.int64s, column.bounds)
         guard bounds.lowerBound > -Self.timeLimit, bounds.upperBound < Self.timeLimit else {
@@ -71,7 +71,7 @@ struct SliceGrid {
         return Selection(slices.count) { values[$0] & 1 == 0 }
     }
 
-    /// Returns the first window whose last microsecond a watermark has not passed.
+    /// Returns the first window that is still open at the given watermark.
     func firstOpenWindow(at watermark: Int64) -> Int64 {
         let passed = min(max(watermark.passedMicrosecond, -2 * Self.timeLimit), 2 * Self.timeLimit)
         return (passed + 1 - self.size - self.offset).flooredQuotient(self.slide) + 1

@@ -4,16 +4,17 @@ internal import QueryEngine
 internal import RowState
 internal import StreamQuery
 
-/// The second phase of a window aggregate, which keeps partial states by slice and merges them when a window closes.
+/// The final phase of a window aggregation, which stores partial states per time slice and merges them when a window
+/// closes.
 ///
 /// Its input has the columns of a ``WindowLayout``. Small windows fire together, with the window as an additional key.
 final class WindowAggregateOperator: TimedOperator {
-    /// The maximum number of states in windows that fire together.
+    /// The maximum total number of partial states in windows that are fired together.
     ///
-    /// Each state is counted once for each of its windows.
+    /// A state is counted once for each window that contains it.
     private static let jointRowLimit = 8 * ColumnBatch.rowLimit
 
-    /// The number of states at which a window starts to use the cache of merged ranges, and therefore fires on its own.
+    /// The number of partial states at which a window is fired individually, using the cache of merged ranges.
     private static let cachedRowMinimum = 256
 
     let state: TimedState
@@ -29,7 +30,7 @@ final class WindowAggregateOperator: TimedOperator {
     /// The first window that has not fired.
     private var nextWindow: Int64
 
-    /// The window that is currently firing on its own, if any.
+    /// The window that is currently being fired individually, if any.
     private var firing: Int64?
 
     /// For each key group, the first window that had not fired before the restore.
@@ -95,7 +96,7 @@ final class WindowAggregateOperator: TimedOperator {
         if self.nextWindow < open { self.restoredWindows = windows.map { $0 ?? open } }
     }
 
-    /// Starts to fire the next closed windows that have rows, or returns false if there are none.
+    /// Starts firing the next closed, non-empty windows, or returns false if there are none.
     private func startFiring() throws(QueryError) -> Bool {
         let open = self.grid.firstOpenWindow(at: self.state.watermark)
         let earliest = self.slices.firstTimes.map { self.grid.firstWindow(of: $0.lowerBound) } ?? open
@@ -134,14 +135,15 @@ final class WindowAggregateOperator: TimedOperator {
             let candidate = min(last.clampedSum(Int64(clamping: 3 * Int128(last - first + 1))), open - 1)
             let limit = Self.jointRowLimit / Int(min(candidate.clampedSum(-first).clampedSum(1), self.grid.overlap))
             guard try self.slices.count(in: self.span(first...candidate), limit: limit) <= limit else { break }
-            // A longer range would not be representable, and the next firing skips the gap anyway.
+            // A longer range would overflow, and the next firing skips the gap anyway.
             guard candidate.clampedSum(-first) < 1 << 61 else { break }
             last = candidate
         }
         return last
     }
 
-    /// Returns each state once for each of its windows in a range, with the window in place of the slice.
+    /// Replicates each partial state for every window in the range that contains it, replacing its slice number with
+    /// the window number.
     private func expanded(_ span: ClosedRange<Int64>, into windows: ClosedRange<Int64>) throws(QueryError) -> HeldRows {
         let rows = try self.slices.rows(in: span).loaded()
         let slices = rows.columns[self.layout.sliceColumn].int64s
@@ -160,7 +162,7 @@ final class WindowAggregateOperator: TimedOperator {
         return HeldRows(self.layout.storages, batches: result.limitedParts)
     }
 
-    /// Removes the results that a subtask had already emitted before the restore, and returns the rest.
+    /// Filters out results that were already emitted before the restore.
     private func withoutRepetitions(_ batch: ColumnBatch) -> ColumnBatch {
         let hashes = StreamKeys.hashes(
             of: batch.selecting(self.layout.keys.indices),

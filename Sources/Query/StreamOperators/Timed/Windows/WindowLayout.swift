@@ -3,13 +3,14 @@ internal import Expressions
 internal import QueryEngine
 internal import QueryPlan
 
-/// The columns in which the partial states of a window aggregate are sent and stored.
+/// The column layout in which a window aggregation's partial states are sent and stored.
 ///
-/// They are the keys, the distinct columns, the states of the calls without `DISTINCT`, and the slice. The distinct
-/// columns exist only if a call has `DISTINCT`: they are the number of a set of such calls, followed by the arguments
-/// of every set. A row with number 0 has only states, and any other row has only the arguments of its set.
+/// The columns are the keys, the distinct columns, the states of the non-`DISTINCT` calls, and the slice number. The
+/// distinct columns exist only if a call uses `DISTINCT`. They consist of a number that identifies a set of such calls,
+/// followed by the arguments of every set. A row with set number 0 holds only states, and any other row holds only its
+/// set's arguments.
 struct WindowLayout {
-    /// The expressions whose distinct values some calls need, from the rows that pass a filter.
+    /// The arguments and filter shared by a set of `DISTINCT` aggregate calls.
     struct DistinctSet: Equatable {
         let values: [Expression]
         let filter: Expression?
@@ -18,17 +19,19 @@ struct WindowLayout {
     let keys: [Expression]
     let sets: [DistinctSet]
 
-    /// The calls without `DISTINCT`, followed by the form of each interval key and by the number of rows.
+    /// The layout of the non-`DISTINCT` calls, followed by states for each interval key's original representation and
+    /// for the row count.
     let plain: AggregateLayout
 
-    /// The calls with `DISTINCT`, as ordinary calls over the distinct columns.
+    /// The layout of the `DISTINCT` calls, rewritten as ordinary calls over the deduplicated argument columns.
     let distinct: AggregateLayout
     let types: [SQLType]
 
     /// The number of grouping columns, which precede the states.
     let groupWidth: Int
 
-    /// For each key and call, its position among the keys, the results of ``plain`` and those of ``distinct``.
+    /// For each output column, its index in the concatenation of the keys, the ``plain`` results and the ``distinct``
+    /// results.
     let output: [Int]
 
     init(keys positions: [Int], calls: [AggregateCall], of inputTypes: [SQLType]) {
@@ -70,15 +73,15 @@ struct WindowLayout {
     var sliceColumn: Int { self.types.count - 1 }
     var stateColumns: Range<Int> { self.groupWidth..<self.sliceColumn }
 
-    /// The column with the number of input rows that a row of states represents.
+    /// The index of the column that counts the input rows merged into each partial state.
     var countColumn: Int {
         self.groupWidth + self.plain.columns[self.plain.inputs[self.plain.calls.count - 1][0]].lowerBound
     }
 
-    /// Whether rows of states can be merged before their window fires.
+    /// Whether partial states can be merged before their window fires.
     var isMergeable: Bool { !self.plain.states.contains(where: \.isHolistic) }
 
-    /// Converts evaluated rows to the storage of ``types``.
+    /// Widens evaluated rows to the standard storage for ``types``.
     func widened(_ rows: ColumnBatch) -> ColumnBatch {
         ColumnBatch(zip(rows.columns, self.types).map { $0.extended(to: $1.storage) }, count: rows.count)
     }
@@ -91,7 +94,7 @@ final class WindowEvaluator {
     private let states: StateEvaluator
     private var sets: [(filter: RowFilter?, values: Evaluator)] = []
 
-    /// NULL for each column between the keys and the slice.
+    /// All-NULL placeholders for the columns between the keys and the slice number.
     private let blanks: [Column]
 
     init(_ layout: WindowLayout) throws(QueryError) {
@@ -106,7 +109,9 @@ final class WindowEvaluator {
         }
     }
 
-    /// Returns the states, in which a sum may have 64-bit storage, and then the values of each distinct set.
+    /// Returns the partial states for a batch, followed by the values for each `DISTINCT` set.
+    ///
+    /// Sums may be returned in 64-bit storage.
     func evaluate(_ batch: ColumnBatch, slices: Column) throws(QueryError) -> [ColumnBatch] {
         let keys = zip(try self.keys.evaluate(batch), self.layout.keys).map { $0.asKey(of: $1.type) }
         let states = try self.states.evaluateNarrow(batch).columns
@@ -135,9 +140,11 @@ final class WindowEvaluator {
     }
 }
 
-/// A table that merges rows of a mergeable ``WindowLayout``, regardless of their slices.
+/// A hash table that merges partial states by key, ignoring their time slices.
+///
+/// The ``WindowLayout`` must be mergeable.
 final class StateMerger {
-    /// The approximate memory of the objects of an empty table.
+    /// The approximate memory overhead of an empty table, in bytes.
     private static let emptyBytes = 1 << 10
 
     private let groupColumns: Range<Int>

@@ -49,7 +49,7 @@ final class WindowRankOperator: TimedOperator {
     }
 }
 
-/// The ranks of a sequence of rows that are sorted by window, key and order.
+/// A running rank calculation over rows that are sorted by window, key and sort order.
 private struct WindowRanking {
     let ordering: RowOrdering
     private let function: RankStep.Function

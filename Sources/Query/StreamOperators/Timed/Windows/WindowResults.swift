@@ -2,11 +2,12 @@ internal import Columns
 internal import Expressions
 internal import QueryEngine
 
-/// The final aggregation of the states of one or more windows, in steps of bounded size.
+/// The final aggregation for one or more windows, performed in bounded steps.
 ///
-/// As in a batch query, states whose groups do not fit in memory are split by hash, and the parts are grouped in turn.
+/// As in a batch query, if the groups do not fit in memory, the states are hash-partitioned and the partitions are
+/// aggregated one at a time.
 final class WindowResults {
-    /// The groups of one part.
+    /// The aggregation state for one partition.
     private final class Grouping {
         let rows: HeldRows
         let depth: Int
@@ -14,7 +15,7 @@ final class WindowResults {
         let table: any GroupTable
         let states: GroupStates
 
-        /// The arguments of the `DISTINCT` calls, each preceded by its group.
+        /// A sorter for the arguments of the `DISTINCT` calls, each prefixed with its group ID.
         var values: ExternalSort?
         var readCount = 0
 
@@ -32,13 +33,13 @@ final class WindowResults {
         case emitting(keys: ColumnBatch, plain: BatchSequence, distinct: BatchSequence?)
     }
 
-    /// The maximum depth of splitting.
+    /// The maximum depth of recursive repartitioning.
     ///
-    /// At this depth, a partition is grouped in memory regardless of its size.
+    /// At this depth, a partition is aggregated in memory regardless of its size.
     private static let depthLimit = 12
     private static let fanOutLimit = 32
 
-    /// The number of groups up to which a table is never split, because that would free little memory.
+    /// The group count at or below which a hash table is never split, because splitting would free little memory.
     private static let splitGroupMinimum = 64
 
     /// The number of groups at which a table is split regardless of the memory limit, so that group numbers fit in a
@@ -71,15 +72,18 @@ final class WindowResults {
 
     var isActive: Bool { self.phase != nil || !self.parts.isEmpty }
 
-    /// Starts to group rows of the layout, whose last column is an additional key if `hasWindows` is set.
+    /// Starts aggregating the given partial states.
+    ///
+    /// If `hasWindows` is set, their last column is the window, which acts as an extra key.
     func start(_ rows: HeldRows, hasWindows: Bool) {
         self.keyColumns = self.layout.keys.indices + (hasWindows ? [self.layout.sliceColumn] : [])
         self.parts = [(rows, 0)]
     }
 
-    /// Performs one step, and returns its results if it has any.
+    /// Performs one step and returns any results.
     ///
-    /// Their columns are the keys, the results of the plain and of the distinct calls, and the window if it is a key.
+    /// The result columns are the keys, the non-`DISTINCT` results, the `DISTINCT` results and, if it is a key, the
+    /// window.
     func next() throws(QueryError) -> ColumnBatch? {
         switch self.phase {
         case nil:
@@ -107,7 +111,7 @@ final class WindowResults {
         let (table, end) = (grouping.table, grouping.readCount + 4 * ColumnBatch.rowLimit)
         while grouping.readCount < end {
             guard let batch = try grouping.input.next() else { return try self.finish(grouping) }
-            // The table may double with the next batch.
+            // The next batch may double the size of the hash table.
             let isFull = 2 * (table.byteCount + grouping.states.byteCount) > self.allowanceBytes
             let isWorthSplitting = table.count > Self.splitGroupMinimum && grouping.rows.rowCount > ColumnBatch.rowLimit
             if grouping.depth < Self.depthLimit, (isFull && isWorthSplitting) || table.count >= Self.groupLimit {

@@ -4,7 +4,7 @@ internal import QueryEngine
 
 /// A sum of doubles that supports retractions.
 ///
-/// It is kept exactly, and only the result is rounded.
+/// The running sum is exact, and only the result is rounded.
 ///
 /// The stored columns are the counts of all values, of NaNs and of positive and negative infinities, the exact sum of
 /// the finite values, and the result.
@@ -76,7 +76,8 @@ final class DoubleSumSlot: GroupSlot {
     }
 }
 
-/// An exact sum of finite doubles, as a two's complement multiple of the smallest positive double.
+/// An exact sum of finite doubles, stored as a two's complement fixed-point number in units of the smallest positive
+/// double.
 struct FixedPointSum {
     /// The number of words: 2,098 bits for the range of doubles, 63 for a weight, and more than 63 for carries from
     /// additions.
@@ -118,7 +119,7 @@ struct FixedPointSum {
         return result >> 64 != 0
     }
 
-    /// Adds the result of ``encoded(in:)``.
+    /// Adds a sum that was encoded by ``encoded(in:)``.
     mutating func add(encoded bytes: Bytes) throws(QueryError) {
         guard bytes.count > 0 else { return }
         let (first, count) = (Int(bytes[0] & 0x7F), bytes.count / 8)
@@ -144,7 +145,7 @@ struct FixedPointSum {
         return arena.commit(count)
     }
 
-    /// The nearest double, which is infinite if the sum is out of range.
+    /// The sum rounded to the nearest double, or infinity if it is out of range.
     var rounded: Double {
         var magnitude = self
         if self.isNegative {

@@ -3,10 +3,10 @@ internal import Expressions
 internal import QueryEngine
 internal import RowState
 
-/// A part of the stored row of each group, from which one or more aggregate calls are computed.
+/// A component of each group's stored aggregate state, from which one or more aggregate calls are computed.
 ///
-/// A slot collects the changes of the buffered groups, and later combines them with the stored columns. Those columns
-/// are NULL for a new group.
+/// A slot buffers changes per group, and later applies them to the stored columns. Those columns are NULL for a new
+/// group.
 protocol GroupSlot: AnyObject {
     /// The types of the stored columns.
     var types: [SQLType] { get }
@@ -14,22 +14,22 @@ protocol GroupSlot: AnyObject {
     /// The number of columns that ``states(from:)`` returns.
     var stateCount: Int { get }
 
-    /// The memory of the collected changes.
+    /// The size of the buffered changes in bytes.
     var byteCount: Int { get }
 
     func add(_ input: GroupInput) throws(QueryError)
 
-    /// Returns the new stored columns of some of the buffered groups.
+    /// Applies the buffered changes for a chunk of groups, and returns their new stored columns.
     func apply(_ chunk: GroupChunk, to old: [Column]) throws(QueryError) -> [Column]
 
     /// Converts the stored columns to the aggregate states of the batch engine.
     func states(from stored: [Column]) -> [Column]
 
-    /// Discards the collected changes.
+    /// Discards the buffered changes.
     func reset()
 }
 
-/// The states of single rows, with their weights and the numbers of their groups in the buffer.
+/// The per-row aggregate states of an input batch, with each row's weight and group ID.
 struct GroupInput {
     var states: [Column]
     var weights: Column?
@@ -39,16 +39,16 @@ struct GroupInput {
     var count: Int { self.groups.count }
 }
 
-/// Consecutive groups of the buffer, whose changes are being applied.
+/// A range of buffered groups whose changes are being applied.
 struct GroupChunk {
     let groups: Range<Int>
     let keys: KeyTable
     let state: OperatorState
 
-    /// The stored number of rows in each of the groups, which is NULL for a new group.
+    /// The stored row count of each group, which is NULL for a new group.
     let rowCounts: Column
 
-    /// Returns the key of a group of the buffer.
+    /// Returns the key of a buffered group.
     @inline(__always) func key(_ group: Int) -> RowKey { RowKey(self.keys[group], hash: self.keys.hashes[group]) }
 }
 
@@ -113,7 +113,7 @@ final class CountSlot: GroupSlot {
     func reset() { self.changes.removeAll(keepingCapacity: true) }
 }
 
-/// A sum of integers, decimals or one field of intervals that supports retractions.
+/// An exact sum that supports retractions, for integers, decimals or one component of an interval.
 ///
 /// It is stored with the count of its values.
 final class ExactSumSlot: GroupSlot {

@@ -3,7 +3,7 @@ internal import Expressions
 internal import QueryEngine
 internal import RowState
 
-/// A minimum, a maximum or both, which are read from a sorted multiset in order to support retractions.
+/// A minimum, a maximum or both, computed from a sorted multiset so that retractions are supported.
 final class ExtremeSlot: GroupSlot {
     private let column: Int
     private let type: SQLType
@@ -54,7 +54,7 @@ final class ExtremeSlot: GroupSlot {
     func reset() { self.values.reset() }
 }
 
-/// The number of distinct values and optionally their sum, which change when a value appears or disappears.
+/// A distinct count and optionally a distinct sum, which are updated when a value is first added or finally removed.
 final class DistinctSlot: GroupSlot {
     private let column: Int
     private let sum: (any GroupSlot)?
@@ -111,13 +111,13 @@ final class RecomputedSlot: GroupSlot {
     private let layout: AggregateLayout
     private let context: OperatorContext
 
-    /// The input columns whose values must be distinct, if any, and the input columns of the call's states.
+    /// The input columns to deduplicate for `DISTINCT`, if any, and the input columns that hold the call's states.
     private let distinctColumns: [Int]?
     private let stateColumns: [Int]
 
-    /// Whether the values are stored in the order of their arrival.
+    /// Whether values are stored in arrival order.
     ///
-    /// Each then starts with the group's number of rows at the previous flush, in 8 bytes, and a sequence number.
+    /// If so, each is prefixed with the group's row count at the previous flush (8 bytes) and a sequence number.
     private let isSequenced: Bool
     private var sequence: Int64 = 0
     private var values: ValueMultiset
@@ -172,7 +172,7 @@ final class RecomputedSlot: GroupSlot {
         return [old[0].replacing(changed, with: results.column)]
     }
 
-    /// Merges the stored states of some groups of a chunk.
+    /// Merges the stored states of the given groups in a chunk.
     private func states(of indexes: [Int], _ chunk: GroupChunk) throws(QueryError) -> GroupStates {
         let (states, cursor) = (GroupStates(self.layout, context: self.context), RowState.RowCursor(chunk.state.store))
         let (codec, prefixBytes, distinctCount) = (self.values.codec, self.prefixBytes, self.distinctColumns?.count)
@@ -221,7 +221,7 @@ final class RecomputedSlot: GroupSlot {
 }
 
 extension Column {
-    /// Returns this column followed by another.
+    /// Returns the concatenation of this column and another.
     func followed(by other: Column) -> Column {
         var builder = ColumnBuilder(self.storage, capacity: self.count + other.count)
         builder.append(self)

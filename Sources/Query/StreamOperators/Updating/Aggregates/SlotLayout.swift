@@ -2,9 +2,9 @@ internal import Columns
 internal import Expressions
 internal import QueryEngine
 
-/// The slots that a list of aggregate calls needs, and the computation of the results from their stored columns.
+/// The stored state slots that a list of aggregate calls needs, and the logic that computes the results from them.
 ///
-/// The order of the slots and the numbers of their multisets are part of the stored format.
+/// The order of the slots and the IDs of their multisets are part of the checkpoint format.
 struct SlotLayout {
     private enum Method {
         /// One slot for each state of the call.
@@ -24,11 +24,11 @@ struct SlotLayout {
     let inputs: AggregateLayout
     private(set) var slots: [any GroupSlot] = []
 
-    /// For each call, the positions of its states among the states of all slots, and whether they already are the final
-    /// result.
+    /// For each call, the indexes of its states in the combined list of all slots' states, and whether they are already
+    /// the final result.
     private var outputs: [(call: AggregateCall, states: [Int], isResult: Bool)] = []
 
-    /// The position of the first state of each shared slot, by the index of the input state that it reads.
+    /// The position of each shared slot's first state, keyed by method and by input state index.
     private var shared: [Method: [Int: Int]] = [:]
     private var stateCount = 0
 
@@ -62,7 +62,7 @@ struct SlotLayout {
         }
     }
 
-    /// Returns the results of the calls for the stored columns of all slots.
+    /// Computes the aggregate results from the slots' stored columns.
     func results(from stored: [Column]) throws(QueryError) -> [Column] {
         var (states, results, start) = ([Column](), [Column](), 0)
         for slot in self.slots {
@@ -89,7 +89,7 @@ struct SlotLayout {
         }
     }
 
-    /// Returns the helper calls whose single-row states form the input of a call's slot.
+    /// Returns the auxiliary aggregate calls whose per-row states are the input to a call's slot.
     private static func probes(of call: AggregateCall, _ method: Method) -> [AggregateCall] {
         func value(_ expression: Expression) -> AggregateCall {
             var probe = AggregateCall("any_value", [expression], type: expression.type)

@@ -4,12 +4,15 @@ internal import QueryEngine
 internal import RowState
 internal import StreamQuery
 
-/// An aggregate without a window, which retracts the old result of a group when it emits the new one.
+/// A non-windowed aggregation, which retracts a group's old result when it emits the new one.
 ///
-/// The entry with the empty entry key stores the forms of the group's key, followed by its input row count and the
-/// columns of all slots. The old result is computed from that entry alone, so it equals the row that was emitted.
+/// Each group's main state entry (with an empty entry key) stores the key's original representation, the input row
+/// count and the columns of all slots. The old result is recomputed from that entry alone, so it is identical to the
+/// row that was emitted.
 final class UpdatingAggregate: ExpiringOperator {
-    /// The number of groups in one step, each of which can emit two rows.
+    /// The maximum number of groups processed per step.
+    ///
+    /// Each group can emit two rows.
     private static let chunkLimit = ColumnBatch.rowLimit / 2
 
     let state: OperatorState
@@ -20,26 +23,26 @@ final class UpdatingAggregate: ExpiringOperator {
     private let isAppending: Bool
     private let bufferBytes: Int
 
-    /// The row that is used in place of a stored row for a group that does not exist yet.
+    /// The placeholder for the stored row of a group that does not exist yet.
     private let absent: ByteRows
 
-    /// Whether this subtask still has to create the single result row of an aggregate without keys.
+    /// Whether this subtask has yet to create the single result row of a global aggregate.
     private var owesGlobalRow: Bool
 
     private var keys: StreamKeys
     private var groups: KeyTable
 
-    /// The change in the number of rows of each buffered group.
+    /// The net change in each buffered group's row count.
     private var rowChanges: [Int64] = []
 
-    /// The stored number of rows of each buffered group, if retractions can refer to expired rows.
+    /// The stored row count of each buffered group, tracked only if retractions can refer to expired rows.
     private var storedCounts: [Int64] = []
 
-    /// The first buffered group whose changes have not been applied, while the buffer is being emptied.
+    /// The index of the next buffered group to apply, or nil if the buffer is not being drained.
     private var position: Int?
 
     init(_ stage: StreamQuery.Stage, keys: [Int], calls: [AggregateCall], _ context: StreamContext) throws(QueryError) {
-        // The single row of an aggregate without keys would be emitted twice if it could expire.
+        // A global aggregate's state must not expire, or its single row would be emitted twice.
         let timeToLive = keys.isEmpty ? nil : stage.timeToLive
         self.state = OperatorState(context, timeToLive: timeToLive, reservedBytes: context.reservedBytes)
         self.types = stage.types
@@ -110,7 +113,7 @@ final class UpdatingAggregate: ExpiringOperator {
         for slot in self.layout.slots { try slot.add(input) }
     }
 
-    /// Returns the keys, in their stored form, and the stored columns of a chunk of buffered groups.
+    /// Loads the stored keys and state columns for a chunk of buffered groups.
     private func load(from start: Int) throws(QueryError) -> (keys: ByteRows, stored: [Column]) {
         let (groups, formBytes) = (self.groups, self.keys.codec.formBytes)
         defer { extendLifetime(groups) }

@@ -1,12 +1,12 @@
 internal import Columns
 internal import RowState
 
-/// A multiset of values in each group, with the changes that have not been stored yet.
+/// A per-group multiset of values, together with the changes that have not been written to the state store yet.
 ///
-/// An entry key is the two bytes of the multiset's number followed by the value, so values are stored in order. The
-/// entry's value is the multiplicity.
+/// Each entry key is the two-byte multiset ID followed by the value, so values are stored in sorted order. The entry's
+/// value is the multiplicity.
 struct ValueMultiset {
-    /// The net weight of a value in a group, with the index of the group's previous change, or -1 if there is none.
+    /// A buffered change: the net weight of a value in a group, and the index of the group's previous change or -1.
     private struct Change {
         var weight: Int64
         let link: Int32
@@ -17,7 +17,7 @@ struct ValueMultiset {
 
     let codec: RowCodec
 
-    /// The multiset's number and the next higher number, which bound its entry keys.
+    /// The lower and upper bounds of the multiset's entry keys, which are its ID and its ID plus one.
     private let bounds: Buffer
     private var values = KeyTable()
     private var changes: [Change] = []
@@ -34,7 +34,7 @@ struct ValueMultiset {
     var lowerBound: Bytes { self.bounds.bytes[0..<2] }
     var upperBound: Bytes { self.bounds.bytes[2..<4] }
 
-    /// Collects a value for each row of the input, unless the column at position `presence` of the value is NULL.
+    /// Buffers a value for each input row, skipping rows in which the column at index `presence` is NULL.
     mutating func add(_ columns: [Column], presence: Int = 0, _ input: GroupInput) {
         var (batch, input) = (ColumnBatch(columns, count: input.count), input)
         if let nulls = columns[presence].nullFlags {
@@ -52,7 +52,8 @@ struct ValueMultiset {
         let buffer = Buffer(byteCount: 8 * batch.count)
         defer { extendLifetime((buffer, input)) }
         let (hashes, groups, weights) = (buffer.cells(UInt64.self), input.groups.rows, input.weights?.int64s)
-        // An odd factor gives equal values different hashes in different groups, so the table tells them apart.
+        // Mixing in the group with an odd multiplier gives equal values in different groups different hashes, which
+        // keeps them separate in the table.
         for row in 0..<batch.count {
             hashes[row] = self.encoded[row].transientHash &+ UInt64(groups[row]) &* 0x9E37_79B9_7F4A_7C15
         }
@@ -67,9 +68,11 @@ struct ValueMultiset {
         }
     }
 
-    /// Stores the changes of a group under entry keys with a prefix, and returns whether there were any.
+    /// Writes a group's buffered changes to the state store under the given key prefix, and returns whether there were
+    /// any.
     ///
-    /// `toggled` is called with 1 for each value that has appeared, and with -1 for each value that has disappeared.
+    /// `toggled` is called with 1 for each value that is newly present, and with -1 for each value that is no longer
+    /// present.
     mutating func store(
         _ group: Int,
         of chunk: GroupChunk,

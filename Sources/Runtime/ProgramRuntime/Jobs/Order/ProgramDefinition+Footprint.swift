@@ -20,7 +20,7 @@ extension ProgramDefinition {
             }
         }
         for call in self.lookups {
-            // A stream sees the later changes of a map that it looks up.
+            // A stream sees later changes to a map that it looks up.
             if case .stream = self, call.name != TableDefinition.constructor { continue }
             footprint.snapshots += call.footprintInputs
         }
@@ -78,7 +78,7 @@ extension ConnectorCall {
     }
 
     fileprivate var footprintInputs: [JobFootprint.Input] {
-        // `table` and `changes` wrap what they read.
+        // `table` and `changes` are wrappers around another connector call.
         if case .connector(let inner)? = self.arguments.first { return inner.footprintInputs }
         if let files = FilePatterns(self.settings(overwriting: false)) {
             return files.patterns.map { .files(Self.canonical($0), isRecursive: files.isRecursive) }

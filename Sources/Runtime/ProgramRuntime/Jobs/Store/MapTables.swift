@@ -6,7 +6,7 @@ internal import Engine
 internal import FluentSyntax
 internal import JobPlan
 
-/// A connector resolver with which SQL reads and writes strong maps as tables.
+/// A connector resolver that lets SQL read and write strongly consistent maps as tables.
 package struct MapTables: ConnectorResolver {
     private let base: any ConnectorResolver
     private let store: JobStore
@@ -17,7 +17,7 @@ package struct MapTables: ConnectorResolver {
         self.store = JobStore(open: open)
     }
 
-    /// Creates the resolver of a worker process, which reaches the store through its node.
+    /// Creates the resolver for a worker process, which accesses the store through its node.
     package init(_ base: any ConnectorResolver, nodeDirectory: String?) {
         self.init(base) {
             guard nodeDirectory != nil else {
@@ -54,9 +54,10 @@ package struct MapTables: ConnectorResolver {
     }
 }
 
-/// The current entries of a map, as one JSON object on each line.
+/// A source that reads a map's current entries as JSON lines.
 ///
-/// An object has the field `key`, and either the fields of a value that is a map or else the field `value`.
+/// Each object has a `key` field. If the entry's value is itself a map, its fields follow; otherwise, there is a
+/// `value` field.
 private struct MapRows: Source {
     private let name: String
     private let timeoutMilliseconds: Int64

@@ -21,7 +21,7 @@ struct SinkActors: Sendable {
     private let actors: ProgramActors
     private let program: Program
 
-    /// Whether no other program shares the store.
+    /// Whether this program is the only user of the store.
     private let isAlone: Bool
 
     /// The maximum number of attempts to find an actor type.

@@ -82,7 +82,7 @@ final class StoreBatchSink: Sink {
         self.target.removeMarker(session.marker)
     }
 
-    /// A writer that validates the frames of one partition and writes them to disk.
+    /// A writer that validates the framed records of one partition and writes them to disk.
     private final class PartWriter: SinkWriter {
         private let sink: StoreBatchSink
         private let spill: any SpillStore
@@ -120,8 +120,8 @@ final class StoreBatchSink: Sink {
             self.byteCount += Int64(bytes.count)
         }
 
-        /// Validates the frames in a chunk, so that a record that the store would reject fails the job before anything
-        /// is written.
+        /// Validates the framed records in a chunk, so that a record that the store would reject fails the job before
+        /// anything is written.
         ///
         /// Output relayed by worker processes may be split at any byte.
         private func check(_ bytes: UnsafeRawBufferPointer) throws(StoreFailure) {

@@ -188,7 +188,7 @@ final class StoreReader: StreamReader {
     func poll(into block: MessageBlock) throws(ConnectorError) {
         block.removeAll()
         guard let fetcher else { return }
-        // The subtask has processed the previous block.
+        // By now, the subtask has finished processing the previous block.
         if !self.hasCheckpoints, self.acknowledged < self.position {
             self.acknowledged = self.position
             fetcher.acknowledge(before: self.position)
