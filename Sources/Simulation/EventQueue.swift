@@ -14,7 +14,7 @@ package struct EventQueue<Event> {
         }
     }
 
-    /// A binary heap of small keys, so that the events themselves are never moved.
+    /// A binary heap of small sort keys, which avoids moving the events themselves.
     private var heap: [Key] = []
     private var slots: [Event?] = []
     private var freeSlots: [Int] = []

@@ -1,4 +1,4 @@
-/// A fault that the simulation injects, or the repair of one.
+/// A fault injected by the simulation, or the recovery from such a fault.
 ///
 /// Times are milliseconds, and nodes are numbered from 0.
 package enum Fault: Hashable, Sendable {
@@ -13,9 +13,9 @@ package enum Fault: Hashable, Sendable {
 
     case crash(Target, downTime: Int)
     case crashAll(downTime: Int)
-    /// The process is suspended and later resumed, with no notification of the pause.
+    /// The process is suspended and later resumed, without being notified of the pause.
     case pause(Target, time: Int)
-    /// The disk is lost, and the node returns with a new identity.
+    /// The node loses its disk and rejoins with a new identity.
     case wipe(Target, downTime: Int)
     /// The nodes in the set are partitioned from the other nodes.
     case split(NodeSet)
@@ -31,7 +31,7 @@ package enum Fault: Hashable, Sendable {
     case healNetwork
     /// The messages from one node to another are delayed and then delivered in a burst.
     case clog(from: Int, to: Int, time: Int)
-    /// Syncs take five times as long.
+    /// Disk syncs take five times as long.
     case slowDisk(Target, time: Int)
     /// No sync completes, as if the disk were full or hung.
     case stallDisk(Target, time: Int)
@@ -41,7 +41,7 @@ package enum Fault: Hashable, Sendable {
     ///
     /// Any process that reads the disk terminates, and no process can start.
     case failReads(Target, time: Int)
-    /// A bit of a stored entry flips.
+    /// A bit is flipped in a stored log entry.
     ///
     /// The corruption is detected at the next start.
     case damageLog(Target)

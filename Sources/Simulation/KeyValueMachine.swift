@@ -94,7 +94,7 @@ package struct KeyValueMachine: Hashable, Sendable {
 
     /// Restores the state from the `encoded` output of a state machine with the same key and client counts.
     ///
-    /// For any other input, it returns false and changes nothing.
+    /// Returns false and changes nothing for any other input.
     package mutating func restore(_ bytes: [UInt8]) -> Bool {
         guard bytes.count == 4 * self.values.count + 5 * self.sessions.count else { return false }
         for key in self.values.indices { self.values[key] = bytes.number(at: 4 * key) }

@@ -63,19 +63,19 @@ package struct RaftChecker {
     /// The committed entries, starting at index 1.
     private var committed: [Committed] = []
 
-    /// The hash of the state at each index, from the first replica that saved it.
+    /// The state machine's hash at each log index, as first saved by any replica.
     private var states: [LogIndex: Int] = [:]
     private var seen: [Seen]
     package private(set) var membership: Membership
 
-    /// The uncommitted memberships that may still be committed, including those that exist only in an in-flight
-    /// message.
+    /// The uncommitted membership configurations that may still be committed, including those that exist only in an
+    /// in-flight message.
     private var openMemberships: [(index: LogIndex, membership: Membership)] = []
     package private(set) var violation: Violation?
     package var now: Int64 = 0
 
     package init(founding: Membership, nodeCount: Int) {
-        // The initial membership applies from the start, and the first leader's first entry commits it.
+        // The initial membership applies from the start, and is committed together with the first leader's first entry.
         self.membership = founding
         self.seen = (0..<nodeCount).map { Seen(id: ReplicaID(node: UInt32($0))) }
     }
@@ -235,7 +235,7 @@ package struct RaftChecker {
     ) {
         var index = before.next()
         while index <= replica.commitIndex {
-            // The individual entries that an installed snapshot covers are unknown.
+            // The individual entries covered by an installed snapshot are unknown.
             if let term = replica.term(at: index), index > .zero { self.commit(index, term, by: replica) }
             index = index.next()
         }

@@ -6,15 +6,15 @@ import RaftCore
 struct Healing {
     let startedAt: Int64
 
-    /// The commit index when healing started.
+    /// The commit index at the start of the recovery phase.
     ///
     /// Every replica must apply the entries up to it.
     let committedIndex: LogIndex
 
-    /// The number of operations that started after healing and completed.
+    /// The number of operations that were started and completed during the recovery phase.
     var operationCount = 0
 
-    /// The leader when progress was first observed.
+    /// The node that was leader when the group was first seen to make progress.
     ///
     /// `leaderSince` is the time of that observation.
     var leader: (node: Int, term: Term)?

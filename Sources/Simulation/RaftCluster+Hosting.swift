@@ -1,7 +1,7 @@
 import CoreTypes
 import RaftCore
 
-/// The host of a simulated replica, which performs the replica's effects and makes no decisions of its own.
+/// The host of a simulated replica, which only executes the effects that the replica returns.
 extension RaftCluster {
     // MARK: Processes
 
@@ -62,7 +62,8 @@ extension RaftCluster {
 
     /// Notifies the other nodes that their connections to the given node are lost.
     ///
-    /// A real machine resets the connections immediately if only the process exits, or otherwise after it reboots.
+    /// A real machine resets the connections immediately if only the process exits, but after a machine crash it resets
+    /// them only once it has rebooted.
     private func breakConnections(to node: Int) {
         for other in self.nodes.indices where other != node {
             self.queue.schedule(.connectionLost(node: other, member: self.nodes[node].id), at: self.queue.now)
@@ -173,7 +174,8 @@ extension RaftCluster {
     func synced(_ node: Int, _ epoch: Int, _ write: WriteID) {
         guard self.nodes[node].epoch == epoch else { return }
         if self.disks[node].isFailing {
-            // The next start reveals how much of the write is readable, and a power loss reveals how much is durable.
+            // The next restart determines how much of the write is readable, and a power loss determines how much is
+            // durable.
             let before = self.disks[node].failedSyncCount
             self.disks[node].failSync(&self.diskRandom)
             self.coverage.failedSyncs += self.disks[node].failedSyncCount - before
@@ -246,7 +248,7 @@ extension RaftCluster {
             "node \(node) reverted from \(self.nodes[node].appliedIndex) to \(metadata.position)"
         )
         let isComplete = bytes.count == metadata.byteCount
-        // A new machine discards the service's local measurements, so the service takes them again.
+        // A new state machine has none of the service's local measurements, so the service takes them again.
         var machine = self.workload.makeMachine()
         guard isComplete, machine.restore(bytes) else {
             self.checker.report(
@@ -284,7 +286,7 @@ extension RaftCluster {
             return
         }
         guard let bytes = self.disks[node].readSnapshot(at: order.offset, count: order.byteCount) else {
-            // The read has detected the damage: the process can no longer serve the snapshot that it believes it has.
+            // The read detected corruption, so the process can no longer serve the snapshot that it expects to have.
             self.crash(node)
             let restart = self.queue.now + 10_000
             self.queue.schedule(.restart(node: node, epoch: self.nodes[node].epoch), at: restart)

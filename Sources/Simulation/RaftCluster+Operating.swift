@@ -41,7 +41,7 @@ extension RaftCluster {
             )
         }
         guard !membership.members.contains(where: { self.hasLostCopy(Int($0.node)) }) else { return nil }
-        // A node that has lost its copy cannot vote until it is repaired, so it is never made a voter.
+        // A node that has lost its data cannot vote until it is repaired, so it is never made a voter.
         let outside = self.nodes.map(\.id).filter { !membership.isMember($0) && !self.hasLostCopy(Int($0.node)) }
         if let erased = self.erased, outside.contains(erased), self.random.chance(percent: 60) {
             return Membership(voters: voters, learners: learners + [erased])

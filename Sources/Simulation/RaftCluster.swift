@@ -39,7 +39,7 @@ package final class RaftCluster {
         /// The last log index that the state machine has applied.
         var appliedIndex = LogIndex.zero
 
-        /// The results of the commands in the most recent batch.
+        /// The results of the commands in the most recently applied batch.
         var outcomes: [LogIndex: [UInt8]] = [:]
         var epoch = 0
         var isPaused = false
@@ -61,7 +61,7 @@ package final class RaftCluster {
         /// Whether a fault has corrupted the node's storage, in which case acknowledged entries may be missing.
         var wasDamaged = false
 
-        /// Whether the node was permanently removed when healing started.
+        /// Whether the node was permanently removed at the start of the recovery phase.
         var isGone = false
     }
 
@@ -103,7 +103,7 @@ package final class RaftCluster {
     var waiting: [UInt64: Waiting] = [:]
     var waitingCount: UInt64 = 0
 
-    /// The last log index of each replica identity whose disk was wiped.
+    /// For each replica whose disk was wiped, the last index that its log contained.
     var wiped: [ReplicaID: LogIndex] = [:]
 
     /// The replica whose log was erased most recently.
@@ -246,7 +246,7 @@ package final class RaftCluster {
     }
 }
 
-/// The counts of rare events in a run.
+/// Coverage counters for the rare events in a simulation run.
 ///
 /// A count of zero means that the case was not tested.
 package struct Coverage: Hashable, Sendable {
@@ -273,7 +273,7 @@ package struct Coverage: Hashable, Sendable {
     package var operationsOpen = 0
     package var committedEntries = 0
 
-    /// A counter reported by the workload of a service.
+    /// A coverage counter reported by a service's workload.
     package struct Count: Hashable, Sendable {
         package let name: String
         package let count: Int
@@ -283,7 +283,7 @@ package struct Coverage: Hashable, Sendable {
 
     package init() {}
 
-    /// All counts, with their names.
+    /// All coverage counters, with their names.
     package var all: [(name: String, count: Int)] {
         [
             ("elections", self.elections), ("elections of outsiders", self.electionsOfOutsiders),

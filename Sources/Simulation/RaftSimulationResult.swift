@@ -9,7 +9,7 @@ package struct RaftSimulationResult: Sendable {
 
     /// A digest of the run.
     ///
-    /// It is equal for equal seeds and schedules, and differs if the runs differ in any way.
+    /// The same seed and schedule give the same digest, and any difference between runs changes it.
     package var digest: UInt64
     package var virtualMicroseconds: Int64
     package var coverage: Coverage

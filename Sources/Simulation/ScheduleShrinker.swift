@@ -1,7 +1,7 @@
 import Linearizability
 
-/// A shrinker that minimises a failing fault schedule by removing the faults that are not needed to violate the same
-/// invariant.
+/// A shrinker that minimises a failing fault schedule by removing the faults that are not needed to reproduce the
+/// violation.
 ///
 /// The configuration generated from the seed stays the same, but removing a fault changes all later random choices.
 /// Each smaller schedule is therefore rerun to check that it still fails.

@@ -17,7 +17,7 @@ package final class SimulatedDisk: Disk {
         var content: [UInt8] = []
         var durable: [UInt8] = []
 
-        /// The range in which `content` and `durable` may differ.
+        /// The byte range in which the current contents (`content`) may differ from the durable contents (`durable`).
         var changed: Range<Int>?
 
         mutating func write(_ bytes: [UInt8], at offset: Int) {
@@ -81,11 +81,11 @@ package final class SimulatedDisk: Disk {
         var names: [String: Int] = [:]
         var durableNames: [String: Int] = [:]
 
-        /// The names that may differ between `names` and `durableNames`.
+        /// The file names whose current state (`names`) may differ from their durable state (`durableNames`).
         var changedNames: Set<String> = []
         var failure: EnvironmentError?
 
-        /// The number of calls remaining before a power failure, or nil if none is scheduled.
+        /// The number of disk operations remaining before a power failure, or nil if none is scheduled.
         var callsLeft: Int?
 
         /// The number of reads remaining before all reads fail, or nil if no failure is scheduled.

@@ -4,7 +4,7 @@ import RaftStorage
 
 /// The disk of one replica.
 ///
-/// It runs the production log store on a simulated disk and tracks what must be durable there.
+/// It runs the production log store on a simulated disk and tracks which data must be durable.
 ///
 /// A write is durable when its sync completes. A crash keeps or loses the writes in progress sector by sector.
 package struct SimulatedLogDisk {
@@ -41,7 +41,7 @@ package struct SimulatedLogDisk {
     private var syncEnd: Int64 = 0
     private var nextSyncEnd: Int64 = 0
 
-    /// The time before which no sync completes, as if the disk were full or hung.
+    /// The time until which disk syncs are stalled, as if the disk were full or hung.
     package var stalledUntil: Int64 = 0
 
     /// Whether the next sync fails.
@@ -248,7 +248,7 @@ package struct SimulatedLogDisk {
         let path = paths[random.next(in: 0..<paths.count)]
         let content = self.disk.content(path) ?? []
         guard let last = content.lastIndex(where: { $0 != 0 }) else { return false }
-        // Most of the file is block padding, in which corruption has no effect.
+        // Most of the file is block padding, where corruption has no effect.
         let places = (0..<Self.damageAttempts).map { _ in random.next(in: 0..<(last + 1)) }
         let place = places.first { content[$0] != 0 } ?? places[0]
         let bit = UInt8(1) << UInt8(random.next(in: 0..<8))
@@ -298,7 +298,7 @@ package struct SimulatedLogDisk {
         self.snapshot = snapshot
         self.baseIndex = state.entries.first?.index.previous() ?? state.snapshot?.position.index ?? .zero
         if let end = state.damagedEnd, end > self.lastPosition {
-            // The replica records this before it sends any message.
+            // The replica records this position before it sends any message.
             self.hardState.repairFloor = max(end, self.hardState.repairFloor ?? .zero)
         }
         return state

@@ -42,7 +42,7 @@ package protocol SimulatedMachine: Sendable {
     /// A voter that is down has no entry.
     mutating func read(clocks: [UInt32: Int64], of voters: [UInt32], on node: UInt32)
 
-    /// Receives the result of the command from ``tick(isLeader:now:)``, or nil if its outcome is unknown.
+    /// Receives the result of the command returned by ``tick(isLeader:now:)``, or nil if its outcome is unknown.
     mutating func ended(_ reply: [UInt8]?)
 }
 
@@ -76,7 +76,7 @@ package protocol SimulatedWorkload: Sendable {
     /// `machine` must have applied all committed entries.
     func verdict(_ machine: any SimulatedMachine) -> WorkloadVerdict
 
-    /// The counts of rare events.
+    /// The coverage counters for rare events.
     var coverage: [(name: String, count: Int)] { get }
 
     /// A digest of everything that the clients observed.

@@ -14,8 +14,8 @@ package struct Swarm: Sendable {
     package var spareCount = 0
     package var raft = RaftConfiguration()
 
-    /// The additional grace period in milliseconds that a replica allows for a silent member whose connection is still
-    /// open.
+    /// The additional grace period in milliseconds that a replica allows for an unresponsive member whose connection is
+    /// still open.
     package var silenceGrace: Int64 = 0
     package var network = SimulatedNetwork.Configuration()
     package var syncTimeMaximum: Int64 = 2_000
@@ -55,7 +55,8 @@ package struct Swarm: Sendable {
     /// Whether every change adds or removes a single voter.
     package var changesOneVoter = false
 
-    /// Whether each leader is partitioned away soon after its election, until the next leader is partitioned in turn.
+    /// Whether each leader is isolated by a network partition soon after its election, and stays isolated until the
+    /// next leader is.
     ///
     /// This makes the uncommitted entries of several leaders conflict in arbitrary order.
     package var contestsLeaders = false
@@ -79,7 +80,8 @@ package struct Swarm: Sendable {
     /// Whether the link between the leader and one other voter is cut once the group has recovered.
     package var leavesBridge = false
 
-    /// Whether clients stop once the group has recovered, so that no new log entries reveal which replicas are lagging.
+    /// Whether clients stop sending requests once the group has recovered, so that no new log entries reveal which
+    /// replicas are lagging.
     package var endsQuietly = false
 
     /// The seed for the random choices of the clients and clocks.
@@ -259,13 +261,14 @@ extension FaultSchedule {
         guard swarm.contestsLeaders || random.chance(percent: 50) else { return }
         let durationLimit = random.pick([100, 500, 1_500])
         let partitionPercent = swarm.contestsLeaders ? 100 : random.pick([0, 50, 100])
-        // Without healing, a partition lasts until the next leader is hit, and the previous leader may then lead again.
+        // Unless it is healed, a partition lasts until the next leader is targeted, and the previous leader may then
+        // become leader again.
         let isHealing = !swarm.contestsLeaders && random.chance(percent: 50)
         let isSplitting = random.chance(percent: 50)
         let packetTime = 1 + Int(swarm.network.delayMaximum / 1_000)
         for election in 1...30 where random.chance(percent: 80) {
-            // Strike before any node knows of the leader, while its first entries are in flight, or after some are
-            // committed.
+            // Inject the fault before any node knows of the leader, while its first entries are in flight, or after
+            // some are committed.
             let delay = random.next(in: 0..<random.pick([3, 20, 60, 200, packetTime, 3 * packetTime, 6 * packetTime]))
             let duration = random.next(in: 1..<durationLimit)
             guard random.chance(percent: partitionPercent) else {

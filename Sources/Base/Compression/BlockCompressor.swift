@@ -5,7 +5,7 @@ private import CZstd
 /// A compressor for whole blocks, whose output ``BlockDecompressor`` reads.
 @safe
 package final class BlockCompressor {
-    /// A format that can be written.
+    /// A supported output format.
     package enum Method: Hashable, Sendable {
         case snappy
         /// One gzip member, with a level from 1 (fastest) to 9.

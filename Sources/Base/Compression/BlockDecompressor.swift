@@ -29,8 +29,8 @@ package final class BlockDecompressor {
 
     /// Decompresses a block and returns the number of bytes written to `output`.
     ///
-    /// If `output` is too small, the error is ``CompressionError/tooLarge(reason:)``, except that an LZ4 block is
-    /// reported as corrupt.
+    /// If `output` is too small, the error is ``CompressionError/tooLarge(reason:)``, except for LZ4, where the block
+    /// is reported as corrupt.
     package func decompress(
         _ codec: BlockCodec,
         _ input: UnsafeRawBufferPointer,

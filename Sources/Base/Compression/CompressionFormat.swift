@@ -55,7 +55,7 @@ package enum CompressionFormat: String, Hashable, Sendable, CaseIterable {
         }
     }
 
-    /// Returns whether the bytes match a signature up to the length of the shorter of the two.
+    /// Returns whether the bytes match a signature, comparing only as many bytes as the shorter of the two contains.
     private static func agree(_ bytes: UnsafeRawBufferPointer, _ signature: [ClosedRange<UInt8>]) -> Bool {
         unsafe zip(bytes, signature).allSatisfy { byte, range in range.contains(byte) }
     }

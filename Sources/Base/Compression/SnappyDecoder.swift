@@ -5,7 +5,7 @@
 /// Source: `format_description.txt` in the Snappy repository.
 @safe
 struct SnappyDecoder {
-    /// The distance from the end of either buffer within which wide loads and stores are not used.
+    /// The safety margin at the end of each buffer, in which wide loads and stores are not used.
     private static var marginBytes: Int { 80 }
 
     private var from: UnsafeRawPointer
@@ -44,7 +44,8 @@ struct SnappyDecoder {
         return length
     }
 
-    /// For each tag, the element's length in the low byte and the high bits of its offset above that.
+    /// A lookup table that maps each tag to the element's length (in the low byte) and the high bits of its offset (in
+    /// the high byte).
     ///
     /// Long literals and copies with 4-byte offsets have a length of 255, which ends the fast loop.
     private static let tags: [UInt16] = (0..<256).map { (tag: UInt16) -> UInt16 in
@@ -56,7 +57,7 @@ struct SnappyDecoder {
         }
     }
 
-    /// Copies elements until one needs ``copyElement()``, and leaves at least one byte of input.
+    /// Copies elements on the fast path until one requires ``copyElement()``, leaving at least one byte of input.
     ///
     /// Literals and copies alternate unpredictably, so the loop selects between them without a branch.
     @inline(__always) private mutating func copyShortElements() {
@@ -73,7 +74,7 @@ struct SnappyDecoder {
                 let literalMask = (kind &- 1) >> 63
                 let trailer = unsafe Int((from + 1).loadUnaligned(as: UInt16.self))
                 let offset = (entry & 0x700) &+ (trailer & (0xFFFF_00FF_0000 &>> (kind &* 16)) & 0xFFFF)
-                // The result is negative if a copy starts before the output or overlaps its own result.
+                // The result is negative if a copy starts before the output or overlaps its destination.
                 let slack = unsafe ((to - start &- offset) | (offset &- length)) & ~literalMask
                 guard (slack | (64 &- length)) >= 0 else { break }
                 let (literal, copy) = (Int(bitPattern: from) &+ 1, Int(bitPattern: to) &- offset)

@@ -27,7 +27,7 @@ package struct StreamDecompressor: ~Copyable {
 
     /// Decompresses from `input` into `output` until the input is consumed or the output is full.
     ///
-    /// - Throws: An error with the offset of the damage if the input is damaged.
+    /// - Throws: An error that gives the offset of the corruption if the input is corrupt.
     package mutating func decompress(
         _ input: UnsafeRawBufferPointer,
         into output: UnsafeMutableRawBufferPointer
@@ -35,7 +35,7 @@ package struct StreamDecompressor: ~Copyable {
         let isPadding = self.isAtBoundary && self.offset > 0 && self.format.allowsPadding
         let padding = isPadding ? unsafe input.prefix { $0 == 0 }.count : 0
         self.offset += Int64(padding)
-        // Without input, the decoder would ask for another member, although the stream may end here.
+        // With no input left, the decoder would expect another member, although the stream may validly end here.
         guard padding < input.count || !self.isAtBoundary else {
             return CompressionProgress(consumedCount: padding, producedCount: 0)
         }

@@ -34,7 +34,7 @@ final class ZstdDecompressor: DecompressionMachine {
         switch ZSTD_getErrorCode(code) {
         case ZSTD_error_memory_allocation: .outOfMemory
         case ZSTD_error_frameParameter_windowTooLarge:
-            // The library's own limit, ZSTD_WINDOWLOG_LIMIT_DEFAULT.
+            // The limit is the library's default, ZSTD_WINDOWLOG_LIMIT_DEFAULT.
             .unsupported(
                 reason:
                     "its window is larger than 128 MiB; decompress it with 'zstd -d --long=31', or compress it with "

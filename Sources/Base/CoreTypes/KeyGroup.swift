@@ -1,4 +1,4 @@
-/// A range of the key space, which is the unit in which keyed state is redistributed.
+/// A range of the key space, used as the unit for redistributing keyed state.
 ///
 /// The groups are fixed for a job's lifetime. A key belongs to group `high bits of hash(key) × keyGroupCount`. Hash
 /// tables use the low bits, so the keys of one group still spread over a whole table.

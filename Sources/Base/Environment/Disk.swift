@@ -1,7 +1,7 @@
 /// The file system operations that the storage layer needs.
 ///
-/// Paths are absolute or relative to the working directory. Every method may block, so do not call them on a thread
-/// that other threads wait for.
+/// Paths are absolute or relative to the working directory. Every method may block, so do not call one on a thread that
+/// other threads are waiting for.
 package protocol Disk: Sendable {
     /// Durably creates a directory and its parents.
     ///

@@ -17,7 +17,7 @@ package struct EnvironmentError: Error, Hashable, Sendable, CustomStringConverti
 
     package let reason: Reason
 
-    /// The attempted operation as an infinitive, such as "create /x/y".
+    /// The attempted operation as a verb phrase, such as "create /x/y".
     package let attempt: String
 
     /// The operating system's description of the error, such as "No space left on device (ENOSPC)".

@@ -13,7 +13,7 @@ package enum GuardedPaths {
         return unsafe String(cString: text).split(separator: "\n").map { String($0) }
     }
 
-    /// Forbids user programs to access the given paths, in this process and in any child processes started later.
+    /// Prevents user programs from accessing the given paths, in this process and in any child processes started later.
     ///
     /// The files and directories need not exist yet. Call this before starting any threads, because they may read the
     /// environment.

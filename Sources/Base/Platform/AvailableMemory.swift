@@ -15,7 +15,7 @@ package enum AvailableMemory {
         return group.map { min($0, machine) } ?? machine
     }
 
-    /// Returns the memory left under the tightest limit of a process's control groups and their ancestors.
+    /// Returns the memory left under the lowest limit among a process's control groups and their ancestors.
     ///
     /// `membership` is the contents of `/proc/self/cgroup`, with lines of the form `NUMBER:CONTROLLERS:PATH`. Version 2
     /// has the number 0 and no controllers.
@@ -28,7 +28,7 @@ package enum AvailableMemory {
     }
 }
 
-/// The names of the files in which one version of control groups reports memory limits and usage.
+/// The names of the memory limit and usage files for one version of control groups.
 private struct ControlGroupFiles {
     let limits: [String]
     let usage: String

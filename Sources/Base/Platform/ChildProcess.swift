@@ -88,7 +88,7 @@ package final class ChildProcess: Sendable {
     package func end() {
         self.hasEnded.withLock { hasEnded in
             guard !hasEnded else { return }
-            // A process that is already exiting has a different cause of death.
+            // If the process is already exiting, this call is not the cause of its termination.
             if !self.isExiting { self.wasEndedHere.store(true, ordering: .relaxed) }
             kill(self.identifier, SIGKILL)
         }

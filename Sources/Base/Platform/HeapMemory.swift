@@ -9,8 +9,8 @@ package enum HeapMemory {
 
     /// Makes the allocator return large blocks to the kernel as soon as they are freed.
     ///
-    /// Otherwise the allocator retains the combined size of each thread's largest blocks. Call this before starting any
-    /// threads.
+    /// Otherwise the allocator retains enough memory for the largest blocks of every thread. Call this before starting
+    /// any threads.
     package static func returnLargeBlocks() {
         weir_return_large_blocks(Int32(self.keptBytes))
     }

@@ -5,8 +5,8 @@ internal import PathCalls
 /// Scratch directories on the disks of this machine.
 ///
 /// Each directory has a sibling lock file, which the owning process keeps locked. If another process can acquire the
-/// lock, the owner has exited, and that process removes the directory and the file. A lock file may be removed this way
-/// before its creator has locked it, so the creator checks that the file still exists once it has the lock.
+/// lock, the owner has exited, so the acquiring process removes the directory and the file. A lock file may be removed
+/// this way before its creator has locked it, so the creator checks that the file still exists once it has the lock.
 ///
 /// The directory is also locked, and the file has the sticky bit, so that temporary-file cleaners skip both
 /// (tmpfiles.d(5), "Age"; XDG Base Directory Specification, "XDG_RUNTIME_DIR").

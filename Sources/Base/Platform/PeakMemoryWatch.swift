@@ -24,7 +24,8 @@ package final class PeakMemoryWatch: Sendable {
         during body: () throws(Failure) -> Outcome
     ) throws(Failure) -> Outcome {
         let isRunning = WatchFlag()
-        // If the thread cannot be started, only the two samples below are taken. The statistic is not worth a failure.
+        // If the thread cannot be started, only the two samples below are taken. This statistic is not important enough
+        // to justify an error.
         let thread = try? PinnedThreads(count: 1, name: "weir-memory", isPinned: false) { _ in
             while isRunning.value.load(ordering: .relaxed) {
                 self.sample()

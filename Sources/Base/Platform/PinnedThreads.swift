@@ -47,8 +47,8 @@ package struct PinnedThreads: ~Copyable {
         let allowed = isPinned ? Processors.allowed() : []
         let processors = (Processors.quota() ?? .max) < allowed.count ? [] : allowed
         if !processors.isEmpty { _ = Self.unpinsOthers }
-        // The gate stays closed while the threads are created, so that none runs unless all do. They may wait for each
-        // other.
+        // The gate stays closed while the threads are created, so that either all of them run or none does, because
+        // they may wait for each other.
         let gate = StartGate()
         self.threads = try gate.open { () throws(EnvironmentError) in
             var threads: [pthread_t] = []
@@ -68,7 +68,7 @@ package struct PinnedThreads: ~Copyable {
 
     deinit {
         for thread in self.threads {
-            // A thread may release the last reference to itself, and it cannot join itself.
+            // One of these threads may release the last reference, and a thread cannot join itself.
             if pthread_equal(thread, pthread_self()) != 0 {
                 pthread_detach(thread)
             } else {

@@ -3,7 +3,7 @@ package import Environment
 private import Glibc
 
 extension EnvironmentError {
-    /// Returns the error of this thread's last system call.
+    /// Returns the error from the last system call on this thread.
     package static func last(_ attempt: String) -> EnvironmentError {
         .system(attempt, code: errno)
     }

@@ -2,7 +2,7 @@ package import Environment
 private import Glibc
 internal import PathCalls
 
-/// The file systems of this machine, accessed so that only the current user can read new files and directories.
+/// A local disk that creates files and directories readable only by the current user.
 ///
 /// An existing directory keeps its permissions unless ``claim(_:)`` changes them.
 package struct PrivateDisk: Disk {

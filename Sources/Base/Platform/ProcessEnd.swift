@@ -2,7 +2,7 @@
 package enum ProcessEnd: Hashable, Sendable {
     /// ``ChildProcess/end()`` killed the process because it was no longer needed.
     case unneeded
-    /// The process ran on a remote node that was shut down, so its work should restart elsewhere.
+    /// The process ran on a remote node that was shut down, so its work should be restarted elsewhere.
     case stoppedWithNode
     /// Any other cause, as a human-readable phrase such as "was terminated by signal 9 (Killed)".
     case other(String)

@@ -17,8 +17,8 @@ package struct ProcessUsage: Hashable, Sendable {
 
     /// Returns the current anonymous memory usage in bytes, or 0 if the kernel does not report it.
     ///
-    /// This reads `/proc/self/statm`, which is the cheapest source. The second of its seven counts is all resident
-    /// pages, and the third is the file-backed pages.
+    /// This reads `/proc/self/statm`, which is the cheapest source. The second of its seven fields counts all resident
+    /// pages, and the third counts the file-backed pages.
     package static func anonymousBytesNow() -> Int64 {
         let pages = (TextFile.read("/proc/self/statm") ?? "").utf8.split(separator: UInt8(ascii: " "))
             .compactMap { Int64(String(decoding: $0, as: UTF8.self)) }
@@ -42,7 +42,7 @@ package struct ProcessUsage: Hashable, Sendable {
         let resident = TextFile.kibibytes("VmRSS", in: status) ?? 0
         return ProcessUsage(
             residentBytes: resident,
-            // The kernel records a peak only when memory shrinks.
+            // The kernel updates the recorded peak only when memory usage falls.
             residentBytesPeak: max(resident, TextFile.kibibytes("VmHWM", in: status) ?? 0),
             anonymousBytes: TextFile.kibibytes("RssAnon", in: status) ?? 0,
             processorTime: time

@@ -67,7 +67,7 @@ package enum WholeFile {
     }
 }
 
-/// Changes to file ownership, so that a command run as root does not create files that a service cannot access.
+/// File ownership helpers that prevent a command run as root from creating files that a service cannot access.
 enum FileOwner {
     /// Changes a file's owner to the owner of its directory.
     ///

@@ -11,7 +11,7 @@ package final class RegularExpression: Sendable {
 
     /// Whether PCRE2 tries matches only at the start of the subject or of a line, as it does for `.*`.
     ///
-    /// It then misses matches that start after an ill-formed byte.
+    /// It then misses matches that start after an invalid UTF-8 byte.
     let skipsFragments: Bool
 
     // SAFETY: PCRE2 never writes to compiled code after compiling it, and only `deinit` frees it.

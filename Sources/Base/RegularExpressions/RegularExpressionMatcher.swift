@@ -64,7 +64,7 @@ package struct RegularExpressionMatcher: ~Copyable {
             status = unsafe self.run(expression, text, from: offset, options: PCRE2_NO_JIT)
         }
         if status == PCRE2_ERROR_NOMATCH, expression.skipsFragments, unsafe !Self.isWellFormed(text) {
-            // The interpreter restarts matching after each ill-formed byte.
+            // The interpreter restarts matching after each invalid UTF-8 byte.
             status = unsafe self.run(expression, text, from: offset, options: PCRE2_NO_JIT | PCRE2_ANCHORED)
         }
         if status >= 0 {

@@ -4,7 +4,7 @@
 package enum KeyGroups {
     @inlinable package static var count: Int { 128 }
 
-    /// Returns the key group of a hash, which is its seven highest bits.
+    /// Returns the key group for a hash, taken from the seven highest bits of the hash.
     @inlinable package static func group(of hash: UInt64) -> Int { Int(truncatingIfNeeded: hash >> 57) }
 
     /// Returns the subtask that owns a hash.

@@ -1,7 +1,7 @@
 /// A reusable scan over the entries of one key.
 ///
 /// A scan can be paused for any time, and the store may be changed or frozen in the meantime: each step moves to the
-/// entry that then follows the previous one. A store can have any number of cursors.
+/// current successor of the previous entry. A store can have any number of cursors.
 @safe package final class RowCursor {
     private let store: RowStateStore
     private let tree: PageTree
@@ -16,10 +16,10 @@
     @exclusivity(unchecked) private var hasMoved = false
     @exclusivity(unchecked) private var found = RawBytes.empty
 
-    /// The spot of the current entry, which is valid while the tree has this version.
+    /// The cached location of the current entry, which is valid until the tree's version changes.
     @exclusivity(unchecked) private var spot: PageTree.Spot?
     @exclusivity(unchecked) private var version = 0
-    /// The offsets of the run's entries before the current one, in a reversed scan.
+    /// The offsets of the entries that precede the current one in its run, used by reverse scans.
     @exclusivity(unchecked) private var earlier: [Int32] = []
 
     package init(_ store: RowStateStore) {
@@ -27,10 +27,10 @@
         self.tree = store.entries
     }
 
-    /// The current entry key, which is a copy that is valid until this cursor moves and may be passed to the store.
+    /// A copy of the current entry key, which is valid until this cursor moves and may be passed to the store.
     package var entry: UnsafeRawBufferPointer { unsafe self.current.bytes.buffer }
 
-    /// The current value, which is valid until the next call of a method of the store or of one of its cursors.
+    /// The current value, which is valid until the next method call on the store or on any of its cursors.
     package var value: UnsafeRawBufferPointer { unsafe self.found.buffer }
 
     private var position: Position { unsafe Position(lead: self.hash, key: self.key.bytes, entry: self.current.bytes) }
@@ -38,7 +38,7 @@
 
     /// Starts a scan of the entries from `lower` up to but excluding `upper`, and copies its arguments.
     ///
-    /// A bound of nil is no bound. A reversed scan visits the same entries in descending order.
+    /// A nil bound leaves that end of the range open. A reversed scan visits the same entries in descending order.
     package func open(
         _ key: RowKey,
         from lower: UnsafeRawBufferPointer? = nil,
@@ -49,7 +49,7 @@
             lower.map { unsafe RawBytes($0) } ?? .empty, unsafe upper.map { unsafe RawBytes($0) } ?? .highest
         )
         unsafe self.key.set(RawBytes(key.bytes))
-        // An argument may be this cursor's entry key, so that is replaced last.
+        // An argument may alias this cursor's entry key, so the entry key is replaced last.
         unsafe self.limit.set(isReversed ? lower : upper)
         unsafe self.current.set(isReversed ? upper : lower)
         unsafe (self.hash, self.isReversed, self.hasMoved, self.spot) = (key.hash, isReversed, false, nil)
@@ -57,7 +57,7 @@
 
     /// Moves to the next entry, which is the first one after `open`, or returns false if there is none.
     package func next() throws(RowStateError) -> Bool {
-        // Within a page no memory is needed, and an eviction could remove the page that is being read.
+        // Moving within a page needs no memory, and an eviction could remove the page that is being read.
         if self.validSpot == nil { try self.store.makeRoom() }
         let next = unsafe self.isReversed ? try self.previousSpot() : try self.nextSpot()
         guard let next, case let entry = next.decoded,
@@ -109,7 +109,9 @@
         return spot
     }
 
-    /// Returns the value of the current entry, which must still exist, for modification in place.
+    /// Returns the current entry's value for in-place modification.
+    ///
+    /// The entry must still exist.
     package func update() throws(RowStateError) -> UnsafeMutableRawBufferPointer {
         if self.store.expiresKeys { unsafe try self.store.recordChange(of: self.position, at: self.store.clock) }
         let value: UnsafeMutableRawBufferPointer

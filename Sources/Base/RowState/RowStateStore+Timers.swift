@@ -1,5 +1,5 @@
 extension RowStateStore {
-    /// The change time of a key that was restored without one.
+    /// The placeholder for the modification time of a key that was restored without one.
     ///
     /// The key's time to live starts when the key is first examined.
     static var unknownTime: Int64 { .min }
@@ -35,7 +35,7 @@ extension RowStateStore {
         _ = try self.timers.remove(self.timer(of: Position(key, .lowest), at: time))
     }
 
-    /// Returns the earliest entry of a tree of timers.
+    /// Returns the earliest entry in a timer tree.
     private func first(of tree: PageTree) throws(RowStateError) -> (time: Int64, spot: PageTree.Spot)? {
         guard unsafe tree.keyCount > 0 else { return nil }
         try self.makeRoom()
@@ -56,7 +56,7 @@ extension RowStateStore {
 
     /// Removes and returns the earliest timer if its time is at most `time`.
     ///
-    /// Ties are ordered by hash and key. The key is valid until the next call of this method, and may be passed to the
+    /// Ties are ordered by hash and key. The key is valid until the next call to this method, and may be passed to the
     /// other methods.
     package func popTimer(through time: Int64) throws(RowStateError) -> (time: Int64, key: RowKey)? {
         guard let first = try self.first(of: self.timers), first.time <= time else { return nil }
@@ -72,9 +72,10 @@ extension RowStateStore {
         unsafe Int64(littleEndian: spot.decoded.value.start.loadUnaligned(as: Int64.self))
     }
 
-    /// Stores the time of a key's last change.
+    /// Records a key's last modification time.
     ///
-    /// Only a new key is queued for expiry. The others are queued again when they are examined.
+    /// Only new keys are added to the expiry queue here. Existing keys are requeued when the expiry check examines
+    /// them.
     func recordChange(of key: Position, at time: Int64) throws(RowStateError) {
         var spot = try self.entries.find(key.with(.lowest))
         if spot.hasEntry {
@@ -99,9 +100,9 @@ extension RowStateStore {
         try self.entries.remove(from: spot, to: spot.decoded.end)
     }
 
-    /// Removes the keys whose last change was before `time`, examining at most `limit` keys.
+    /// Removes the keys that were last modified before `time`, examining at most `limit` keys.
     ///
-    /// Their timers remain.
+    /// Their timers are not removed.
     package func removeExpired(before time: Int64, limit: Int) throws(RowStateError) -> (keyCount: Int, isDone: Bool) {
         var (removedCount, examinedCount) = (0, 0)
         while let first = try self.first(of: self.expiry), first.time < time {

@@ -13,7 +13,7 @@
     /// The maximum size of a key, and of an entry key together with its value.
     package static var entryByteLimit: Int { 16 << 20 }
 
-    /// The time that is recorded as the last change of a key if the store expires keys.
+    /// The current time, which is recorded as a key's modification time if key expiry is enabled.
     ///
     /// It should not decrease.
     @exclusivity(unchecked) package var clock: Int64 = 0
@@ -29,7 +29,7 @@
     let timers: PageTree
     /// The queue of keys to examine for expiry.
     ///
-    /// The queued time of a key is at or before its last change.
+    /// A key's time in the queue is never later than its last modification time.
     let expiry: PageTree
     let trees: [(kind: ChunkHeader.Kind, tree: PageTree)]
 
@@ -97,7 +97,7 @@
         guard largest <= Self.entryByteLimit else { throw .tooLarge(byteCount: largest) }
     }
 
-    /// Loads the memory of the keys with these hashes into the processor's cache.
+    /// Prefetches the data of the keys with the given hashes into the CPU cache.
     ///
     /// Pass 16 to 64 hashes at a time.
     package func prefetch(_ hashes: UnsafeBufferPointer<UInt64>) { unsafe self.entries.index.prefetch(hashes) }
@@ -151,7 +151,7 @@
         return true
     }
 
-    /// Removes the entries of a key from `lower` up to but excluding `upper`, or all of them if both are nil.
+    /// Removes a key's entries from `lower` up to but excluding `upper`, or all of its entries if both bounds are nil.
     package func removeAll(
         _ key: RowKey,
         from lower: UnsafeRawBufferPointer? = nil,

@@ -37,7 +37,7 @@ package final class TraceStore: Sendable {
 
     private let state = Mutex(State())
 
-    /// The closure to call for every span that ends.
+    /// The callback for every finished span.
     ///
     /// It must not block.
     private let export: @Sendable (RecordedSpan) -> Void

@@ -24,7 +24,7 @@ public final class RecordBatch {
 
     public static let headerBytes = 24
 
-    /// The fields that change with every row.
+    /// The fields that are updated for every appended row.
     ///
     /// They are accessed through a pointer because the exclusivity check on each access to a class field costs more
     /// than appending a row.

@@ -1,7 +1,7 @@
 /// The policy that decides whether a node busy-polls a connection for the next message instead of sleeping.
 ///
 /// Waking a sleeping processor takes about as long as a round trip between two nodes on the same machine or rack.
-/// Polling delays the node's other work and costs CPU time, so it continues only while it succeeds.
+/// Polling delays the node's other work and costs CPU time, so it continues only as long as polls find messages.
 package struct BusyWaitPolicy: Sendable {
     /// The maximum duration of one busy poll.
     package static let limitNanoseconds: Int64 = 150_000
@@ -14,7 +14,7 @@ package struct BusyWaitPolicy: Sendable {
     /// The backoff doubles with each failure.
     private static let pauseLimit = 1_024
 
-    /// The maximum number of consecutive messages that polling may read before the event loop gets a turn.
+    /// The maximum number of consecutive messages that polling may read before yielding to the event loop.
     private static let consumedLimit = 7
 
     private var consumedCount = 0

@@ -2,7 +2,7 @@ import CoreTypes
 
 /// Tracking of the format versions that all cluster members can read.
 ///
-/// Only those versions may be written. A release that predates versioning skips newer kinds of command. Such commands
+/// Only those versions may be written. A release that predates versioning skips newer command types. Such commands
 /// therefore have no effect while any member may run that release, so that all replicas stay identical.
 extension ClusterDirectory {
     /// The nodes that have not left.
@@ -27,8 +27,8 @@ extension ClusterDirectory {
 
     /// Returns a service whose logs may be too new for a node with the given versions, or nil if there is none.
     ///
-    /// Only services that have groups are considered. The versions used in the logs are not recorded, so any version
-    /// that all members can read may be present.
+    /// Only services that own Raft groups are considered. The versions used in the logs are not recorded, so any
+    /// version that all members can read may be present.
     package func service(beyond versions: ServiceVersions) -> String? {
         let common = self.commonVersions
         return Set(self.groups.values.map(\.service)).sorted().first { versions[$0] < common[$0] }

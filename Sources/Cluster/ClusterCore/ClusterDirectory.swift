@@ -6,7 +6,7 @@ package struct ClusterDirectory: StateMachine {
     package struct Node: Hashable, Sendable {
         package enum Status: UInt8, Hashable, Sendable {
             case up
-            /// The voters have declared the node dead, so any further actions by it have no effect.
+            /// The voters have declared the node dead, so its further actions have no effect.
             case down
             /// The node left gracefully, and this incarnation will not return.
             case left
@@ -162,7 +162,7 @@ package struct ClusterDirectory: StateMachine {
         return .done(number: self.lastNumber)
     }
 
-    /// Returns one byte if the group that `query` names exists, and no bytes otherwise.
+    /// Returns one byte if the group named in `query` exists, or an empty reply otherwise.
     package func reply(_ query: [UInt8]) -> [UInt8] {
         self.groups[String(decoding: query, as: UTF8.self)] == nil ? [] : [1]
     }
@@ -194,7 +194,7 @@ package struct ClusterDirectory: StateMachine {
 
     /// Appends the nodes' labels to a snapshot.
     ///
-    /// For compatibility with older versions, writes nothing if there are no labels and no services to write.
+    /// For compatibility with older versions, writes nothing if there are no labels or service names to store.
     private func appendLabels(to writer: inout ByteWriter) {
         let labelled = self.sortedNodes.filter { !$0.labels.isEmpty }
         guard !labelled.isEmpty || !self.groupsWithServices.isEmpty else { return }
@@ -205,7 +205,7 @@ package struct ClusterDirectory: StateMachine {
         }
     }
 
-    /// The groups whose service cannot be derived from their names.
+    /// The Raft groups whose owning service cannot be inferred from the group name.
     private var groupsWithServices: [(name: String, group: Group)] {
         self.sortedGroups.filter { $0.group.service != NamelessService.ofGroup($0.name) }
     }

@@ -92,7 +92,7 @@ package struct NodeLabels: Hashable, Sendable, CustomStringConvertible {
     /// The user-defined labels, without the internal versions label.
     package var given: NodeLabels { NodeLabels(values: self.values.filter { $0.key != Self.versionsName }) }
 
-    /// Returns these labels with the versions label added, or nil if that would exceed the limit on labels.
+    /// Returns these labels with the versions label added, or nil if that would exceed the label limit.
     package func saying(_ versions: ServiceVersions) -> NodeLabels? {
         let text = versions.text
         guard !text.isEmpty else { return self.given }

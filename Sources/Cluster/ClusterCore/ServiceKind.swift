@@ -8,7 +8,7 @@ package struct ServiceKind: Sendable {
     /// change.
     package let name: String
 
-    /// The newest command format of the service that this build can read.
+    /// The newest version of the service's command format that this build can read.
     ///
     /// The state machine also reads all older formats. Other nodes may not support this format yet, so a proposer must
     /// ask its node which version all members can read.
@@ -17,12 +17,12 @@ package struct ServiceKind: Sendable {
     /// The type of state machine that the service's Raft groups replicate.
     package let machine: any StateMachine.Type
 
-    /// The name of the service's internal group.
+    /// The name of the service's internal Raft group.
     ///
     /// It starts with a dot, which is not allowed in user group names.
     package let ownGroup: String?
 
-    /// Whether every node reads from its local replica of the state, and therefore needs each change immediately.
+    /// Whether every node serves reads from its local replica, and therefore needs to receive each change immediately.
     package let isFollowed: Bool
 
     package init(

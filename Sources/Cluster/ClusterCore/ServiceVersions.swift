@@ -1,4 +1,4 @@
-/// The newest command format of each service that a node can read.
+/// The newest command format version that a node can read, for each service.
 package struct ServiceVersions: Hashable, Sendable {
     /// The versions assumed for a node that has not reported any.
     ///
@@ -20,7 +20,7 @@ package struct ServiceVersions: Hashable, Sendable {
     /// The version of the given service, or 0 if the node does not support that service.
     package subscript(service: String) -> Int { self.numbers[service] ?? 0 }
 
-    /// Returns the versions that both nodes can read.
+    /// Returns the format versions that both nodes can read.
     package func common(with other: ServiceVersions) -> ServiceVersions {
         ServiceVersions(
             numbers: self.numbers.reduce(into: [:]) { common, entry in

@@ -15,7 +15,7 @@ package protocol StateMachine: Sendable {
     /// Evaluates a query against the current state and returns the reply.
     func reply(_ query: [UInt8]) -> [UInt8]
 
-    /// Returns a part of the snapshot, numbered from 0, or nil after the last part.
+    /// Returns the snapshot part with the given zero-based number, or nil if the number is past the last part.
     ///
     /// Each part must be small enough that creating it does not delay other work. A part may use a newer format only
     /// after a command of that format has been applied, because until then older nodes may have to read it.

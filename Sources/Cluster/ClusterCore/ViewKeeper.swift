@@ -13,11 +13,11 @@ package struct ViewKeeper: Sendable {
         /// It must be odd.
         package var voterCount = 3
 
-        /// The time in milliseconds after which a down voter is replaced and a down node without roles is marked as
-        /// having left.
+        /// The delay in milliseconds before a down voter is replaced, or a down node without roles is marked as having
+        /// left.
         package var replacementDelay: Int64 = 60_000
 
-        /// The maximum number of learners, which leaves space in a group for a few more voters.
+        /// The maximum number of learners, chosen to leave room in a group for a few more voters.
         package var learnersLimit = 24
 
         package init() {}
@@ -144,12 +144,12 @@ package struct ViewKeeper: Sendable {
 
     /// Returns the nodes that should vote.
     ///
-    /// Starting from the current voters, this removes nodes that have left, replaces dead nodes, and adds nodes up to
-    /// an odd number.
+    /// Starting from the current voters, this removes nodes that have left, replaces dead nodes, and adds nodes to
+    /// reach an odd number.
     ///
-    /// No voter is removed because others are down, since fewer voters would tolerate fewer failures. If voters have
-    /// left permanently and cannot be replaced, an even count is reduced by one, which tolerates as many failures and
-    /// needs a smaller quorum.
+    /// The voter set does not shrink just because some voters are down, since a smaller set would tolerate fewer
+    /// failures. If voters have left permanently and cannot be replaced, an even count is reduced by one, which
+    /// tolerates as many failures and needs a smaller quorum.
     private func voters(in view: View, _ now: Int64) -> [ReplicaID] {
         let nodes = Dictionary(uniqueKeysWithValues: view.nodes.map { ($0.id, $0) })
         let present = view.voters.filter { nodes[$0]?.isStaying != false }

@@ -82,7 +82,7 @@ package struct ProtobufReader {
 
     /// Reads a nested message.
     ///
-    /// A field that occurs twice is merged, so the caller passes the earlier value.
+    /// Repeated occurrences of a field are merged, so the caller passes the earlier value.
     mutating func readMessage<Message: ProtobufMessage>(
         into message: consuming Message
     ) throws(ProtobufError) -> Message {

@@ -4,7 +4,7 @@ import CoreTypes
 package enum GroupRequest: Hashable, Sendable {
     /// A command that is replicated and then applied.
     case command([UInt8])
-    /// A query whose reply reflects everything that was committed before it arrived.
+    /// A read-only query whose reply reflects all writes committed before the query arrived.
     case query([UInt8])
 }
 
@@ -14,14 +14,14 @@ struct Call {
         case local(CheckedContinuation<Result<[UInt8], ClusterError>, Never>)
         /// A blocked thread, with the completion handler to call on the event loop.
         case thread(@Sendable (Result<[UInt8], ClusterError>) -> Void)
-        /// Another node, with the number that it assigned to the call.
+        /// A remote node, with the call number that it assigned.
         case node(ReplicaID, number: UInt64)
     }
 
     enum Place: Equatable {
         /// The call is waiting for a leader to be discovered.
         case waiting
-        /// The call was passed to this node's replica.
+        /// The call was submitted to the local replica.
         case here
         case sent(to: ReplicaID)
     }
@@ -44,12 +44,12 @@ struct CallTable {
     /// A lower bound on the deadlines of all calls.
     private var firstDeadline = Int64.max
 
-    /// The numbers of the calls for which no leader is known.
+    /// The IDs of the calls that are waiting for a leader to be discovered.
     var waiting: [UInt64] = []
 
     /// Creates a table.
     ///
-    /// `start` must be random, so that a reply to a call from before a restart does not match a new call.
+    /// `start` must be random, so that a late reply to a call made before a restart cannot match a new call.
     init(start: UInt64) { self.lastNumber = start >> 2 }
 
     var count: Int { self.calls.count }
@@ -69,7 +69,7 @@ struct CallTable {
 
     mutating func hint(_ number: UInt64, _ leader: ReplicaID?) { self.calls[number]?.hint = leader }
 
-    /// Returns the numbers of the matching calls in order of arrival.
+    /// Returns the IDs of the matching calls in order of arrival.
     func numbers(where isWanted: (Call) -> Bool) -> [UInt64] {
         self.calls.filter { isWanted($0.value) }.keys.sorted()
     }

@@ -66,7 +66,7 @@ extension ClusterNode {
             return
         }
         if case .node(let caller, _) = call.caller {
-            // A call is forwarded only once, so the calling node continues the search for the leader.
+            // A call is forwarded only once, so the originating node must continue the search for the leader.
             return self.finish(number, notLeader: host?.replica?.leader, to: caller)
         }
         let leader = call.hint ?? host?.replica?.leader ?? self.someMember(of: call.group)
@@ -145,7 +145,7 @@ extension ClusterNode {
         }
     }
 
-    /// Queues a call that has had no effect, to be retried no earlier than the next tick.
+    /// Schedules a retry, no earlier than the next tick, of a call that has not taken effect.
     func tryAgain(_ number: UInt64, _ leader: ReplicaID?) {
         guard let call = self.calls[number] else { return }
         if case .node(let caller, _) = call.caller { return self.finish(number, notLeader: leader, to: caller) }
@@ -220,7 +220,7 @@ extension ClusterNode {
         guard !self.unreachable.isEmpty else { return }
         let lost = self.calls.numbers { call in
             guard case .sent(let node) = call.place, self.unreachable.contains(node) else { return false }
-            // While a connection is being established, its outcome decides whether the call was sent at all.
+            // While a connection is being established, it is not yet known whether the call will be sent at all.
             guard case .open? = self.links[node]?.state else { return false }
             return self.hosts[call.group]?.replica?.leader != node
         }

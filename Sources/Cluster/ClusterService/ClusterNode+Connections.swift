@@ -59,8 +59,8 @@ extension ClusterNode {
 
     /// The time in milliseconds after which a connection with unacknowledged data is closed.
     ///
-    /// Otherwise TCP would wait minutes to retransmit after an outage, and a quarter of an hour to detect a machine
-    /// that is gone.
+    /// Otherwise TCP would wait minutes to retransmit after an outage, and a quarter of an hour to detect a dead
+    /// machine.
     private static let silenceMilliseconds = 5_000
 
     private func connect(_ link: PeerLink) {
@@ -129,7 +129,7 @@ extension ClusterNode {
             self.callsLost(to: peer, wereSent: false)
             for service in self.services { service.lostConnection(to: peer, wereSent: false) }
             self.requestsLost(to: peer)
-        // The next message opens a new connection, which is refused if the peer is gone.
+        // The next message opens a new connection, which is refused if the peer has exited.
         case .closed:
             self.callsLost(to: peer, wereSent: true)
             for service in self.services { service.lostConnection(to: peer, wereSent: true) }
@@ -177,7 +177,7 @@ extension ClusterNode {
             self.clocks.note(message.timestamp, of: sender, at: self.configuration.clock.millisecondsSince1970)
         case .call(let call): self.take(call, from: sender)
         case .reply(let reply): self.take(reply, from: sender)
-        // Tasks bridge from the event loop.
+        // These tasks bridge from the event loop to async code.
         case .join(let request): Task { await self.renewCertificate(of: sender, request) }  // tidy:allow see above
         case .joined(let reply): Task { await self.takeCertificate(reply) }  // tidy:allow see above
         case .nodeCall(let call): self.take(call, from: sender)
@@ -208,7 +208,7 @@ extension ClusterNode {
             default: false
             }
         if !isHarmless { self.misbehavedCount += 1 }
-        // Errors for garbage input differ in their numbers, so ignore digits when detecting repeated lines.
+        // Error messages for garbage input contain varying numbers, so ignore digits when detecting repeated log lines.
         let kind = "\(error)".filter { !$0.isNumber }
         self.lines.write("closing a connection from \(address): \(error)", as: "\(address) \(kind)")
     }
@@ -339,7 +339,8 @@ final class InboundConnection: ChannelInboundHandler {
 
     func channelReadComplete(context: ChannelHandlerContext) {
         let expectsMessage = self.node.assumeIsolated { [peer = self.peer] node in
-            // Part of a large message also shows that the peer is alive, and heartbeats may be queued after it.
+            // Receiving part of a large message also shows that the peer is alive, and its heartbeats may be queued
+            // behind that message.
             if let peer { node.recentSenders.insert(peer) }
             node.flushLinks()
             return exchange(&node.expectsNextMessage, with: false)
@@ -348,7 +349,8 @@ final class InboundConnection: ChannelInboundHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // A reset means that the peer's process is gone, which the outbound connection to it will detect.
+        // A connection reset means that the peer's process has exited, which the outbound connection to that peer will
+        // detect.
         guard !(error is IOError) else { return context.close(promise: nil) }
         self.refuse(error, context)
     }

@@ -20,7 +20,7 @@ extension ClusterNode {
         )
     }
 
-    /// Increments and returns the persistent count of this node's starts.
+    /// Increments and returns the persistent counter of how many times this node has started.
     ///
     /// Returns 0 if the counter cannot be written, because a full disk must not prevent the node from starting.
     private func countStart() -> UInt64 {

@@ -86,7 +86,7 @@ extension ClusterNode {
 
     /// Creates the groups folder.
     ///
-    /// On later starts, the presence of this folder implies that the metadata must also exist.
+    /// On later starts, this folder indicates that the cluster metadata must also exist.
     private func noteMetadata() {
         do {
             try self.disk.createDirectory("\(self.configuration.directory)/\(Self.groupsFolder)")
@@ -179,7 +179,7 @@ extension ClusterNode {
             } else {
                 let before = self.listedAddresses.updateValue(node.address, forKey: node.id)
                 // Otherwise keep the known address, because a node that restarts at a new address announces it before
-                // the directory has it.
+                // the cluster directory is updated.
                 let hasChanged = before == nil ? !self.greeters.contains(node.id) : before != node.address
                 if hasChanged { self.learn(node.id, node.address) }
             }
@@ -242,7 +242,7 @@ extension ClusterNode {
     /// Leaves the cluster if this node has been asked to leave and is no longer a voter.
     private func leaveIfAsked() {
         guard self.directory.nodes[self.id.node]?.status == .leaving, self.onRemoval != nil else { return }
-        // A replica that is still being opened may turn out to be a voter.
+        // A replica that is still loading may turn out to be a voter.
         guard !self.hosts.values.contains(where: { $0.replica?.membership.voters.contains(self.id) != false }) else {
             self.decidedAt = self.now
             return
@@ -272,8 +272,8 @@ extension ClusterNode {
         return self.hosts[name]
     }
 
-    /// The time in milliseconds without a leader after which a replica is suspected of having been silently removed
-    /// from its group.
+    /// The time in milliseconds without a leader after which a replica suspects that it has been removed from its group
+    /// without notice.
     private static let leaderlessMilliseconds: Int64 = 1_000
 
     /// Returns a node that may know the leader of a group, or nil if the local replica has recently heard from a
@@ -290,8 +290,8 @@ extension ClusterNode {
     /// Returns nil if the node has no usable replica.
     package func localReply(to query: [UInt8], in group: String) -> [UInt8]? {
         guard let host = self.hosts[group] else { return nil }
-        // A replica that was removed from its group would return its last state forever. If the cluster has no leader
-        // either, nothing better is available.
+        // A replica that was removed from its group would return its last state forever. However, if the cluster also
+        // has no leader, no fresher state is available.
         let isLed = { (host: ReplicaHost) in self.now - host.ledAt < Self.leaderlessMilliseconds }
         guard isLed(host) || self.hosts[Self.metadataGroup].map({ !isLed($0) }) ?? false else { return nil }
         return host.machine.reply(query)
@@ -423,8 +423,8 @@ extension ClusterNode {
             self.introduce(.move(self.id, address: self.address.description, httpAddress: self.httpAddress))
         }
         let labels = self.ownLabels
-        // Send them even if this node has no replica of the directory, or if an older version skipped them in its
-        // replica.
+        // Send the labels even if this node has no replica of the directory, or if an older version skipped them when
+        // applying the log to its replica.
         if !self.hasReportedLabels, !labels.isEmpty || own.map({ !$0.labels.isEmpty }) ?? false {
             self.introduce(.label(self.id, labels)) { self.hasReportedLabels = true }
         }

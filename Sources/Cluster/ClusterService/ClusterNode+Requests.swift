@@ -22,7 +22,7 @@ struct NodeRequestTable {
 
     /// Creates an empty table whose request numbers are derived from `start`.
     ///
-    /// `start` must be random, so that a reply from before a restart does not match a new request.
+    /// `start` must be random, so that a late reply to a request made before a restart cannot match a new request.
     init(start: UInt64) { self.lastNumber = start >> 2 }
 
     mutating func add(_ request: NodeRequest) -> UInt64 {
@@ -119,7 +119,7 @@ extension ClusterNode {
         from node: ReplicaID,
         _ give: @escaping @Sendable ([UInt8]) -> Void
     ) {
-        // A node that is starting has no receiver yet. The caller will retry.
+        // During startup, the service may not be attached yet. The caller will retry.
         self.receivers[service]?.asked(request, by: node, reply: give)
     }
 

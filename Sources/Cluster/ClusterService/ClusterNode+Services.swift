@@ -7,7 +7,7 @@ import RaftCore
 
 /// Notifications to this node's services, and messages between services on different nodes.
 extension ClusterNode {
-    /// Attaches a service that observes the groups and receives the messages of the given ``ServiceKind``.
+    /// Attaches a service and subscribes it to the group changes and messages for the given ``ServiceKind``.
     package func attach(_ service: any NodeService, as kind: ServiceKind) {
         self.attach(service, observing: kind, receiving: kind)
     }
@@ -29,7 +29,7 @@ extension ClusterNode {
 
     var sortedHosts: [ReplicaHost] { self.hosts.values.sorted { $0.group < $1.group } }
 
-    /// Writes a message to the operator's log.
+    /// Writes a message to the node's log.
     package nonisolated func note(_ text: String) { self.log(text) }
 
     /// Runs an action on this node's event loop.
@@ -69,7 +69,7 @@ extension ClusterNode {
         )
     }
 
-    /// The time in milliseconds without a leader after which a node suspends its work for a group.
+    /// The time in milliseconds for which a group may be leaderless before a node suspends its work for that group.
     ///
     /// This is longer than an election takes. A voter that cannot reach a majority stops earlier, before the other
     /// nodes take over its work.

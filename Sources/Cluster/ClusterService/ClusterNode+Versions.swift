@@ -4,8 +4,8 @@ import CoreTypes
 
 /// Tracking of the formats that nodes of different versions can read, which allows rolling upgrades.
 extension ClusterNode {
-    /// Returns the newest command format of the given service that all members can read, or 0 if any member does not
-    /// support the service.
+    /// Returns the newest command format version that all members can read for the given service, or 0 if any member
+    /// does not support the service.
     ///
     /// Never propose a newer format, because replicas that cannot read it would stop. The version only increases,
     /// unless a node is downgraded. A node that has no member list, because it is new or has no replica of the
@@ -34,7 +34,7 @@ extension ClusterNode {
     /// The maximum number of nodes that an error message lists.
     private static let namesLimit = 5
 
-    /// Returns the error for a group that cannot be created because some nodes lack its service.
+    /// Returns the error for a group that cannot be created because some nodes do not support its service.
     ///
     /// `number` is one of those nodes, if the leader reported one.
     func missing(_ service: ServiceKind, for group: String, _ number: UInt32?) -> ClusterError {

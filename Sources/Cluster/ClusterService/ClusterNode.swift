@@ -26,7 +26,7 @@ package actor ClusterNode {
     private let clock = SystemMonotonicClock()
     private var directoryLock: DirectoryLock?
 
-    /// The thread for writes of the identity file, which may block.
+    /// The thread for blocking writes to the identity file.
     let files = NIOThreadPool(numberOfThreads: 1)
 
     // This node's identity.
@@ -35,8 +35,8 @@ package actor ClusterNode {
     package internal(set) var address = NodeAddress(host: "127.0.0.1", port: 0)
     var httpAddress = ""
 
-    /// The TLS configuration, or nil if this node has no credentials and therefore communicates only within its own
-    /// machine.
+    /// The TLS configuration, or nil if this node has no credentials and therefore communicates only with nodes on the
+    /// same machine.
     var tls: NodeTLS?
     var credentials: NodeCredentials?
 
@@ -73,15 +73,15 @@ package actor ClusterNode {
     private var listeners: [any Channel] = []
     var misbehavedCount = 0
 
-    /// The services whose groups this node can host, by name.
+    /// The kinds of service for which this node can host Raft groups, by name.
     ///
     /// `services` lists those that are running.
     let kinds: [String: ServiceKind]
     var services: [any NodeService] = []
 
-    /// The services that observe groups, by service kind name.
+    /// The services that are subscribed to group changes, keyed by service name.
     ///
-    /// `receivers` similarly holds the services that receive messages.
+    /// `receivers` similarly holds the services that are subscribed to messages.
     var groupObservers: [String: any NodeService] = [:]
     var receivers: [String: any NodeService] = [:]
 
@@ -93,7 +93,7 @@ package actor ClusterNode {
     /// Such an address is more recent than the one in the directory.
     var greeters: Set<ReplicaID> = []
 
-    /// The versions that all members can read, according to the directory.
+    /// The format versions that all members can read, according to the cluster directory.
     var commonVersions = ServiceVersions.unreported
 
     /// Whether this node's labels have been committed since it started.
@@ -122,10 +122,10 @@ package actor ClusterNode {
     /// Whether a member of a cluster has replied to this node's join request.
     var hasFoundMember = false
 
-    /// The last time this node was still a voter after being asked to leave.
+    /// The last time at which this node was still a voter after it was asked to leave.
     var decidedAt = Int64.min / 2
 
-    /// The list of voters that was most recently written to the operator's log.
+    /// The most recently logged list of voters.
     var loggedVoters: [ReplicaID] = []
 
     /// The name of the group that holds the ``ClusterDirectory``.
@@ -325,7 +325,7 @@ package actor ClusterNode {
 
     // MARK: Identity
 
-    /// Saves the current node addresses in the identity file for the next start.
+    /// Saves the current node addresses in the identity file for use after a restart.
     func noteIdentity() {
         var addresses = self.addresses
         addresses[self.id] = self.address

@@ -6,7 +6,7 @@ import GossipCore
 /// received gossip.
 ///
 /// A record is authentic if its origin signed it, or if its origin is the sender, which TLS has authenticated. The
-/// second rule supports nodes of older versions, so no mode is needed in which unsigned relayed records are accepted.
+/// second rule keeps older nodes working without a mode that accepts unsigned relayed records.
 struct GossipAuthenticator {
     /// The result of verification, which is the received message with its unauthenticated parts removed.
     struct Verdict {
@@ -43,7 +43,7 @@ struct GossipAuthenticator {
     mutating func sign(_ message: inout GossipMessage) {
         for index in message.updates.indices { self.sign(&message.updates[index]) }
         guard let content = message.relayedContent, content.origin == self.id else { return }
-        // A probe that is only forwarded has a signature, which must not be replaced by this node's.
+        // A forwarded probe already has a signature, which this node must not replace with its own.
         if message.relayed?.signature == nil { message.relayed?.signature = self.signature(of: content) }
     }
 

@@ -4,7 +4,7 @@ import ClusterCore
 ///
 /// The folder's name identifies the service that owns the group.
 ///
-/// The name is `NAME` for the groups of jobs and maps, as in all versions, and `NAME@SERVICE` for other groups.
+/// The name is `NAME` for job and map groups, as in all earlier versions, and `NAME@SERVICE` for other groups.
 struct GroupFolder: Hashable {
     let group: String
     let service: String

@@ -9,8 +9,7 @@ package protocol NodeService: AnyObject, Sendable {
     /// Called when the local state, the leader or the set of live voters changes in one of the service's groups.
     func changed(_ group: GroupView)
 
-    /// Called when a group has had no leader, as seen from this node, for so long that other nodes may take over this
-    /// node's work.
+    /// Called when this node has not seen a leader of a group for so long that other nodes may take over its work.
     ///
     /// ``changed(_:)-(GroupView)`` is called when the group has a leader again.
     func lostLeader(of group: String)

@@ -13,7 +13,7 @@ package struct NodeStatus: Codable, Hashable, Sendable {
         /// The status that the voters have committed: `up`, `down` or `leaving`.
         package var status: String
 
-        /// Whether the queried node can reach this node, or nil if the queried node runs an older version.
+        /// Whether the queried node can reach this member, or nil if the queried node runs an older version.
         package var reachable: Bool?
 
         /// The original name of ``reachable``, which all versions still send for compatibility.

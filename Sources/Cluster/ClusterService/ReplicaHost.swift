@@ -23,7 +23,7 @@ final class ReplicaHost {
         case opened
         case becameLeader(Term)
         case steppedDown(Term)
-        /// The leader has been silent for `silence` milliseconds, and the replica has started a pre-vote.
+        /// The replica has not heard from the leader for `silence` milliseconds and has started a pre-vote.
         case missesLeader(ReplicaID, silence: Int64)
         /// The replica has stopped.
         ///
@@ -45,7 +45,7 @@ final class ReplicaHost {
     private(set) var replica: RaftReplica?
     private let seed: UInt64
 
-    /// The additional time in milliseconds to wait for a silent leader while its connection is open.
+    /// The additional time in milliseconds to wait for an unresponsive leader whose connection is still open.
     ///
     /// On an overloaded machine, either node's event loop may be delayed by more than 100 ms. A leader that has exited
     /// is detected sooner, because its connections close.
@@ -54,7 +54,7 @@ final class ReplicaHost {
     /// The durations of the batched log writes.
     private(set) var writeTimes = DurationHistogram()
 
-    /// The last time the replica had a known leader.
+    /// The last time at which the replica knew of a leader.
     private(set) var ledAt: Int64
 
     /// Whether the group's service has been notified that the group has no leader.

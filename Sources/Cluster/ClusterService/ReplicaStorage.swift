@@ -24,7 +24,9 @@ final class ReplicaStorage: Sendable {
     }
 
     enum Event: Sendable {
-        /// Storage was opened, with the recovered Raft state and the matching state machine.
+        /// The storage has been opened.
+        ///
+        /// The payload is the recovered Raft state and the matching state machine.
         case opened(RecoveredState, any StateMachine)
         /// Writes have become durable.
         ///
@@ -35,7 +37,7 @@ final class ReplicaStorage: Sendable {
         case snapshotInstalled(SnapshotMetadata, any StateMachine)
         case snapshotRejected
         case chunkRead(RaftMessage)
-        /// The thread has exited without executing the pending requests.
+        /// The storage thread has exited without executing the pending requests.
         case failed(RaftStorageError)
         case stopped
     }
@@ -107,7 +109,7 @@ private struct StorageWorker {
 
     /// The value of `heldBytes` at which free memory is returned to the kernel.
     ///
-    /// Finding free memory takes time, and memory that is not returned is reused.
+    /// Finding free memory takes time, and the allocator reuses memory that is not returned.
     private static let returnedBytes = 32 << 20
 
     /// The maximum length of a snapshot part.
@@ -237,8 +239,8 @@ private struct StorageWorker {
     // MARK: Saving
 
     private mutating func beginSaving(_ metadata: SnapshotMetadata, _ machine: any StateMachine) {
-        // Only one snapshot can be in progress. The leader's is newer, unless its transfer was abandoned and the log
-        // has passed it.
+        // Only one snapshot can be in progress. The leader's snapshot is newer, unless its transfer was abandoned and
+        // the local log has since advanced beyond it.
         if let receiving, receiving.index <= metadata.position.index { self.receiving = nil }
         // Skipping the snapshot is safe, because the log still has all entries.
         guard self.receiving == nil, let writer = try? self.store.makeSnapshot() else {

@@ -4,7 +4,7 @@ import Platform
 
 /// A node's periodic timer, which also measures how late each tick fires.
 ///
-/// Heartbeats and replies are delayed by the same amount.
+/// A late tick means that heartbeats and replies are delayed by the same amount.
 ///
 /// Isolation: the event loop of its node.
 final class Ticker {

@@ -78,7 +78,7 @@ package struct Authority: Sendable {
 
     /// The validity period of an authority's certificate in days.
     ///
-    /// It must outlast the cluster, because an authority cannot be replaced yet.
+    /// It must exceed the cluster's lifetime, because replacing the authority is not supported yet.
     private static let authorityDays: Int64 = 36_500
 
     /// The validity period of a node certificate in days.
@@ -110,8 +110,8 @@ package struct Authority: Sendable {
         return authority
     }
 
-    /// Issues a certificate to a node that is already trusted, such as the first node or one whose certificate is
-    /// expiring.
+    /// Issues a certificate to a node that is already trusted, such as the cluster's first node or a node whose
+    /// certificate is about to expire.
     package func certify(
         _ key: PublicKey,
         as id: ReplicaID,

@@ -8,7 +8,7 @@ struct CertificateContent: Hashable, Sendable {
     static let byteLimit = 2_048
 
     let key: PublicKey
-    /// The single URI that names the certificate's owner.
+    /// The single URI that identifies the certificate's subject.
     let name: String
     /// The validity period in milliseconds since 1970, with a resolution of one second.
     let validity: ClosedRange<Int64>

@@ -5,7 +5,7 @@ package enum CertificateError: Error, Hashable, Sendable, CustomStringConvertibl
     case notAnAuthority
     /// The certificate was not signed by the cluster's authority.
     case otherAuthority
-    /// The certificate was signed by the cluster's authority but does not name a node.
+    /// The certificate was signed by the cluster's authority but does not identify a node.
     case notANode
     case notYetValid(NodeIdentity, forSeconds: Int64)
     case expired(NodeIdentity, sinceSeconds: Int64)

@@ -21,7 +21,7 @@ package struct CredentialsStore: Sendable {
     /// The maximum size of every file except the token file.
     private static let byteLimit = 4_096
 
-    /// Creates the store for a node's data directory.
+    /// Creates the credentials store in a node's data directory.
     package init(dataDirectory: String) {
         self.directory = "\(dataDirectory)/credentials"
     }
@@ -60,7 +60,7 @@ package struct CredentialsStore: Sendable {
         return authority
     }
 
-    /// Increments and returns the node's incarnation number, which is greater than that of every earlier run.
+    /// Increments and returns the node's incarnation number, which increases with every run.
     package func beginIncarnation() throws(CredentialsError) -> UInt64 {
         try self.locked { () throws(CredentialsError) in
             let text = try self.read("incarnation").map { String(decoding: $0, as: UTF8.self) } ?? "0"
@@ -159,7 +159,7 @@ package struct CredentialsStore: Sendable {
 // MARK: - Files
 
 extension CredentialsStore {
-    /// Writes all of a node's credentials, with its certificate last.
+    /// Writes all of a node's credentials, writing the node certificate last.
     private func save(
         _ authority: AuthorityCertificate,
         certificate: [UInt8],

@@ -18,7 +18,7 @@ package struct JoinToken: Hashable, Sendable, CustomStringConvertible, CustomRef
     /// The secret, which the joining node sends only to the cluster.
     package let secret: [UInt8]
 
-    /// Returns a new token for the cluster of the given authority.
+    /// Returns a new random token for joining the cluster that has the given certificate authority.
     package static func random(for authority: Digest) -> JoinToken {
         JoinToken(authority: authority, secret: Secret.random(count: Self.secretByteCount))
     }
@@ -31,7 +31,7 @@ package struct JoinToken: Hashable, Sendable, CustomStringConvertible, CustomRef
     /// The digest that the cluster stores instead of the secret.
     package var digest: Digest { Self.digest(of: self.secret) }
 
-    /// Returns the digest under which the cluster looks up a received secret.
+    /// Returns the digest that the cluster uses to look up a received secret.
     package static func digest(of secret: [UInt8]) -> Digest {
         Digest(of: Array("weir join token 1".utf8) + secret)
     }

@@ -7,7 +7,7 @@ package struct JoinTokens: Hashable, Sendable {
     /// The maximum number of unexpired tokens.
     package static let countLimit = 1_000
 
-    /// The key of the machine that redeemed a token, and the identity that it was assigned.
+    /// The public key of the machine that redeemed a token, and the identity assigned to that machine.
     private struct Redemption: Hashable, Sendable {
         let key: PublicKey
         let id: ReplicaID
@@ -25,7 +25,7 @@ package struct JoinTokens: Hashable, Sendable {
 
     package init() {}
 
-    /// The number of tokens, including redeemed tokens until they expire.
+    /// The number of tokens, including redeemed tokens that have not expired yet.
     package var count: Int { self.tokens.count }
 
     /// Adds a token and drops the expired ones.

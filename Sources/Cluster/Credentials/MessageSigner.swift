@@ -44,7 +44,8 @@ package struct MessageSigner: Sendable {
 
     package init(_ credentials: NodeCredentials) { self.credentials = credentials }
 
-    /// The certificate that accompanies each signature, so that a receiver needs no earlier contact with this node.
+    /// The certificate that accompanies each signature, so that receivers can verify it without prior contact with this
+    /// node.
     package var certificate: [UInt8] { self.credentials.certificate.bytes }
 
     package func sign(_ content: SignedContent) -> [UInt8] {

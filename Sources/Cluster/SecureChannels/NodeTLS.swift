@@ -3,14 +3,14 @@ package import Credentials
 package import Environment
 package import NIOCore
 
-/// The TLS 1.3 configuration for a node's connections, on which both sides present a certificate from the cluster's
-/// authority.
+/// The mutual TLS 1.3 configuration for a node's connections, in which both sides present a certificate from the
+/// cluster's authority.
 ///
 /// Host names are ignored, and a node is identified by its certificate alone. Each function adds handlers to the end of
 /// a channel's pipeline. Later handlers receive either an ``AuthenticatedPeer`` event before any data, or a
 /// ``PeerRefusal`` error, after which the channel is closed.
 ///
-/// A value is tied to one certificate, so new connections need a new value after a renewal.
+/// An instance is tied to one certificate, so create a new instance for connections opened after a renewal.
 ///
 /// Isolation: the event loop of the channel, as in a bootstrap's channel initializer.
 package struct NodeTLS: Sendable {

@@ -62,7 +62,7 @@ final class PeerAuthentication: ChannelInboundHandler {
         context.fireUserInboundEventTriggered(event)
         guard event is TLSHandshakeCompleted else { return }
         self.deadline?.cancel()
-        // Sessions are never resumed, so there is a verdict unless the peer has sent no certificate.
+        // Sessions are never resumed, so verification has always run unless the peer sent no certificate.
         switch self.verdict ?? .failure(.noCertificate) {
         case .success(let certificate):
             context.fireUserInboundEventTriggered(AuthenticatedPeer.node(certificate))
@@ -73,7 +73,7 @@ final class PeerAuthentication: ChannelInboundHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // The peer's process was killed, which the closing of the connection also reports.
+        // The peer's process was killed. No error is needed, because closing the connection reports that too.
         if (error as? TLSError)?.kind == .truncated { return context.close(promise: nil) }
         // The certificate error is more informative than the handshake failure.
         if case .failure(let refusal) = self.verdict {

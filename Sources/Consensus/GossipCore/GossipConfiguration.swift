@@ -13,17 +13,17 @@ package struct GossipConfiguration: Hashable, Sendable {
     /// The number of members that are asked to probe indirectly.
     package var indirectProbeCount = 3
 
-    /// The timeout of a suspicion that other members have confirmed, in probe intervals.
+    /// The suspicion timeout, in probe intervals, that applies once other members have confirmed the suspicion.
     ///
     /// It is multiplied by the logarithm of the member count.
     package var suspicionMultiplier: Int64 = 4
 
-    /// The ratio of an unconfirmed suspicion's timeout to that of a confirmed one.
+    /// The factor by which the timeout of an unconfirmed suspicion exceeds that of a confirmed one.
     package var suspicionFactorMaximum: Int64 = 6
 
     /// The maximum local health score.
     ///
-    /// Each point lengthens the probe interval and timeout by their base values.
+    /// Each point adds one base probe interval to the interval and one base timeout to the timeout.
     package var awarenessMaximum = 8
 
     /// The time between two heartbeats to a monitored member.

@@ -40,9 +40,10 @@ extension GossipMember {
         self.requestProbes(of: node, sequence: sequence)
     }
 
-    /// Sends a heartbeat that carries any accusations for the receiver to refute.
+    /// Sends a heartbeat that includes any suspicions about the receiver, so that it can refute them.
     ///
-    /// Heartbeats carry no other updates, because that would use up an update's transmissions on the same few members.
+    /// Heartbeats carry no other updates, because that would use up an update's retransmission budget on the same few
+    /// members.
     mutating func ping(_ node: NodeID, about accusations: [MemberRecord]) {
         self.send(.ping(sequence: Self.heartbeatSequence), to: node, updates: accusations)
     }

@@ -21,13 +21,13 @@ package struct GossipMember: Sendable {
         case join([NodeID])
         /// Makes this node leave gracefully.
         case leave
-        /// A connection was reset or refused, so the machine is reachable but the process is gone.
+        /// A connection was reset or refused, so the machine is reachable but the process has exited.
         case refused(NodeID)
         /// The voters removed a member from the cluster, so its record is deleted.
         case removed(NodeID)
         /// Replaces the set of members that are monitored with heartbeats.
         case monitor([NodeID])
-        /// Other traffic arrived from a member, which shows that it is alive.
+        /// Other traffic arrived from a member, which shows that the member is alive.
         case traffic(from: NodeID)
         /// A relayed record arrived without a signature.
         ///
@@ -70,7 +70,8 @@ package struct GossipMember: Sendable {
         let deadline: Int64
     }
 
-    /// The maximum amount by which one accusation can advance a refutation number.
+    /// The maximum amount by which one accusation can increase a member's refutation number (SWIM's incarnation
+    /// number).
     ///
     /// The limit prevents an accuser from exhausting the range of numbers.
     static let refutationStepLimit: UInt64 = 1 << 32
@@ -104,8 +105,8 @@ package struct GossipMember: Sendable {
 
     /// Creates a member.
     ///
-    /// `startCount` is the number of times that the process has started. Each start has its own range of refutation
-    /// numbers, so its first record overrides all records from earlier starts.
+    /// `startCount` is the number of times that the process has started. Each run uses its own range of refutation
+    /// numbers, so its first record overrides all records from earlier runs.
     package init(
         id: NodeID,
         configuration: GossipConfiguration = GossipConfiguration(),
@@ -227,9 +228,9 @@ package struct GossipMember: Sendable {
         self.probe = probe
         guard self.now >= probe.deadline else { return }
         self.probe = nil
-        // Heartbeats are the better evidence, because a probe also fails if this member was paused.
+        // Heartbeats are more reliable than probes, because a probe also fails if this member was paused.
         guard !probe.isAcknowledged, !self.heartbeats.contains(probe.target) else { return }
-        // If the helpers did not reply either, this member itself may be the one that is unreachable.
+        // If the members that were asked to probe did not reply either, this member may itself be unreachable.
         self.adjustAwareness(probe.askedCount == 0 ? 1 : probe.askedCount - probe.replyCount)
         self.suspect(probe.target)
     }
@@ -257,8 +258,8 @@ package struct GossipMember: Sendable {
         if self.peers[node]?.record.status == .suspect { self.confirm(record) } else { self.set(record) }
     }
 
-    /// Returns an accusation of the given node by this member, or nil if the node is unknown or already considered
-    /// unreachable.
+    /// Returns a record in which this member reports the given node as unresponsive, or nil if the node is unknown or
+    /// already considered unreachable.
     private func accusation(_ status: MemberRecord.Status, of node: NodeID) -> MemberRecord? {
         guard let known = self.peers[node]?.record, known.status == .alive || known.status == .suspect else {
             return nil
@@ -281,7 +282,7 @@ package struct GossipMember: Sendable {
         if let record = self.accusation(.unreachable, of: node) { self.set(record) }
     }
 
-    /// Stores and disseminates a record, and starts or ends a suspicion.
+    /// Stores and disseminates a member record, and starts or cancels the suspicion timer.
     private mutating func set(_ record: MemberRecord) {
         let before = self.peers[record.id]
         guard before != nil || self.peers.count < self.configuration.membersLimit else { return }
@@ -305,7 +306,8 @@ package struct GossipMember: Sendable {
     private mutating func take(_ record: MemberRecord) {
         guard record.id != self.id else { return self.refute(record) }
         guard let known = self.peers[record.id]?.record else {
-            // An accusation must not introduce a member: it could name a later incarnation, and so evict the real one.
+            // An accusation must not add an unknown member, because it could name a later incarnation and so evict the
+            // real one.
             guard record.status == .alive else { return }
             // An earlier incarnation of a node is obsolete as soon as a later one is known.
             if let other = self.peers.keys.first(where: { $0.node == record.id.node }) {
@@ -333,7 +335,7 @@ package struct GossipMember: Sendable {
         min(refutation, .max - 1 - Self.refutationStepLimit) + Self.refutationStepLimit
     }
 
-    /// Pings an accused member directly if an unsigned record claims that it has refuted the accusation.
+    /// Pings a suspected member directly if an unsigned record claims that the member has refuted the suspicion.
     private mutating func verify(_ record: MemberRecord) {
         guard record.status == .alive, let known = self.peers[record.id]?.record, known.isAccusation,
             record.overrides(known)
@@ -347,10 +349,10 @@ package struct GossipMember: Sendable {
         guard !self.hasLeft, record.status != .alive else { return }
         if record.refutation >= self.refutation {
             self.refutation = min(record.refutation, Self.furthestStep(from: self.refutation)) + 1
-            // It was suspected, so it may have been too slow.
+            // This member was suspected, so it may have been responding too slowly.
             self.adjustAwareness(1)
         }
-        // Announce it even if the accusation was refuted before, because the sender has not seen the refutation.
+        // Announce the refutation even if it was announced before, because the sender has not seen it.
         self.updates.add(self.ownRecord)
     }
 
@@ -370,7 +372,7 @@ package struct GossipMember: Sendable {
             } else {
                 self.send(.ping(sequence: self.nextSequence()), to: seed, updates: [self.ownRecord])
             }
-            // Probe the seed even before it replies, so that a silent seed is detected too.
+            // Probe the seed even before it replies, so that an unresponsive seed is also detected.
             self.take(MemberRecord(id: seed))
         }
     }

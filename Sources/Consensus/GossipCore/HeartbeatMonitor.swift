@@ -11,7 +11,7 @@ struct HeartbeatMonitor: Sendable {
         /// The time at which a direct heartbeat was last acknowledged.
         var acknowledgedAt: Int64
 
-        /// The time at which a relayed heartbeat was last acknowledged or an outage ended.
+        /// The time of the last acknowledgement of a relayed heartbeat, or of the end of the last outage.
         var reachableAt: Int64 = 0
 
         /// The sequence numbers of the most recent relayed heartbeats that have not been acknowledged yet.

@@ -58,9 +58,9 @@ package struct MemberRecord: Hashable, Sendable {
     /// A counter that only the member itself increases, to refute accusations (SWIM's incarnation number).
     package var refutation: UInt64
 
-    /// The member that accused this one of not responding.
+    /// The member that reported this one as unresponsive.
     ///
-    /// Several independent accusers are better evidence than one whose accusation is repeated.
+    /// Reports from several independent members are stronger evidence than repeated reports from one.
     package var accuser: NodeID?
 
     /// The signature of the record's ``origin``.
@@ -108,7 +108,7 @@ package struct GossipMessage: Hashable, Sendable {
     package var body: Body
     package var updates: [MemberRecord]
 
-    /// The relayed probe to which a ping, a ping request or an acknowledgement belongs.
+    /// The indirect probe that this ping, ping request or acknowledgement is part of.
     package var relayed: RelayedProbe?
 
     package init(sender: NodeID, receiver: NodeID, body: Body, updates: [MemberRecord]) {

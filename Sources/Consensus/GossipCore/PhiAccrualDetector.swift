@@ -1,6 +1,7 @@
 import Glibc
 
-/// A failure detector that measures how unusual a silence is, given the previous heartbeat intervals.
+/// A failure detector that estimates how unusual the time since the last heartbeat is, given the previous heartbeat
+/// intervals.
 ///
 /// Phi is the negative base-10 logarithm of the probability that a heartbeat will still arrive.
 ///
@@ -24,10 +25,10 @@ package struct PhiAccrualDetector: Hashable, Sendable {
     private var squares: Int64 = 0
     private var lastHeartbeat: Int64?
 
-    /// The time at which the current silence started.
+    /// The time of the last heartbeat or other activity.
     private var last: Int64?
 
-    /// Creates a detector that assumes that heartbeats have arrived about every `expectedInterval` milliseconds.
+    /// Creates a detector whose history is seeded with heartbeat intervals of about `expectedInterval` milliseconds.
     package init(expectedInterval: Int64, toleratedPause: Int64 = 3_000) {
         self.toleratedPause = Double(toleratedPause)
         self.intervalLimit = 10 * expectedInterval

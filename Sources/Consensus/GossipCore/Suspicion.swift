@@ -23,7 +23,7 @@ struct Suspicion: Hashable, Sendable {
         self.confirmers = []
         self.minimum = Self.duration(memberCount, configuration)
         self.maximum = self.minimum * configuration.suspicionFactorMaximum
-        // Neither the suspect nor this member can confirm the suspicion.
+        // Neither the suspected member nor this member can confirm the suspicion.
         self.expectedCount = max(0, min(Int(configuration.suspicionMultiplier) - 2, memberCount - 2))
     }
 

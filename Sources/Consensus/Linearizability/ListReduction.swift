@@ -2,7 +2,7 @@
 ///
 /// Source: Zeller, Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 2002.
 package struct ListReduction {
-    /// The maximum number of lists to try.
+    /// The maximum number of candidate lists to test.
     package let tryLimit: Int
     package private(set) var tryCount = 0
 
@@ -12,7 +12,7 @@ package struct ListReduction {
 
     /// Returns the smallest sublist found for which `fails` still returns true.
     ///
-    /// If the try limit is not reached, no single element can be removed from the result.
+    /// Unless `tryLimit` is reached, no single element can be removed from the result without losing the failure.
     package mutating func reduce<Element>(_ list: [Element], fails: ([Element]) -> Bool) -> [Element] {
         var list = list
         var partCount = 2

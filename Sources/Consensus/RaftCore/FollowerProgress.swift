@@ -3,7 +3,8 @@ import CoreTypes
 /// The leader's replication state for one other member.
 struct FollowerProgress: Sendable {
     enum State: Hashable, Sendable {
-        /// The point up to which the logs match is unknown, and the leader searches for it with one request at a time.
+        /// The leader does not know where the follower's log diverges from its own, and probes for that point with one
+        /// request at a time.
         case probe
         /// Requests are pipelined without waiting for replies.
         case replicate
@@ -44,10 +45,11 @@ struct FollowerProgress: Sendable {
 
     var lastContactAt: Int64
 
-    /// The highest commit index that was sent to the follower in a dedicated notification.
+    /// The highest commit index sent to the follower in a standalone commit notification.
     var notifiedCommit = LogIndex.zero
 
-    /// The time and the commit index of the last heartbeat, and whether a heartbeat has been acknowledged since.
+    /// The send time and commit index of the last heartbeat, and whether any heartbeat has been acknowledged since
+    /// then.
     var lastHeartbeat: (sentAt: Int64, commitIndex: LogIndex, isAcknowledged: Bool) = (0, .zero, false)
 
     /// The latest heartbeat round that the follower acknowledged.

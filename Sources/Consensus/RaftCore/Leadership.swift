@@ -4,7 +4,7 @@ import CoreTypes
 ///
 /// It starts empty in each term.
 struct Leadership: Sendable {
-    /// A group of reads that one round of heartbeats confirms.
+    /// A batch of reads for which one heartbeat round confirms leadership.
     struct ReadBatch: Sendable {
         let round: UInt64
         let index: LogIndex
@@ -32,8 +32,8 @@ struct Leadership: Sendable {
     var firstIndex = LogIndex.zero
     var transfer: Transfer?
 
-    // Reads pass through three stages: waiting for a heartbeat round, being confirmed by one, and waiting for their
-    // index to be applied.
+    // Reads pass through three stages: waiting for a heartbeat round, waiting for that round to be acknowledged, and
+    // waiting for their read index to be applied.
     var round: UInt64 = 0
     var openReads: [ReadID] = []
     var confirming: ReadBatch?

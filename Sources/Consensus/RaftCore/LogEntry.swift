@@ -25,7 +25,7 @@ package struct LogEntry: Hashable, Sendable {
 
     package var position: LogPosition { LogPosition(term: self.term, index: self.index) }
 
-    /// The size that is charged against limits: the payload plus a fixed overhead for index, term and framing.
+    /// The entry's size for the purpose of limits: the payload plus a fixed overhead for index, term and framing.
     package var byteCount: Int {
         switch self.payload {
         case .empty: 32
@@ -43,7 +43,7 @@ package struct HardState: Hashable, Sendable {
     /// The position at which the log ended before damage was detected, or nil if no entries are missing.
     ///
     /// The replica votes as if its log still ended there, and does not campaign until its log has caught up, because
-    /// entries may have been committed on the strength of its acknowledgements.
+    /// entries may have been committed based on its acknowledgements.
     package var repairFloor: LogPosition?
 
     package init(term: Term = .zero, votedFor: ReplicaID? = nil, repairFloor: LogPosition? = nil) {
@@ -99,7 +99,7 @@ package struct LogWrite: Hashable, Sendable {
     }
 }
 
-/// The description of a snapshot, which replaces the log up to and including `position`.
+/// The metadata of a snapshot, which replaces the log up to and including `position`.
 package struct SnapshotMetadata: Hashable, Sendable {
     package var position: LogPosition
 
@@ -135,7 +135,8 @@ package struct RecoveredState: Hashable, Sendable {
     /// It can far exceed the size of the entries after many restarts, each of which starts a new file.
     package var logByteCount = 0
 
-    /// The former end of the log if an earlier part was found damaged or missing, or nil if the log is intact.
+    /// The position at which the log originally ended, if an earlier part was found damaged or missing, or nil if the
+    /// log is intact.
     ///
     /// A torn tail was never acknowledged and is not damage. If the end is unknown, this is the highest possible
     /// position: the hard state's term and the largest index.

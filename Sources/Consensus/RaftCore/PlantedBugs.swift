@@ -1,5 +1,4 @@
-/// Known bugs from other Raft implementations, which can be enabled deliberately to check that the simulation finds
-/// them.
+/// Known bugs from other Raft implementations, which can be injected to check that the simulation finds them.
 ///
 /// Each flag is checked at one point in the core or the storage. The numbers refer to the list of bugs used to evaluate
 /// the simulator.
@@ -24,10 +23,10 @@ package struct PlantedBugs: OptionSet, Hashable, Sendable {
     /// Bug 4: a replica that does not know that it has become a voter refuses to vote.
     package static let learnerRefusesVote = PlantedBugs(rawValue: 1 << 4)
 
-    /// Bug 5: a leader of an older term gets no reply, so it never learns of the newer term.
+    /// Bug 5: a replica does not reply to a leader from an older term, so that leader never learns of the newer term.
     package static let ignoresOlderLeader = PlantedBugs(rawValue: 1 << 5)
 
-    /// Bug 6: the index at which a follower is probed is treated as its match index.
+    /// Bug 6: a follower's probe index is treated as its match index.
     package static let probeCountsAsMatch = PlantedBugs(rawValue: 1 << 6)
 
     /// Bug 7: the quorum index is read from an unsorted list.
@@ -45,10 +44,11 @@ package struct PlantedBugs: OptionSet, Hashable, Sendable {
     /// Bug 11: a replica that lost its disk rejoins under its old identity.
     package static let wipedKeepsIdentity = PlantedBugs(rawValue: 1 << 11)
 
-    /// Bug 12: the log is truncated after the entries of an append request even if there is no conflict.
+    /// Bug 12: a follower truncates its log after the last entry of an append request, even if there is no conflict.
     package static let truncatesWithoutConflict = PlantedBugs(rawValue: 1 << 12)
 
-    /// Bug 13: the acknowledgement of a write is credited to entries that have since replaced the written ones.
+    /// Bug 13: a completed write marks entries as durable although they have since replaced the entries that were
+    /// written.
     package static let acknowledgesReplacedEntries = PlantedBugs(rawValue: 1 << 13)
 
     /// Bug 14: a replica grants votes while it is still in contact with the current leader.
@@ -62,7 +62,7 @@ package struct PlantedBugs: OptionSet, Hashable, Sendable {
     /// Source: Rebello et al., "Can Applications Recover from fsync Failures?", USENIX ATC 2020.
     package static let trustsPageCache = PlantedBugs(rawValue: 1 << 16)
 
-    /// All the bugs with their names.
+    /// All injectable bugs, with their names.
     package static let catalogue: [(name: String, bug: PlantedBugs)] = [
         ("changes-membership-early", .changesMembershipEarly),
         ("commits-older-terms", .commitsOlderTerms),

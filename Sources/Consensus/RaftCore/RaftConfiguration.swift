@@ -9,12 +9,12 @@ package struct RaftConfiguration: Hashable, Sendable {
 
     /// The interval between a leader's heartbeats.
     ///
-    /// Several must fit into `electionTimeout`.
+    /// `electionTimeout` must be several times as long.
     package var heartbeatInterval: Int64 = 50
 
     /// Whether followers are notified of a commit immediately instead of with the next entry or heartbeat.
     ///
-    /// This is for groups whose members all read from their local replica.
+    /// Enable this for groups in which every member reads from its local replica.
     package var notifiesCommits = false
 
     /// The timeout for a write to become durable.
@@ -55,8 +55,8 @@ package struct RaftConfiguration: Hashable, Sendable {
     /// This bounds the log in memory and on disk. If the state is larger, the log may grow to the size of the state.
     package var snapshotBytesThreshold = 16 << 20
 
-    /// The number of entries to retain in the log after a snapshot covers them, so that a slightly lagging follower
-    /// needs no snapshot.
+    /// The number of trailing entries to keep in the log after a snapshot, so that a slightly lagging follower can
+    /// catch up without a snapshot.
     ///
     /// They may occupy up to a quarter of `snapshotBytesThreshold`.
     package var trailingEntryCount = 1_000
@@ -81,7 +81,7 @@ package struct RaftConfiguration: Hashable, Sendable {
     /// A lagging voter raises the quorum size without helping to reach a quorum (Ongaro's thesis §4.2.1).
     package var promotionLagLimit = 1_000
 
-    /// The bugs to enable deliberately, to check that the tests detect them.
+    /// The bugs to inject, to check that the tests detect them.
     ///
     /// The set is empty in production.
     package var plantedBugs: PlantedBugs = []

@@ -52,7 +52,7 @@ struct RaftLog: Sendable {
         return Array(self.entries[start..<stop])
     }
 
-    /// Returns how many entries, counting back from `index` inclusive, fit within the limits.
+    /// Returns the number of entries that fit within the limits, counting backwards from and including `index`.
     ///
     /// The index must be in the log.
     func entryCount(through index: LogIndex, countLimit: Int, bytesLimit: Int) -> Int {
@@ -97,7 +97,7 @@ struct RaftLog: Sendable {
         self.base = LogPosition(term: term, index: index)
     }
 
-    /// Discards all entries, leaving only a snapshot through `base`.
+    /// Discards all entries, so that the log continues from a snapshot that ends at `base`.
     mutating func reset(to base: LogPosition) {
         self.entries = []
         self.base = base

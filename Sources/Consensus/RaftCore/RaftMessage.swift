@@ -34,10 +34,9 @@ package struct RaftMessage: Hashable, Sendable {
         ///
         /// `hint` is the follower's newest position at or before `previous` that can match the leader's log.
         ///
-        /// `hasLostEntries` means that the follower has accepted nothing in this session since it started, so entries
-        /// that it accepted earlier may be missing. A follower cannot always distinguish a damaged log tail from
-        /// entries
-        /// that were never written.
+        /// `hasLostEntries` means that the follower has accepted no entries in this session since its own startup, so
+        /// entries that it accepted earlier may be missing. A follower cannot always distinguish a damaged log tail
+        /// from entries that were never written.
         case appendRejected(
             session: ReplicationSession,
             previous: LogIndex,

@@ -8,7 +8,7 @@ extension RaftReplica {
         self.electionGrace = grace
     }
 
-    /// Handles a lost connection by cancelling the election grace period if the peer is the leader.
+    /// Cancels the election grace period if the lost connection was to the leader.
     ///
     /// The leader's process may have exited, so waiting would only delay the election.
     mutating func connectionLost(to member: ReplicaID) {
@@ -38,9 +38,9 @@ extension RaftReplica {
 
     /// Whether the group may need this replica to stand for election.
     ///
-    /// This applies to a voter, to a replica whose removal is uncommitted (it may be the only one with that entry), and
-    /// to a replica that has rejected a candidate with an older log. In the last two cases its own vote is not counted
-    /// (thesis §4.2.2).
+    /// This applies to a voter, to a replica whose removal is uncommitted (it may be the only replica that has the
+    /// removal entry), and to a replica that has rejected a candidate with an older log. In the last two cases its own
+    /// vote is not counted (thesis §4.2.2).
     private var mayBeNeeded: Bool {
         guard !self.configuration.plantedBugs.contains(.leavesBeforeCommit) else {
             return self.memberships.mayVote(self.id, from: self.memberships.currentIndex)
@@ -101,7 +101,7 @@ extension RaftReplica {
 
     // MARK: Voting
 
-    /// Whether a leader has been in contact so recently that no election is needed.
+    /// Whether the replica has heard from a leader recently enough that no election is needed.
     private var isLeaderInContact: Bool {
         guard !self.configuration.plantedBugs.contains(.ignoresLeaderContact) else { return false }
         guard self.role != .leader else { return true }
@@ -147,7 +147,7 @@ extension RaftReplica {
     /// Returns whether a candidate's log is at least as up to date as this replica's log, including any entries lost to
     /// damage.
     ///
-    /// The candidate considers this replica a voter. If the candidate is rejected because of its log, it may be that no
+    /// The candidate considers this replica a voter. If the candidate is rejected because of its log, possibly no
     /// candidate with that log can ever win, so this replica must itself campaign regardless of its own membership.
     private mutating func isUpToDate(_ candidateEnd: LogPosition) -> Bool {
         let isUpToDate = candidateEnd >= max(self.log.last, self.hardState.repairFloor ?? .zero)

@@ -1,6 +1,6 @@
 import CoreTypes
 
-/// A pending acknowledgement to the current leader, which is sent once the matching entries are durable.
+/// A pending acknowledgement to the current leader, to be sent once the matching entries are durable.
 struct OwedAcceptance: Sendable {
     let leader: ReplicaID
     let session: ReplicationSession

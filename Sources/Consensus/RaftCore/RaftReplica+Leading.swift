@@ -57,7 +57,7 @@ extension RaftReplica {
         guard self.leadership.transfer == nil else { return .transferring }
         let byteCount = proposal.command.count
         let isFull = self.leadership.uncommittedBytes + byteCount > self.configuration.uncommittedBytesLimit
-        // A proposal that is larger than the limit is accepted if nothing else is uncommitted.
+        // A proposal that exceeds the limit is still accepted if there are no other uncommitted entries.
         return isFull && self.leadership.uncommittedBytes > 0 ? .overloaded : nil
     }
 
@@ -97,10 +97,10 @@ extension RaftReplica {
         self.repeatSnapshotChunks()
     }
 
-    /// The time after which a leader without responses from a quorum steps down.
+    /// The time after which a leader steps down if it has not heard from a quorum.
     ///
-    /// It is no shorter than the followers' election timeout, or the leader would step down before any follower tried
-    /// to replace it.
+    /// It is at least the followers' election timeout, because otherwise the leader would step down before any follower
+    /// tried to replace it.
     private var quorumTimeout: Int64 { self.configuration.electionTimeout + self.silenceGrace }
 
     /// Whether a quorum has responded recently.
@@ -121,7 +121,7 @@ extension RaftReplica {
         }
     }
 
-    /// The number of heartbeat intervals between two heartbeats to a learner that is up to date.
+    /// The heartbeat period for an up-to-date learner, as a multiple of the normal heartbeat interval.
     private static let learnerHeartbeatIntervals: Int64 = 10
 
     /// Returns whether a member must be included in a round of heartbeats.
@@ -234,7 +234,7 @@ extension RaftReplica {
         case .probe: self.leadership.followers[index].becomeReplicate()
         case .replicate: self.leadership.followers[index].becomeReplicate()
         case .snapshot(let transfer):
-            // End the transfer also if the follower has caught up without the snapshot, or just far enough to continue
+            // Also end the transfer if the follower has caught up without the snapshot, at least far enough to continue
             // from the log.
             guard through >= transfer.snapshot.position.index || self.log.term(at: through) != nil else { return }
             self.leadership.followers[index].becomeProbe(next: through.next())
@@ -297,7 +297,8 @@ extension RaftReplica {
         let index = self.quorumIndex()
         guard index > self.commitIndex else { return }
         let isOfTerm = self.log.term(at: index) == self.term
-        // An entry of an older term is committed only by a later entry of this term (figure 8).
+        // An entry from an older term can be committed only indirectly, by committing a later entry from this term
+        // (Raft figure 8).
         guard isOfTerm || self.configuration.plantedBugs.contains(.commitsOlderTerms) else { return }
         let from = self.commitIndex.next()
         self.commitIndex = index

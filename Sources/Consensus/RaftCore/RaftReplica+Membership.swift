@@ -27,7 +27,7 @@ extension RaftReplica {
     private func refusal(of target: Membership) -> Refusal? {
         guard self.role == .leader else { return .notLeader(self.leader) }
         guard self.leadership.transfer == nil else { return .transferring }
-        // Allow one change at a time, and none before this leader knows which change was the last.
+        // Allow only one membership change at a time, and none until this leader knows which change is the latest.
         let isSettled = self.memberships.currentIndex <= self.commitIndex && !self.membership.isJoint
         let knowsCommitted =
             self.hasCommittedInTerm || self.configuration.plantedBugs.contains(.changesMembershipEarly)
@@ -56,7 +56,7 @@ extension RaftReplica {
         {
             self.becomeFollower(self.term, leader: nil)
         }
-        // The members whose replies are outstanding may no longer be needed for a quorum.
+        // After the change, a quorum may no longer need the members that have not replied yet.
         self.confirmReads()
     }
 

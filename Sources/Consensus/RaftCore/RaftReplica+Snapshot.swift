@@ -12,12 +12,13 @@ struct IncomingSnapshot: Sendable {
 extension RaftReplica {
     // MARK: Saving
 
-    /// The size to which the log may grow before the next snapshot is taken.
+    /// The log size that triggers the next snapshot.
     ///
-    /// It grows with the state, because repeatedly writing the snapshot of a large state would cost more than it saves.
+    /// It grows with the size of the state, because repeatedly writing the snapshot of a large state would cost more
+    /// than it saves.
     private var logBytesLimit: Int { max(self.configuration.snapshotBytesThreshold, self.snapshot.byteCount) }
 
-    /// The number of entries to which the log may grow before the next snapshot is taken.
+    /// The number of log entries that triggers the next snapshot.
     ///
     /// It is at least 1,000 per mebibyte of state.
     private var logEntriesLimit: Int {
@@ -199,7 +200,7 @@ extension RaftReplica {
         self.snapshot = snapshot
         var membership = snapshot.membership
         if self.configuration.plantedBugs.contains(.snapshotDemotesVoter) { membership = membership.demoting(self.id) }
-        // A log that matches the snapshot continues after it, and its committed entries stay committed.
+        // If the log matches the snapshot, the later entries are kept, and those that were committed stay committed.
         if self.log.holds(snapshot.position) {
             self.memberships.discard(through: snapshot.position.index)
             self.log.discard(through: snapshot.position.index)

@@ -12,7 +12,7 @@ struct StorageProgress: Sendable {
         var throughIndex: LogIndex
     }
 
-    /// The index through which the log is durable and is not being replaced by any write in progress.
+    /// The highest index up to which the log is durable and is not being overwritten by a pending write.
     private(set) var durableIndex: LogIndex
     private(set) var lastWrite = WriteID.zero
     private(set) var acknowledgedWrite = WriteID.zero
@@ -30,7 +30,7 @@ struct StorageProgress: Sendable {
         self.durableIndex = durableIndex
     }
 
-    /// The write that will contain the changes of the current step.
+    /// The ID of the write that will persist the changes made in the current Raft step.
     var upcomingWrite: WriteID { self.lastWrite.next() }
     var isHardStateDurable: Bool { self.hardStateWrite <= self.acknowledgedWrite }
     var isDirty: Bool { self.isHardStateDirty || self.dirtyFrom != nil || self.resetTo != nil }
@@ -88,7 +88,7 @@ struct HeldMessage: Sendable {
 }
 
 extension RaftReplica {
-    /// Returns the write for the changes of this step, or nil if there is nothing to persist.
+    /// Returns the storage write that persists this step's changes, or nil if there is nothing to persist.
     mutating func takeWrite() -> LogWrite? {
         guard self.storage.isDirty else { return nil }
         var write = LogWrite(id: self.storage.upcomingWrite)

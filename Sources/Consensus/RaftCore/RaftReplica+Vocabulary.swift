@@ -64,7 +64,7 @@ extension RaftReplica {
         case applied(through: LogIndex)
         case snapshotSaved(SnapshotMetadata)
         case snapshotFailed
-        /// The received snapshot is durable and has become the state machine's state.
+        /// The received snapshot is durable and has replaced the state machine's state.
         case snapshotInstalled
         /// The received snapshot is damaged or cannot be stored.
         ///

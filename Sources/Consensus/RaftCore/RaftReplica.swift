@@ -20,7 +20,7 @@ package struct RaftReplica: Sendable {
     package let id: ReplicaID
     package private(set) var configuration: RaftConfiguration
 
-    /// The grace period added to the election timeout for a silent member whose connection is still open.
+    /// The grace period added to the election timeout for an unresponsive member whose connection is still open.
     ///
     /// The member's process is running and may only be waiting for a processor.
     let silenceGrace: Int64
@@ -51,20 +51,21 @@ package struct RaftReplica: Sendable {
     var votesGranted: [ReplicaID] = []
     var votesRefused: [ReplicaID] = []
 
-    /// Whether a candidate with an older log has requested this replica's vote since the last contact with a leader.
+    /// Whether a candidate with a less up-to-date log has requested this replica's vote since the last contact with a
+    /// leader.
     var hasRefusedOlderLog = false
 
     // Storage: the progress of writes, and the messages that wait for them.
     var storage: StorageProgress
     var held: [HeldMessage] = []
 
-    // Following: the acknowledgement owed to the leader once the entries are durable.
+    // Follower state: the acknowledgement to send to the leader once the entries are durable.
     var owed: OwedAcceptance?
 
     var incoming: IncomingSnapshot?
     var isInstalling = false
 
-    // Applying and saving.
+    // Applying entries and saving snapshots.
     var applyingThrough: LogIndex?
     var applyingBytes = 0
 
@@ -78,7 +79,7 @@ package struct RaftReplica: Sendable {
     var isSavingSnapshot = false
     var snapshotRetryIndex = LogIndex.zero
 
-    // Leading.
+    // Leader state.
     var leadership = Leadership()
     var proposals: [PendingProposal] = []
 
@@ -123,8 +124,8 @@ package struct RaftReplica: Sendable {
         if let damagedEnd, damagedEnd > log.last {
             self.hardState.repairFloor = max(damagedEnd, self.hardState.repairFloor ?? .zero)
         }
-        // An entry may have become durable without the hard state that was written with it. Its term was still reached,
-        // and no vote in that term can have been sent.
+        // An entry may have become durable without the hard state that was written with it. The replica did reach that
+        // entry's term, but cannot have sent a vote in it.
         if log.last.term > self.hardState.term {
             self.hardState.term = log.last.term
             self.hardState.votedFor = nil
@@ -135,11 +136,11 @@ package struct RaftReplica: Sendable {
 
     /// Replaces the timeouts and limits.
     ///
-    /// Each takes effect the next time that it is used.
+    /// Each new value takes effect the next time it is used.
     package mutating func use(_ configuration: RaftConfiguration) { self.configuration = configuration }
 
-    /// Returns the recovered log that follows the snapshot, and the position at which it originally ended if entries
-    /// are missing.
+    /// Returns the recovered log entries that follow the snapshot and, if entries are missing, the position at which
+    /// the log originally ended.
     private static func recoveredLog(
         _ recovered: RecoveredState,
         _ snapshot: SnapshotMetadata
@@ -272,7 +273,7 @@ extension RaftReplica {
         return self.leadership.followers.first { $0.id == member }?.matchIndex
     }
 
-    /// Returns the identity under which a node rejoins after losing its storage.
+    /// Returns the replica ID that a node uses to rejoin after losing its storage.
     package static func identity(afterLossOf old: ReplicaID, _ plantedBugs: PlantedBugs) -> ReplicaID {
         plantedBugs.contains(.wipedKeepsIdentity) ? old : old.nextIncarnation()
     }

@@ -41,7 +41,7 @@ struct HardStateSlots {
         try disk.synchronizeDirectory(directory)
     }
 
-    /// Writes the content, which is durable when this returns.
+    /// Writes the given contents and makes them durable before returning.
     mutating func write(_ content: Content) throws(EnvironmentError) {
         self.number += 1
         let bytes = Self.encode(content, self.number)
@@ -54,7 +54,7 @@ struct HardStateSlots {
 
     // MARK: Reading
 
-    /// Returns the newest readable content and its sequence number, or nil if there is none.
+    /// Returns the contents and sequence number of the newest readable slot, or nil if there is none.
     static func newest(in bytes: [UInt8]) -> (content: Content, number: UInt64)? {
         stride(from: 0, to: Self.fileBytes, by: Self.copyBytes).compactMap { Self.decode(bytes, at: $0) }
             .max { $0.number < $1.number }

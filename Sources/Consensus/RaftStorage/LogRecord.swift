@@ -28,7 +28,7 @@ struct LogRecord: Hashable {
         case reset(LogPosition)
     }
 
-    /// The position of a record in the sequence of all records.
+    /// The position of a record in the log's overall record sequence.
     struct Place: Hashable {
         var batch: UInt64 = 1
         var number: UInt64 = 1
@@ -86,7 +86,7 @@ struct LogRecord: Hashable {
         }
     }
 
-    /// A record with a valid checksum, which may or may not belong at this point in the log.
+    /// A record that has a valid checksum, but may be stale or out of sequence.
     struct Found: Hashable {
         var record: LogRecord
         var checksum: UInt32

@@ -1,7 +1,7 @@
 import CoreTypes
 import RaftCore
 
-/// The most recently saved end position of the durable part of the log.
+/// The last saved position up to which the log is known to be durable.
 struct KnownEnd: Hashable {
     /// The number of the first record that is not known to be durable.
     var nextRecord: UInt64 = 1
@@ -10,15 +10,15 @@ struct KnownEnd: Hashable {
     var position = LogPosition.zero
 }
 
-/// The recovery of the log from its segment files, which distinguishes a torn tail from corruption.
+/// The procedure that recovers the log from its segment files, and distinguishes a torn tail from corruption.
 ///
 /// A batch starts at a ``blockBytes`` boundary, and only after the previous batch is durable. An unreadable batch is
-/// therefore torn and was never acknowledged, unless part of a later batch exists, in which case it was durable once
-/// and is damaged. For the last batch, only the ``KnownEnd``, which is written when the log is idle, can show damage.
-/// Without it the batch is treated as torn.
+/// therefore torn and was never acknowledged, unless part of a later batch exists, in which case the batch was once
+/// durable and has been corrupted. For the last batch, only the ``KnownEnd``, which is written when the log is idle,
+/// can reveal corruption. Without it the batch is treated as torn.
 ///
-/// If a segment's first record continues from the point where the previous segment becomes unreadable, the segment was
-/// started by a process that had detected this and had recorded any loss.
+/// If a segment's first record continues from the point where the previous segment becomes unreadable, the process that
+/// created the segment had already detected the unreadable data and recorded any loss.
 ///
 /// Source: Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018 (distinguishing crashes
 /// from corruption).

@@ -40,9 +40,9 @@ struct LogSegment: Hashable, Comparable {
 
     static func < (left: LogSegment, right: LogSegment) -> Bool { left.number < right.number }
 
-    /// Returns the newest run of consecutive segments.
+    /// Returns the newest sequence of consecutively numbered segments.
     ///
-    /// Segments before a gap were discarded and reappeared after a crash.
+    /// Any segments before a gap had been deleted, but reappeared after a crash.
     static func newest(of segments: [LogSegment]) -> [LogSegment] {
         var newest: [LogSegment] = []
         for segment in segments.sorted() {

@@ -29,7 +29,7 @@ package final class RaftLogStore {
         /// A sync is faster if the file's length has not changed.
         package var preparedBytes = 1 << 20
 
-        /// The bugs to enable deliberately, for testing.
+        /// The bugs to inject, for testing.
         package var plantedBugs: PlantedBugs = []
 
         package init() {}
@@ -42,7 +42,9 @@ package final class RaftLogStore {
         /// The offset at which the next batch starts.
         var end = 0
 
-        /// The size of the file, which contains only zeros after `end`.
+        /// The file size in bytes.
+        ///
+        /// The part after `end` contains only zeros.
         var byteCount = 0
     }
 
@@ -147,7 +149,7 @@ package final class RaftLogStore {
         for segment in Set(all).subtracting(segments).sorted() { try disk.remove("\(directory)/\(segment.name)") }
         try disk.synchronizeDirectory(directory)
         let recovery = LogRecovery(segments, contents: contents, known: newest.content.known)
-        // All batches but the newest are durable. The newest is in doubt unless its end was recorded.
+        // All batches but the newest are durable. The newest may not be, unless its end position was recorded.
         if recovery.usedCount > 0, recovery.next.number > newest.content.known.nextRecord,
             !configuration.plantedBugs.contains(.trustsPageCache)
         {
@@ -200,8 +202,8 @@ package final class RaftLogStore {
         return state
     }
 
-    /// Drops a log that does not continue from the snapshot, because its reset record or the entries in between were
-    /// lost.
+    /// Drops a log that does not continue from the snapshot, which happens if its reset record or the intervening
+    /// entries were lost.
     private func align(_ state: inout RecoveredState) {
         let base = state.snapshot?.position ?? .zero
         guard let first = state.entries.first, let last = state.entries.last else { return }
@@ -283,7 +285,7 @@ package final class RaftLogStore {
 
     private func removeStale() throws(EnvironmentError) {
         guard !self.stale.isEmpty else { return }
-        // Remove the newest first, so that any segment left after a crash still shows that entries are missing.
+        // Remove the newest segment first, so that any segment left after a crash still shows that entries are missing.
         while let segment = self.stale.popLast() { try self.disk.remove(self.path(segment)) }
         try self.disk.synchronizeDirectory(self.directory)
     }

@@ -27,7 +27,7 @@ package struct SnapshotFile: Sendable {
         return ([Self.prefix] + numbers).joined(separator: "-")
     }
 
-    /// Returns the position in a snapshot's file name, or nil if the name is not that of a snapshot.
+    /// Parses the log position from a snapshot file name, or returns nil if the name is not a snapshot's.
     static func position(_ name: String) -> LogPosition? {
         let parts = name.split(separator: "-", omittingEmptySubsequences: false)
         let numbers = parts.dropFirst().compactMap { UInt64($0, radix: 16) }

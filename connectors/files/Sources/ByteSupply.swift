@@ -2,7 +2,7 @@ internal import ConnectorKit
 
 /// A sequential reader of the bytes of a file or other input.
 protocol ByteSupply: ~Copyable {
-    /// The position of the next byte in the (decompressed) resource.
+    /// The position of the next byte in the input, after any decompression.
     var position: Int64 { get }
 
     /// Returns the number of file bytes consumed since the last call.
@@ -10,7 +10,7 @@ protocol ByteSupply: ~Copyable {
 
     /// Fills `buffer` and returns the number of bytes read.
     ///
-    /// A short count, including 0, means the end of the resource.
+    /// A short count, including 0, means the end of the input.
     mutating func read(into buffer: UnsafeMutableRawBufferPointer) throws(ConnectorError) -> Int
 
     /// Checks that the file has not changed since it was opened.
@@ -18,7 +18,7 @@ protocol ByteSupply: ~Copyable {
 }
 
 extension ByteSupply where Self: ~Copyable {
-    /// Reads `count` bytes, or fewer at the end of the resource.
+    /// Reads `count` bytes, or fewer at the end of the input.
     mutating func read(count: Int) throws(ConnectorError) -> [UInt8] {
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: count, alignment: 16)
         defer { unsafe buffer.deallocate() }

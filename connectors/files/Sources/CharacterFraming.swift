@@ -11,7 +11,7 @@ enum CharacterFraming {
     case eucTW
     case iso2022
 
-    /// Selects the rules for an encoding, given its C library name.
+    /// Selects the rules for an encoding, given the encoding's name in the C library.
     init(_ name: String) {
         self =
             switch name {
@@ -43,7 +43,7 @@ enum CharacterFraming {
         case (.eucJP, 0x8F): return length(3, 0xA1...0xFE)
         case (.eucTW, 0x8E): return length(4, 0xA1...0xFE)
         case (.eucJP, 0x8E), (.eucJP, 0xA1...0xFE), (.eucTW, 0xA1...0xFE): return length(2, 0xA1...0xFE)
-        // Such a byte is invalid only between the escape sequences that select two-byte characters.
+        // A byte in this range can be invalid only while an escape sequence has selected two-byte mode.
         case (.iso2022, 0x21...0x7E): return length(2, 0x21...0x7E)
         default: return 1
         }

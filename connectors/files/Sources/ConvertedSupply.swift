@@ -1,7 +1,7 @@
 internal import ConnectorKit
 private import Glibc
 
-/// A reader that converts a resource from another encoding to UTF-8.
+/// A reader that converts its input from another encoding to UTF-8.
 ///
 /// Positions refer to the UTF-8 bytes.
 @safe
@@ -68,7 +68,7 @@ struct ConvertedSupply<Origin: ByteSupply & ~Copyable>: ByteSupply, ~Copyable {
         return count
     }
 
-    /// Converts the next bytes and returns the number produced, which is 0 at the end of the resource.
+    /// Converts more input and returns the number of bytes produced, which is 0 at the end of the input.
     private mutating func convert(into space: UnsafeMutableRawBufferPointer) throws(ConnectorError) -> Int {
         while true {
             if !self.pending.isEmpty || self.isAtEnd {

@@ -3,7 +3,7 @@ internal import CoreTypes
 private import Glibc
 internal import PathCalls
 
-/// The scheme that assigns the part files of a stream to directories by the event time of their records, in UTC.
+/// The scheme for partitioning a stream's part files into directories by the records' event time, in UTC.
 enum DatedDirectories: String, CaseIterable, Sendable {
     /// One directory per hour, such as `2026-03-01T14`.
     case hourly
@@ -13,7 +13,7 @@ enum DatedDirectories: String, CaseIterable, Sendable {
     /// The span of event time that one directory covers, in milliseconds.
     private var size: Int64 { self == .hourly ? 3_600_000 : 86_400_000 }
 
-    /// Returns the number of the directory for a time.
+    /// Returns the number of the directory that covers the given time.
     ///
     /// Numbers increase with time.
     func number(of time: Int64) -> Int64 {
@@ -37,8 +37,9 @@ enum DatedDirectories: String, CaseIterable, Sendable {
 }
 
 extension OutputDirectory {
-    /// The separator between the directory name and the part name in a run's staging directory, which has no
-    /// subdirectories.
+    /// The separator between the directory name and the part name in a staged file's name.
+    ///
+    /// It is needed because a run's staging directory has no subdirectories.
     private static let separator: Character = "@"
 
     /// Returns the staging file name of a part file whose destination is `directory`.
@@ -180,7 +181,7 @@ final class DatedStreamWriter: StreamWriter {
             }
             tokens.append(token)
         }
-        // The upcoming checkpoint relies on the new names being durable.
+        // The next checkpoint requires the new file names to be durable.
         try OutputDirectory.synchronize(FileFinder.join(self.root, self.stageName))
         self.drafts.removeAll()
         self.open.removeAll()

@@ -101,7 +101,7 @@ extension FilesSource {
 }
 
 extension EncodingSample {
-    /// Returns a sample of files, spread evenly over the list.
+    /// Returns an evenly spaced sample of the given files.
     fileprivate static func chosen(of files: [FileFinder.File]) -> [FileFinder.File] {
         guard files.count > self.fileLimit else { return files }
         return (0..<self.fileLimit).map { files[$0 * files.count / self.fileLimit] }

@@ -29,7 +29,7 @@ enum FileContent {
             return
         }
         if let format = unsafe CompressionFormat(sniffing: head) {
-            // Both formats may start with a skippable frame, which can be longer than the head.
+            // Both formats may start with a skippable frame, which can be longer than the leading bytes examined here.
             let isLz4 = format == .zstd && (unsafe head[0] != 0x28) && CompressionFormat(fileName: fileName) == .lz4
             self = .compressed(isLz4 ? .lz4 : format)
             return
@@ -58,7 +58,7 @@ extension FileContent {
     ///
     /// This fast path covers most files, which matters for sources with many files.
     private static func isSurelyText(_ head: UnsafeRawBufferPointer) -> Bool {
-        // A shorter head may be the remainder of a compressed file.
+        // Fewer bytes could be a truncated compressed file.
         guard head.count > 3 else { return false }
         let first = unsafe head[0]
         guard first != UInt8(ascii: "B"), first != UInt8(ascii: "%") else { return false }
@@ -68,6 +68,6 @@ extension FileContent {
         return true
     }
 
-    /// Whether reading can start in the middle of the file.
+    /// Whether the file is plain text, so that reading can start at any offset.
     var isPlain: Bool { if case .plain = self { true } else { false } }
 }

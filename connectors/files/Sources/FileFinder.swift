@@ -27,7 +27,7 @@ struct FileFinder {
 
     let isRecursive: Bool?
 
-    /// Whether the search stops at the first file of each pattern.
+    /// Whether the search stops at the first match for each pattern.
     private var isProbe = false
 
     /// Whether files may appear and disappear during the search.
@@ -48,7 +48,7 @@ struct FileFinder {
     /// The directories in which the current pattern found no files.
     private var emptyDirectories: [String] = []
 
-    /// The first duplicate name that was found for a file, and the name under which the file is read.
+    /// The first alias (a second name) found for a file, and the name under which that file is read.
     private var firstAlias: (name: String, first: String)?
     private var aliasCount = 0
 
@@ -99,7 +99,7 @@ struct FileFinder {
         return nil
     }
 
-    /// Returns one readable file, if there is one, for each of the first few patterns.
+    /// Returns one readable matching file, if any, for each of the first few patterns.
     static func samples(of patterns: [String], isRecursive: Bool?) -> [File] {
         var finder = FileFinder(isRecursive: isRecursive)
         finder.isProbe = true
@@ -109,7 +109,9 @@ struct FileFinder {
 
     private static let sampleLimit = 8
 
-    /// Returns the files that currently exist, which may be none.
+    /// Returns the matching files that currently exist.
+    ///
+    /// The result may be empty.
     static func present(_ patterns: [String], isRecursive: Bool?) throws(ConnectorError) -> [File] {
         var finder = FileFinder(isRecursive: isRecursive)
         finder.isFollowing = true
@@ -119,7 +121,7 @@ struct FileFinder {
 
     private var isDone: Bool { self.isProbe && self.foundCount > 0 }
 
-    /// Checks that no part file belongs to an incomplete output.
+    /// Checks that none of the files is a part file of an incomplete job output.
     private static func checkAreWhole(_ files: [File]) throws(ConnectorError) {
         var checked: String?
         var roots: Set<String> = []
@@ -128,7 +130,7 @@ struct FileFinder {
             let name = slash.map { file.path[file.path.index(after: $0)...] } ?? file.path[...]
             guard name.hasPrefix(OutputDirectory.partPrefix) else { continue }
             let directory = slash.map { $0 == file.path.startIndex ? "/" : String(file.path[..<$0]) } ?? "."
-            // The files of one directory are consecutive.
+            // Files in the same directory are adjacent in the list.
             guard directory != checked else { continue }
             checked = directory
             // The partitioned output that a file belongs to may start at any of its partition folders.
@@ -150,7 +152,7 @@ struct FileFinder {
         self.foundCount = 0
         self.skippedDirectories = []
         self.emptyDirectories = []
-        // A file may really be called "a[1].txt".
+        // A file name may contain literal wildcard characters, as in "a[1].txt".
         if try Self.status(text) != nil {
             try self.add(Self.normalised(text), isNamed: true, depth: 0)
         } else {
@@ -253,7 +255,7 @@ struct FileFinder {
         let status: FileStatus
         do {
             if let known, known.kind == .file { status = known } else { status = try FileStatus(of: path) }
-            // When following, all files are scanned repeatedly, and an unreadable new file is detected when it is read.
+            // In follow mode all files are scanned repeatedly, so an unreadable new file is detected when it is read.
             if status.kind == .file, !self.isFollowing { try FileStatus.checkReadable(path) }
         } catch {
             if self.isFollowing, error.isAbsence { return }
@@ -344,7 +346,7 @@ extension FileFinder {
         return directory.hasSuffix("/") ? directory + name : directory + "/" + name
     }
 
-    /// Removes empty and `.` components from a path, so that one file has one name.
+    /// Removes empty and `.` components from a path, so that equivalent paths compare equal.
     static func normalised(_ path: String) -> String {
         let names = path.split(separator: "/").filter { $0 != "." }.joined(separator: "/")
         if path.hasPrefix("/") { return "/" + names }

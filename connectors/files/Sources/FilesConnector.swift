@@ -134,7 +134,7 @@ public struct FilesConnector: ConnectorFactory {
         )
     }
 
-    /// Returns the rule for finding the ends of records in input that arrives incrementally.
+    /// Returns the rule for finding record boundaries in input that arrives incrementally.
     private static func recordEnds(of call: ConnectorSettings) -> RecordEnds {
         switch call.text("format") {
         case "json": return .json
@@ -172,7 +172,7 @@ public struct FilesConnector: ConnectorFactory {
         try Self.refuseUnlessParquet(codec.map { ":compression '\($0)" }, of: call)
         return PathSinkOptions(
             replacesOutput: call.boolean("overwrite") ?? false,
-            // Parquet compresses its pages and not the file.
+            // Parquet compresses individual pages rather than the whole file.
             compresses: call.text("compression") == "zstd" && call.text("format") != "parquet",
             isDurable: call.boolean("durable") ?? false,
             directories: call.text("directories").flatMap(DatedDirectories.init),

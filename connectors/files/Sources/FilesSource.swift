@@ -11,7 +11,7 @@ public struct FilesSource: Source {
     /// The character encoding, or nil if the program does not specify it.
     var encoding: TextEncoding?
 
-    /// Whether fields are added to records from Hive-style directory names such as `day=2024-03-05/`.
+    /// Whether Hive-style partition directories, such as `day=2024-03-05/`, are added to records as fields.
     var readsFolders = false
 
     /// Whether paths may refer to pipes.

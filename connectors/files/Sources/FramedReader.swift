@@ -8,10 +8,10 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
     private let path: String
     private let framing: Framing
 
-    /// The first position after the split, or `Int64.max` if the split extends to the end of the resource.
+    /// The first position after the split, or `Int64.max` if the split extends to the end of the input.
     private let end: Int64
 
-    /// The bytes after the last delivered line, which start the next block.
+    /// The bytes after the last delivered line, which are carried over to the next block.
     private var carry: [UInt8] = []
     private var isDone = false
 
@@ -128,7 +128,8 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
                 return self.deliver(cut, of: block, filled: filled)
             }
             if let hole {
-                // A hole ends the line that it interrupts. The next line is considered to start where the hole starts.
+                // A hole (a long run of zeros) terminates the current line. The next line is considered to start where
+                // the hole starts.
                 self.isDone = block.position + Int64(hole) >= self.end
                 return self.deliver(hole, of: block, filled: filled)
             }
@@ -204,7 +205,7 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
     /// The UTF-8 byte order mark, which is not treated as part of the first line.
     private static var mark: [UInt8] { [0xEF, 0xBB, 0xBF] }
 
-    /// Removes a byte order mark at the beginning of a resource.
+    /// Removes a byte order mark at the start of the input.
     private func removeMark(from block: SourceBlock, _ filled: inout Int) -> Bool {
         let mark = Self.mark
         guard unsafe UnsafeRawBufferPointer(start: block.base, count: mark.count).elementsEqual(mark) else {
@@ -220,12 +221,12 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
     /// Near the end of the split this is less than a block, because the rest belongs to other splits.
     private func wanted(_ usableBytes: Int, from position: Int64) -> Int {
         guard self.end != Int64.max else { return usableBytes }
-        // Most lines that cross the boundary end soon. A longer one is read in larger steps.
+        // Most lines that cross the split boundary end shortly after it. Longer lines are read in larger steps.
         let overhang: Int64 = position < self.end ? 4 * 1_024 : 256 * 1_024
         return Int(min(Int64(usableBytes), max(self.end - position, 0) + overhang))
     }
 
-    /// Returns the length of the complete lines in the first `to` bytes that belong to this split, or nil if no line is
+    /// Returns the total length of this split's complete lines within the first `to` bytes, or nil if no line is
     /// complete.
     private func cut(_ block: SourceBlock, start: Int64, from: Int, to: Int, isAtEnd: Bool) -> Int? {
         let memory = unsafe UnsafeRawPointer(block.base)

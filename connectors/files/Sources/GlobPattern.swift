@@ -81,7 +81,7 @@ struct GlobPattern: Hashable, Sendable {
         if isNegated { index += 1 }
         var ranges: [ClosedRange<Unicode.Scalar>] = []
         while index < scalars.count {
-            // A closing bracket that comes first is a member.
+            // A closing bracket in first position is a literal member of the set.
             if scalars[index] == "]" && !ranges.isEmpty { return (.set(ranges, isNegated: isNegated), index + 1) }
             let low = scalars[index]
             if index + 2 < scalars.count, scalars[index + 1] == "-", scalars[index + 2] != "]" {

@@ -15,7 +15,7 @@ enum IncompleteOutput {
         for path in paths {
             let (parent, name) = self.split(path)
             guard self.isPart(name) else { continue }
-            // A stream with :directories writes its parts one level below the directory that gets `_SUCCESS`.
+            // A stream with :directories writes its part files one level below the directory that contains `_SUCCESS`.
             let (outer, folder) = self.split(parent)
             let isDated = OutputDirectory.streamPartEpoch(name) != nil && DatedDirectories.isName(folder)
             guard checked.insert(parent).inserted else { continue }

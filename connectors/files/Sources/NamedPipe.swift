@@ -44,7 +44,7 @@ enum NamedPipe {
     /// Opens the pipe, and waits for a writer.
     static func openAndWait(_ path: String) throws(ConnectorError) -> Int32 {
         let descriptor = try Self.open(path)
-        // Until a writer has opened a FIFO, reading it would report its end.
+        // Until a writer has opened a FIFO, reading from it would report end of file.
         var request = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
         while unsafe poll(&request, 1, -1) < 0, errno == EINTR {}
         return descriptor

@@ -18,7 +18,7 @@ enum Newline {
         var end = to
         while end - from >= 8 {
             let word = unsafe (memory + end - 8).loadUnaligned(as: UInt64.self) ^ 0x0A0A_0A0A_0A0A_0A0A
-            // This test is exact for whether any byte is zero, which is all that is needed here.
+            // This bit trick reliably detects whether any byte is zero, which is all that is needed here.
             if (word &- 0x0101_0101_0101_0101) & ~word & 0x8080_8080_8080_8080 != 0 { break }
             end -= 8
         }

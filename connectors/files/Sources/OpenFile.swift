@@ -8,7 +8,7 @@ struct OpenFile: ~Copyable {
     let path: String
     let descriptor: Int32
 
-    /// The bytes that were read from a pipe to detect its format, or nil for a file, which can be read again.
+    /// The bytes that were read from a pipe to detect its format, or nil for a regular file, which can be reread.
     private let head: [UInt8]?
 
     init(reading path: String) throws(SystemFailure) {
@@ -166,7 +166,7 @@ struct OpenFile: ~Copyable {
     private static let lockPauseMilliseconds = 20
 }
 
-/// The identity of a file, independent of the path that leads to it.
+/// The identity of a file, independent of the path used to access it.
 struct FileIdentity: Hashable, Sendable {
     let device: UInt64
 

@@ -25,7 +25,7 @@ enum OutputClaims {
         }
     }
 
-    /// Releases the claim of a sink that wrote nothing.
+    /// Releases the directory claim of a sink that wrote no output.
     static func release(_ claim: String?) {
         guard let claim else { return }
         self.counts.withLock { counts in

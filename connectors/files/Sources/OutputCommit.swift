@@ -17,7 +17,7 @@ struct OutputCommit {
     let directory: OutputDirectory
     let parts: [SinkPart]
 
-    /// The suffix that follows `part-N`.
+    /// The file name suffix that follows `part-N`.
     let suffix: String
     let options: PathSinkOptions
 
@@ -181,7 +181,7 @@ enum CommitList {
     struct Entry {
         let name: String
 
-        /// The name in the staging directory, or nil if it is unknown.
+        /// The part file's name in the staging directory, or nil if it is unknown.
         let draft: String?
     }
 

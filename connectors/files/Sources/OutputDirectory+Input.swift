@@ -26,7 +26,8 @@ extension OutputDirectory {
         }
     }
 
-    /// Throws if the directory has a running or interrupted commit, because some part files would then be missing.
+    /// Throws if a commit to the directory is in progress or was interrupted, because some part files would then be
+    /// missing.
     func checkIsNoOpenCommit() throws(ConnectorError) {
         guard try Self.status(self.file(Self.successName)) == nil else { return }
         for stage in try self.names() where stage.hasPrefix(Self.stagePrefix) {

@@ -13,7 +13,7 @@ struct OutputDirectory {
     static let partPrefix = "part-"
     static let successName = "_SUCCESS"
 
-    /// The name of the directory that exists while a run prepares to write.
+    /// The name of the temporary directory that exists only while a run is preparing to write.
     ///
     /// Earlier releases treat it as a leftover from a killed run.
     private static let preparationName = "\(Self.stagePrefix)preparing"
@@ -207,8 +207,8 @@ struct OutputDirectory {
 
     /// Removes a staging directory.
     ///
-    /// Unless its commit completed, its part files are removed and the files that they replaced are restored. Every
-    /// step is idempotent, so recovery may itself be interrupted.
+    /// Unless the run's commit completed, its part files are removed and the files that they replaced are restored.
+    /// Every step is idempotent, so recovery may itself be interrupted.
     func recover(_ stageName: String, under lock: consuming RunLock?) throws(ConnectorError) {
         let stage = self.file(stageName)
         guard try Self.status(stage) != nil else { return }
@@ -262,7 +262,8 @@ struct OutputDirectory {
     /// file.
     func removeStage(_ stageName: String) throws(ConnectorError) {
         let stage = self.file(stageName)
-        // Remove the commit list late, because it identifies the part files that may still have to be removed.
+        // Remove the commit manifest after the other files, because it identifies the part files that may still have to
+        // be removed.
         let last = [Self.commitName, RunLock.fileName]
         for name in try Self.names(stage).filter({ !last.contains($0) }) + last {
             try self.removeTree(FileFinder.join(stage, name))

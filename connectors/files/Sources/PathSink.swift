@@ -106,7 +106,7 @@ public final class PathSink: Sink {
                 "'\(ticket)' does not identify a run that writes to '\(self.path)'"
             )
         }
-        // The name is unique, so a process that can see it shares the file system.
+        // The name is unique, so any process that can see it must be on the same file system.
         guard try OutputDirectory.status(FileFinder.join(self.path, ticket)) != nil else { return nil }
         return PathSink(path: self.path, options: self.options, stageName: ticket)
     }

@@ -52,8 +52,8 @@ public final class PathStreamSink: StreamSink {
             let output = OutputDirectory(path: self.path)
             state.createdDirectories = try output.create(isDurable: true)
             state.lock = try output.prepare { () throws(ConnectorError) in
-                // Check before removing anything, so that a run that should have been resumed, but was not, keeps the
-                // files that it needs.
+                // Check before removing anything, so that a run that mistakenly starts afresh does not delete the files
+                // needed to resume.
                 if try output.names().contains(where: { !$0.hasPrefix(OutputDirectory.stagePrefix) }) {
                     let dated = try output.datedDirectories()
                     try output.checkIsFree(replacesOutput: self.options.replacesOutput, folders: dated)
@@ -76,7 +76,7 @@ public final class PathStreamSink: StreamSink {
             state.createdDirectories = try output.create(isDurable: true)
             state.lock = try output.prepare { () throws(ConnectorError) in
                 try output.remove(output.file(OutputDirectory.successName))
-                // Publish the parts that the checkpoint covers before the rest of that run is removed.
+                // Publish the part files covered by the checkpoint before removing that run's other files.
                 try self.commitEpoch(tokens)
                 // The new run may have other columns or options, so its parts are not merged with these.
                 try self.pending.roll()
@@ -130,7 +130,7 @@ public final class PathStreamSink: StreamSink {
             // Parts that cannot be merged now remain pending until the stream resumes.
             if state.lock != nil { try? self.pending.roll() }
             state.lock = nil
-            // The directory may hold parts that a checkpoint covers, which the next run publishes or removes.
+            // The directory may hold part files covered by a checkpoint, which the next run publishes or removes.
             try? output.removeEmptyStage(self.stageName)
             output.removeCreated(state.createdDirectories)
         }
@@ -281,7 +281,7 @@ final class PathStreamWriter: StreamWriter {
         let from = FileFinder.join(self.directory, self.draft)
         let to = FileFinder.join(self.directory, token)
         guard PathCalls.rename(from, to: to) == 0 else { throw SystemFailure.last.error("rename '\(from)' to '\(to)'") }
-        // The upcoming checkpoint relies on the new name being durable.
+        // The next checkpoint requires the new file name to be durable.
         try OutputDirectory.synchronize(FileFinder.join(self.directory, self.stageName))
         self.part = nil
         self.partCount += 1

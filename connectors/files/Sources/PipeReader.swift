@@ -49,7 +49,7 @@ final class PipeReader: StreamReader {
     func add(_ splits: [StreamSplit]) throws(ConnectorError) {
         guard let split = splits.first else { return }
         self.pipe = try self.opening()
-        // Positions continue after those of an earlier run, which read a different pipe.
+        // Positions continue from where the previous run stopped, although that run read a different pipe.
         self.end = split.position
         self.cutter.begin(at: ReadCursor(offset: split.position))
     }

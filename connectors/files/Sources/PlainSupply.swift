@@ -37,7 +37,7 @@ struct PlainSupply: ByteSupply, ~Copyable {
         var window = 4 * 1_024
         while offset < end - 1 {
             let wanted = Int(min(Int64(window), end - 1 - offset))
-            // A hole that starts in the window is recognised by the bytes after it.
+            // Recognising a hole that starts in the window requires the bytes after the window too.
             let buffer = unsafe UnsafeMutableRawBufferPointer(rebasing: memory[0..<wanted + ZeroHole.minimum])
             let count = try unsafe self.fill(buffer, at: offset)
             if let base = memory.baseAddress,

@@ -3,9 +3,9 @@ private import Glibc
 internal import PathCalls
 private import Synchronization
 
-/// A sink that writes one file, which appears under its name or replaces an existing file atomically.
+/// A sink that writes a single file, which it creates or replaces atomically.
 ///
-/// The part is written in the hidden staging directory `.NAME.weir-tmp-RUN/` next to the file, which is locked as in
+/// The data is written in the hidden staging directory `.NAME.weir-tmp-RUN/` next to the file, which is locked as in
 /// ``PathSink``. A killed run leaves that directory unlocked, and the next run for the same file removes it.
 final class SingleFileSink: Sink {
     private struct State: ~Copyable {
@@ -15,7 +15,7 @@ final class SingleFileSink: Sink {
         var hasReplacedFile = false
     }
 
-    /// The maximum number of characters of the file's name in that of the staging directory.
+    /// The maximum number of characters from the file name that are included in the staging directory's name.
     private static let nameLimit = 40
 
     let summary: String
@@ -43,7 +43,7 @@ final class SingleFileSink: Sink {
 
     func joined(by ticket: String) throws(ConnectorError) -> (any Sink)? {
         guard ticket.hasPrefix(self.stagePrefix), !ticket.contains("/") else { return nil }
-        // The name is unique, so a process that can see it shares the file system.
+        // The name is unique, so any process that can see it must be on the same file system.
         guard try OutputDirectory.status(self.directory.file(ticket)) != nil else { return nil }
         return SingleFileSink(path: self.summary, options: self.options, stageName: ticket)
     }
@@ -81,7 +81,7 @@ final class SingleFileSink: Sink {
         }
     }
 
-    /// Removes the staging directories of killed runs, as far as possible.
+    /// Removes the staging directories of killed runs on a best-effort basis.
     private func removeLeftovers() {
         for name in (try? self.directory.names()) ?? [] where name.hasPrefix(self.stagePrefix) {
             guard let lock = try? RunLock.take(self.directory.file(name), creates: false, waiting: 0) else { continue }
@@ -125,7 +125,7 @@ final class SingleFileSink: Sink {
         self.state.withLock { state in
             state.lock = nil
             try? self.directory.removeStage(self.stageName)
-            // A replaced file cannot be restored, and its complete successor is better than no file.
+            // A replaced file cannot be restored, and keeping the complete new file is better than leaving no file.
             if state.isCommitted, !state.hasReplacedFile { _ = PathCalls.unlink(self.target) }
             self.directory.removeCreated(state.createdDirectories)
             (state.isCommitted, state.createdDirectories) = (false, [])

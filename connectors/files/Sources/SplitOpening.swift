@@ -29,7 +29,7 @@ struct SplitOpening {
         } catch {
             throw error.error("read '\(self.path)'")
         }
-        // A compressed file is one split, whose positions are not file offsets.
+        // A compressed file is a single split, and its positions are not file offsets.
         let listed = self.split.end ?? (self.split.start == 0 ? self.split.weightBytes : 0)
         if status.size < listed {
             throw ConnectorError.changed(self.path, "shrank below its listed size of \(listed) bytes")
@@ -98,7 +98,7 @@ struct SplitOpening {
         var supply = supply
         try supply.skip(to: self.split.start - Int64(ZeroHole.minimum), of: self.path)
         let zeros = try supply.countZeros(before: self.split.start)
-        // This throws if the content ends before the start.
+        // This throws if the content ends before the split's start position.
         try supply.skip(to: self.split.start, of: self.path)
         return FramedReader(supply, path: self.path, framing: self.framing, end: Int64.max, precedingZeros: zeros)
     }

@@ -4,9 +4,13 @@ private import Glibc
 internal import PathCalls
 private import Synchronization
 
-/// A copy of a pipe in a temporary file, which has no name and therefore disappears with the process.
+/// A temporary file that holds the contents of a pipe.
+///
+/// The file has no name, so it disappears when the process exits.
 final class Spool: RandomAccessFile {
-    /// The copies by the names of their pipes, which are kept because a pipe cannot be read again.
+    /// The spooled copies, keyed by pipe name.
+    ///
+    /// They are kept because a pipe cannot be read twice.
     private static let made = Mutex<[String: Spool]>([:])
 
     private static let blockBytes = 256 << 10
@@ -14,7 +18,7 @@ final class Spool: RandomAccessFile {
     let file: OpenFile
     let byteCount: Int64
 
-    /// Returns the copy of a pipe, for which `open` returns a descriptor if this is its first use.
+    /// Returns the spooled copy of a pipe, calling `open` to get the pipe's descriptor on first use.
     static func of(_ name: String, open: () throws(ConnectorError) -> Int32) throws(ConnectorError) -> Spool {
         if let known = self.made.withLock({ $0[name] }) { return known }
         let descriptor = try open()
@@ -48,7 +52,7 @@ final class Spool: RandomAccessFile {
     }
 }
 
-/// A source that reads the copy of a pipe as one split.
+/// A source that reads the spooled copy of a pipe as a single split.
 struct SpooledSource: FileSource {
     let spool: Spool
     let encoding: TextEncoding?

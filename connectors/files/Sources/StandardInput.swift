@@ -6,7 +6,7 @@ private import Synchronization
 public enum StandardInput {
     private static let reader = Mutex<String?>(nil)
 
-    /// The name of standard input in messages.
+    /// The name by which messages refer to standard input.
     static let name = "standard input"
 
     /// Claims standard input for one reader, and throws if it has already been claimed.

@@ -1,6 +1,6 @@
 package import ConnectorKit
 
-/// A file whose stored bytes are read at arbitrary offsets.
+/// A file that supports random access to its raw bytes.
 ///
 /// The file is opened for each read, so that a table of many files needs no descriptors between reads.
 struct StoredFile: RandomAccessFile {

@@ -1,14 +1,15 @@
 internal import ConnectorKit
 private import Glibc
 
-/// The error of a failed system call.
+/// An error from a failed system call.
 struct SystemFailure: Error {
     let code: Int32
 
-    /// The error of this thread's most recent system call.
+    /// The error from the most recent system call on this thread.
     static var last: SystemFailure { SystemFailure(code: errno) }
 
-    /// Whether the file does not exist, which includes a file that another machine has removed.
+    /// Whether the error means that the file does not exist, including the case in which another machine has removed
+    /// it.
     var isAbsence: Bool { self.code == ENOENT || self.code == ESTALE }
 
     /// A human-readable description, such as "No space left on device (ENOSPC)".

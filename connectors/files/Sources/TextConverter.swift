@@ -149,7 +149,7 @@ final class LibraryConverter: TextConverter {
         while consumed < input.count, output.count - produced >= Self.outputBytesNeeded {
             let start = consumed
             guard let code = unsafe self.step(input, &consumed, output, &produced) else { break }
-            // The UHC module of glibc reports this character after it has consumed it.
+            // The UHC module of glibc reports an error for this character only after consuming it.
             if code == EILSEQ, self.name == "CP949", consumed - start >= 2,
                 unsafe input[consumed - 2] == 0xA2 && input[consumed - 1] == 0xE8
             {

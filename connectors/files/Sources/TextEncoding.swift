@@ -39,7 +39,7 @@ enum TextEncoding: Hashable, Sendable {
         return nil
     }
 
-    /// The part numbers of ISO 8859.
+    /// The valid ISO 8859 part numbers.
     private static let parts = Set((1...16).map(String.init)).subtracting(["12"])
 
     /// The numbers of the DOS and Windows code pages.

@@ -26,7 +26,7 @@ struct GeneratedRecords: Hashable, Sendable {
 
     /// Appends record `number` and a newline.
     func append(_ number: Int64, to line: inout [UInt8]) {
-        // Multiplying by an odd number gives different records different seeds.
+        // Multiplying by an odd number gives each record a distinct seed.
         var random = SplitMix64(seed: self.seed ^ (UInt64(bitPattern: number) &* 0xD134_2543_DE82_EF95))
         switch self.kind {
         case .events: self.appendEvent(number, &random, to: &line)

@@ -9,7 +9,7 @@ struct DeliveryQueue {
         /// A JSON array of records.
         case array
         case lines
-        /// One record without its line break.
+        /// A single record, without its line break.
         case single
     }
 
@@ -57,7 +57,7 @@ struct DeliveryQueue {
 
     private enum Phase { case idle, sending, backingOff, failed }
 
-    /// The maximum number of completed batches in the queue.
+    /// The maximum number of finalised batches waiting in the queue.
     ///
     /// A full queue rejects records, which applies backpressure to the stream.
     static let sealedLimit = 4
@@ -80,7 +80,7 @@ struct DeliveryQueue {
     private var isOpenDue = false
     private var isLingering = false
 
-    /// The complete request bodies.
+    /// The finalised request bodies.
     ///
     /// The first one is being sent.
     private var sealed: [[UInt8]] = []

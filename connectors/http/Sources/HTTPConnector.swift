@@ -23,7 +23,7 @@ package struct HTTPConnector: ConnectorFactory {
         guard try self.accepts(call, as: .streamSink) else { return nil }
         let configuration = try SinkConfiguration(call)
         return HTTPSink(configuration, client: self.isForSubmittedProgram ? .restricted : .shared) { text in
-            // A node copies the standard error of its workers to its log.
+            // A node copies its workers' standard error to its own log.
             let line = "warning: \(text)\n"
             _ = unsafe write(STDERR_FILENO, line, line.utf8.count)
         }

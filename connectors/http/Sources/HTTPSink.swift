@@ -62,7 +62,7 @@ final class HTTPSink: StreamSink {
     }
 }
 
-/// A stream writer that sends the requests and runs the timers that a ``DeliveryQueue`` asks for.
+/// A stream writer that sends HTTP requests and runs timers on behalf of a ``DeliveryQueue``.
 ///
 /// Isolation: the subtask and the client's event loop share the state under a lock, which is acquired once per block.
 private final class HTTPWriter: StreamWriter, Sendable {
@@ -139,7 +139,7 @@ private final class HTTPWriter: StreamWriter, Sendable {
             switch effect {
             case .wake: self.wake()
             case .backOff(let delay, let reason): self.sink.logRetry("http-sink: \(reason); retrying in \(delay) ms")
-            // An idle stream calls its writer only for the next record or checkpoint.
+            // Log the failure now, because an idle stream does not call its writer until the next record or checkpoint.
             case .fail(let reason, _): self.sink.log("http-sink has stopped: \(reason)")
             case .send, .linger: break
             }

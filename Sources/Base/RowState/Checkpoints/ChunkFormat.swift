@@ -1,4 +1,4 @@
-/// The start of a chunk of a checkpoint.
+/// The header of a checkpoint chunk.
 ///
 ///     chunk:  u8 version, u8 kind, u8 1 if keys expire, u8 first key group, u8 end of the key groups, records, u8 0
 ///     record: u8 1, page | u8 2, lower bound, upper bound, page | u8 3, lower bound, page
@@ -26,7 +26,7 @@ struct ChunkHeader {
     }
 }
 
-/// The first byte of a record in a chunk.
+/// The type tag in the first byte of a chunk record.
 enum ChunkRecord: UInt8 {
     case end
     /// Adds the entries of a page.
@@ -53,7 +53,7 @@ enum ChunkRecord: UInt8 {
     }
 }
 
-/// A reader of untrusted chunk bytes that checks every size.
+/// A bounds-checked reader for untrusted chunk data.
 struct ChunkReader {
     private var rest: RawBytes
 
@@ -89,7 +89,7 @@ struct ChunkReader {
         throw .damaged("a chunk has an invalid size")
     }
 
-    /// Reads an entry key whose size was stored plus one.
+    /// Reads an entry key, given its encoded size, which is the actual size plus one.
     mutating func entryKey(size: Int) throws(RowStateError) -> RawBytes {
         size == 0 ? .lowest : try self.bytes(size - 1)
     }

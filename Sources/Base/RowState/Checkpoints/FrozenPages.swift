@@ -1,6 +1,7 @@
 internal import Synchronization
 
-/// The pages of one checkpoint, which another thread encodes while the store changes copies of them.
+/// A copy-on-write snapshot of the pages for one checkpoint, which another thread encodes while the store continues to
+/// be modified.
 ///
 /// The slots of each tree are in order. A slot without a reference only marks the end of the previous slot's range.
 // SAFETY: The store's thread is the only writer, and holds the lock to change a slot or to free what a slot refers to.
@@ -11,7 +12,7 @@ internal import Synchronization
         var isReleased = false
     }
 
-    /// The size at which a chunk is complete.
+    /// The target size of a chunk in bytes.
     private static var chunkBytes: Int { 256 << 10 }
 
     let count: Int
@@ -65,7 +66,7 @@ internal import Synchronization
                 if chunk.isEmpty { header.append(to: &chunk) }
                 try self.appendRecord(index, isLast: index + 1 == slots.upperBound, to: &chunk)
                 guard chunk.count >= Self.chunkBytes || index + 1 == slots.upperBound else { continue }
-                // A page that was read after the release may have been overwritten.
+                // A page that was read after the snapshot was released may have been overwritten.
                 guard self.shared.withLock({ !$0.isReleased }) else { throw CancellationError() }
                 chunk.append(ChunkRecord.end.rawValue)
                 try write(chunk)

@@ -14,7 +14,7 @@ package struct RowStatePiece: Sendable {
     package let checkpoint: Int64
     /// The index among the pieces that the subtask wrote for that checkpoint.
     package let index: Int
-    /// The number of keys, which is an estimate for an increment.
+    /// The number of keys, which is an estimate for an incremental piece.
     package let keyCount: Int
     /// The data to write, or nil if a completed checkpoint already contains it.
     package let content: (any FrozenRowState)?

@@ -1,13 +1,13 @@
-/// The stored pieces of a store: one full snapshot, followed by increments.
+/// The checkpointed pieces of a state store: one full snapshot, followed by incremental ones.
 struct PieceChain {
-    /// The number of pieces at which all pages are written again.
+    /// The chain length that triggers a new full snapshot.
     static var lengthLimit: Int { 32 }
 
     var pieces: [RowStatePiece] = []
     var byteCount = 0
 }
 
-/// The progress of a store's checkpoints and of its restore.
+/// The checkpoint and restore progress of a state store.
 struct CheckpointProgress {
     var stored = PieceChain()
     /// The checkpoint in progress, and the chain that replaces `stored` if the checkpoint completes.
@@ -33,7 +33,7 @@ extension RowStateStore {
 
     /// Returns the pieces of a checkpoint in restore order.
     ///
-    /// ``settle(_:isStored:)`` must precede the next call. No page is copied or read, so the pause is short.
+    /// Call ``settle(_:isStored:)`` before calling this method again. No page is copied or read, so the pause is short.
     ///
     /// - Parameters:
     ///   - checkpoint: The number of the checkpoint.
@@ -138,8 +138,8 @@ extension RowStateStore {
         self.progress.open = nil
     }
 
-    /// Makes the next checkpoint independent of all earlier ones, which is required for a savepoint and the checkpoint
-    /// after it.
+    /// Makes the next checkpoint independent of all earlier ones, as required for a savepoint and for the checkpoint
+    /// that follows it.
     package func forgetPieces() {
         self.progress.stored = PieceChain()
         self.progress.open?.chain = PieceChain()

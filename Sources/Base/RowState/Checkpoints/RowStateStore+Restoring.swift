@@ -2,7 +2,7 @@ extension RowStateStore {
     /// The headers of all subtasks whose chunks have been restored.
     package var restoredHeaders: [[UInt8]] { self.progress.restoredHeaders }
 
-    /// Restores the keys of a chunk that this subtask owns.
+    /// Restores a chunk, keeping only the keys that this subtask owns.
     ///
     /// The chunks of each writer must arrive in order.
     package func restore(_ chunk: [UInt8]) throws(RowStateError) {
@@ -43,7 +43,7 @@ extension RowStateStore {
         KeyGroups.group(of: tree === self.entries ? position.lead : Self.key(ofTimer: position.entry).lead)
     }
 
-    /// Removes the entries between two bounds that belong to the given key groups.
+    /// Removes the entries that lie between two bounds and belong to the given key groups.
     private func clear(
         _ tree: PageTree,
         from lower: Position,

@@ -1,4 +1,4 @@
-/// An unsigned integer in seven-bit groups, with the lowest group first.
+/// A variable-length encoding of unsigned integers, with seven bits per byte and the least significant bits first.
 enum Varint {
     static func byteCount(of value: Int) -> Int { value < 0x80 ? 1 : (70 - value.leadingZeroBitCount) / 7 }
 
@@ -55,7 +55,7 @@ enum Varint {
         nonmutating set { unsafe self.address.storeBytes(of: newValue, as: UInt64.self) }
     }
 
-    /// The index of the page in the last snapshot that included it.
+    /// The page's index in the most recent snapshot that included it.
     var frozenIndex: Int {
         get { self.number(at: 8) }
         nonmutating set { self.setNumber(newValue, at: 8) }
@@ -75,7 +75,7 @@ enum Varint {
 
     var content: UnsafeMutableRawPointer { unsafe self.address + Self.headerBytes }
 
-    /// The address of the bytes that are spilled, which are the count followed by the content.
+    /// The address of the page's on-disk image, which consists of the content size followed by the content.
     var image: UnsafeMutableRawPointer { unsafe self.address + 16 }
     var imageBytes: Int { (self.count + 4 + 15) & ~15 }
 
@@ -135,10 +135,11 @@ enum Varint {
 
 /// An index entry with the lower bound of a page and the page's location.
 @safe struct Slot {
-    /// The first sort key (`Position.lead`) of the page's lower bound.
+    /// The primary sort key (`Position.lead`) of the page's lower bound.
     var lead: UInt64
 
-    /// Flags, and either a location in the scratch file or an address with the page's size in cache lines.
+    /// A packed word that contains flags and either the page's location in the scratch file, or its memory address and
+    /// size in cache lines.
     var reference: UInt64
 
     /// The key and entry key of the lower bound, preceded by their 32-bit sizes, or nil if the bound is the lowest
@@ -146,11 +147,12 @@ enum Varint {
     var tail: UnsafeMutableRawPointer?
 
     static var spilled: UInt64 { 1 << 63 }
-    /// The page or its range has changed since the last `freeze`.
+    /// The flag that marks a page whose contents or range have changed since the last `freeze`.
     static var changed: UInt64 { 1 << 62 }
-    /// The last `freeze` found the page changed, so it must be written again if that checkpoint is aborted.
+    /// The flag that marks a page that was dirty at the last `freeze`, and must be written again if that checkpoint is
+    /// aborted.
     static var unconfirmed: UInt64 { 1 << 61 }
-    /// The page has been used since the eviction sweep last passed it.
+    /// The flag that marks a page that has been accessed since the eviction sweep last visited it.
     static var used: UInt64 { 1 << 60 }
     private static var flags: UInt64 { 0xF << 60 }
     private static var lineLimit: Int { 0xFFF }
@@ -178,7 +180,7 @@ enum Varint {
 
     var lineCount: Int { Int(self.reference >> 48) & Self.lineLimit }
 
-    /// The approximate size of the page, which is usually known without a cache miss.
+    /// The approximate size of the page, which can usually be read without a cache miss.
     var byteCount: Int {
         if self.isSpilled { return ScratchLog.byteCount(at: self.location) }
         return self.lineCount < Self.lineLimit ? self.lineCount << 6 : self.page.count
@@ -191,7 +193,7 @@ enum Varint {
         return Position(lead: self.lead, key: key, entry: entry)
     }
 
-    /// The memory of the tail, including the allocator's overhead.
+    /// The memory used by `tail`, including allocator overhead.
     var tailBytes: Int { self.hasTail ? 24 + self.lowerBound.key.count + self.lowerBound.entry.byteCount : 0 }
 
     mutating func allocateTail(key: RawBytes, entry: RawBytes) {

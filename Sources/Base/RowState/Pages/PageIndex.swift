@@ -1,6 +1,6 @@
 internal import CKernels
 
-/// The sorted slots of a tree, in two levels: an array of segments, each with an array of slots.
+/// A sorted two-level index of a tree's pages: an array of segments, each with an array of slots.
 ///
 /// The ranges of the slots cover all positions, so there is always at least one slot.
 @safe struct PageIndex: ~Copyable {
@@ -13,7 +13,7 @@ internal import CKernels
     }
 
     @safe private struct Segment {
-        /// The `lead` of the segment's first slot.
+        /// The primary sort key (`lead`) of the segment's first slot.
         var lead: UInt64
         var slots: UnsafeMutablePointer<Slot>
         var count: Int32
@@ -122,7 +122,9 @@ internal import CKernels
         return place
     }
 
-    /// Returns the last index that satisfies a condition, which holds for a non-empty prefix of the indexes.
+    /// Returns the last index that satisfies a condition.
+    ///
+    /// The condition must hold for a non-empty prefix of the indexes.
     @inline(__always) private static func last(below count: Int, where condition: (Int) -> Bool) -> Int {
         var (base, length) = (0, count)
         while length > 1 {
@@ -133,7 +135,7 @@ internal import CKernels
         return base
     }
 
-    /// Returns the last segment that starts at or before `lead`, with a slot that is estimated by linear interpolation.
+    /// Returns the last segment that starts at or before `lead`, and estimates the slot by linear interpolation.
     @inline(__always) private func estimate(_ lead: UInt64) -> Place {
         let segments = unsafe self.segments
         let found = Self.last(below: self.segmentCount) { unsafe segments[$0].lead <= lead }
@@ -232,7 +234,7 @@ internal import CKernels
         self.segmentCount += 1
     }
 
-    /// Removes a slot other than the first, which extends the range of the previous one.
+    /// Removes a slot, which must not be the first, and extends the previous slot's range to cover it.
     mutating func remove(at place: Place) {
         let segment = unsafe self.segments[place.segment]
         guard segment.count > 1 else {

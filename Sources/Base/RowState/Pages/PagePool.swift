@@ -1,6 +1,6 @@
-/// The owner of the memory and the scratch file that the trees of one store share.
+/// The pool of memory and scratch file space shared by all trees of a state store.
 @safe final class PagePool {
-    /// The size above which a page is split while the index is small.
+    /// The initial page split threshold, which applies while the index is small.
     static var basePageBytes: Int { 512 }
     private static var pageByteLimit: Int { 1 << 20 }
     private static var allocatorOverheadBytes: Int { 16 }
@@ -11,7 +11,7 @@
 
     /// The size above which a page is split.
     @exclusivity(unchecked) private(set) var splitBytes = PagePool.basePageBytes
-    /// A constant value for `splitBytes`, with which tests build large trees from little data.
+    /// A fixed override for `splitBytes`, which lets tests build large trees from little data.
     var fixedSplitBytes: Int? { didSet { self.addIndexBytes(0) } }
 
     @exclusivity(unchecked) private(set) var memoryBytes = 0
@@ -22,7 +22,7 @@
     /// The snapshot of the checkpoint in progress, if any.
     @exclusivity(unchecked) private var snapshot: FrozenPages?
     @exclusivity(unchecked) private var hasSnapshot = false
-    /// The snapshot indexes of the in-memory pages that only the snapshot still needs.
+    /// The snapshot indexes of in-memory pages that are kept only for the snapshot.
     private var retired: [Int32] = []
     @exclusivity(unchecked) private var retiredBytes = 0
     private var retiredTails: [Slot] = []
@@ -83,7 +83,7 @@
 
     private func isFrozen(_ page: Page) -> Bool { unsafe self.snapshot?.holds(page) ?? false }
 
-    /// Returns a page with the same content that can be modified, which is a copy if the snapshot needs the original.
+    /// Returns a writable version of a page, copying it if the snapshot still needs the original.
     func makePrivate(_ page: Page) -> Page {
         guard self.isFrozen(page) else {
             if page.diskCopy != 0 { unsafe self.log?.release(page.diskCopy) }
@@ -142,7 +142,7 @@
         return location
     }
 
-    /// Performs the step of the eviction sweep for one slot, and returns whether its page has left memory.
+    /// Advances the eviction sweep over one slot, and returns whether its page was evicted from memory.
     ///
     /// The sweep also compacts the scratch file, so no map from locations to slots is needed.
     @inline(__always) func sweep(_ slot: inout Slot, _ log: ScratchLog?) throws(RowStateError) -> Bool {
@@ -191,10 +191,10 @@
         unsafe self.memoryBytes += snapshot.memoryBytes
     }
 
-    /// Whether the pages that only the snapshot needs use enough memory to be worth spilling.
+    /// Whether the pages kept only for the snapshot use enough memory to be worth spilling.
     var shouldSpillRetired: Bool { unsafe self.retiredBytes > self.budgetBytes >> 5 }
 
-    /// Moves the pages that only the snapshot needs to the scratch file.
+    /// Spills the pages that are kept only for the snapshot to the scratch file.
     func spillRetired() throws(RowStateError) {
         guard let snapshot = unsafe self.snapshot else { return }
         let pages = self.retired.map { snapshot[Int($0)].page }

@@ -1,5 +1,6 @@
 extension PageTree {
-    /// The maximum number of entries and bytes for which a key is kept in one page, so that one read loads all of it.
+    /// The maximum number of entries and bytes up to which a key's data stays in one page, so that a single read loads
+    /// all of it.
     private static var undividedEntryLimit: Int { 32 }
     private static var undividedByteLimit: Int { 8192 }
 
@@ -17,7 +18,7 @@ extension PageTree {
         return unsafe (try self.write(position, byteCount: byteCount, at: spot), !spot.hasEntry)
     }
 
-    /// Adds or resizes the entry at a spot that has just been looked up, and returns its value.
+    /// Adds or resizes the entry at a location that has just been looked up, and returns its value.
     func write(
         _ position: Position,
         byteCount: Int,
@@ -26,7 +27,7 @@ extension PageTree {
         -> UnsafeMutableRawBufferPointer
     {
         let largest = max(position.key.count, position.entry.byteCount + byteCount)
-        // The entry key of a timer is a key with its hash.
+        // A timer's entry key consists of the key and its hash.
         guard largest <= RowStateStore.entryByteLimit + 8 else { throw .tooLarge(byteCount: largest) }
         var value: UnsafeMutableRawPointer
         var keptCount = 0
@@ -52,7 +53,7 @@ extension PageTree {
         return unsafe UnsafeMutableRawBufferPointer(start: value, count: byteCount)
     }
 
-    /// Adds an entry whose value is not initialised, and returns its end.
+    /// Inserts an entry with an uninitialised value, and returns the entry's end offset.
     private func insert(_ position: Position, byteCount: Int, at spot: Spot) -> Int {
         let (key, entry) = (position.key, position.entry)
         var size = Varint.byteCount(of: entry.count + 1) + Varint.byteCount(of: byteCount) + entry.byteCount + byteCount
@@ -75,7 +76,7 @@ extension PageTree {
         return offset + size
     }
 
-    /// Changes the size of a value, keeping its start, and returns the end of its entry.
+    /// Resizes a value, preserving its leading bytes, and returns the entry's end offset.
     private func resizeValue(at spot: Spot, byteCount: Int) -> Int {
         let old = spot.decoded
         let runEnd = spot.page.end(ofRun: spot.run)
@@ -116,7 +117,7 @@ extension PageTree {
 
     // MARK: Splitting
 
-    /// Splits a page until its parts are small enough or indivisible, and returns whether it was split.
+    /// Splits a page until its parts are small enough or cannot be split further, and returns whether it was split.
     private func split(at place: Place, isAppending: Bool) -> Bool {
         let page = unsafe self.index[place].page
         guard unsafe page.count > self.pool.splitBytes else { return false }
@@ -140,7 +141,8 @@ extension PageTree {
         return true
     }
 
-    /// Copies the runs after the boundary nearest to `target` to a new slot, and returns that boundary.
+    /// Splits a page at the run boundary nearest to `target` by copying the later runs to a new slot, and returns that
+    /// boundary.
     private func splitBetweenRuns(_ page: Page, near target: Int, _ slot: inout Slot) -> Int? {
         var (previous, run) = (0, page.end(ofRun: 0))
         guard run < page.count else { return nil }
@@ -155,7 +157,8 @@ extension PageTree {
         return run
     }
 
-    /// Copies the entries of a page's only run after the boundary nearest to `target`, and returns that boundary.
+    /// Splits a page's only run at the entry boundary nearest to `target` by copying the later entries, and returns
+    /// that boundary.
     private func splitRun(_ page: Page, near target: Int, _ slot: inout Slot) -> Int? {
         let first = page.firstEntry(ofRun: 0)
         // Each part repeats the key, and the index stores it again in the part's lower bound.
@@ -192,7 +195,7 @@ extension PageTree {
         return spot.hasEntry
     }
 
-    /// Removes consecutive entries of one run.
+    /// Removes a range of consecutive entries that have the same key.
     func remove(from spot: Spot, to end: Int) throws(RowStateError) {
         let runEnd = spot.page.end(ofRun: spot.run)
         let page: Page

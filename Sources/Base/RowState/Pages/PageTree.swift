@@ -4,13 +4,13 @@
 @safe final class PageTree {
     typealias Place = PageIndex.Place
 
-    /// The place of an entry in a loaded page, or the place at which it would be inserted.
+    /// The location of an entry in a loaded page, or its insertion point if it does not exist.
     struct Spot {
         var place: Place
         var page: Page
-        /// The offset of the key's run, or of the next run if the page has none for the key.
+        /// The offset of the run that holds the key's entries, or of the next run if the page does not contain the key.
         var run: Int
-        /// The offset of the first entry of the run that is not below the position, if there is a run.
+        /// The offset of the run's first entry at or after the position, if the run exists.
         var entry: Int
         var hasRun: Bool
         var hasEntry: Bool
@@ -75,7 +75,7 @@
 
     // MARK: Searching
 
-    /// Returns the spot of a position in the page whose range contains it.
+    /// Finds the page whose range contains a position, and returns the position's location in that page.
     func find(_ position: Position) throws(RowStateError) -> Spot {
         let place = unsafe self.index.place(of: position)
         return Self.find(position, in: try self.page(at: place), at: place)
@@ -104,7 +104,7 @@
         return spot
     }
 
-    /// Returns the first entry of a key that is at or after a position and whose entry key is below `upper`.
+    /// Returns a key's first entry at or after a position, considering only entry keys below `upper`.
     func first(from position: Position, below upper: RawBytes = .highest) throws(RowStateError) -> Spot? {
         var spot = try self.find(position)
         if !spot.hasRun || spot.entry == spot.page.end(ofRun: spot.run) {
@@ -114,7 +114,9 @@
         return spot.decoded.key.compare(upper) < 0 ? spot : nil
     }
 
-    /// Returns the first entry of the next page if it has the key of `upper`, without loading a page above that bound.
+    /// Returns the first entry of the next page if it belongs to the same key as `upper`.
+    ///
+    /// Pages beyond `upper` are not loaded.
     @inline(__always) func continuation(of upper: Position, after place: Place) throws(RowStateError) -> Spot? {
         guard let next = unsafe self.index.place(after: place), unsafe self.index[next].lead == upper.lead,
             unsafe self.index[next].lowerBound.compare(upper) < 0
@@ -123,7 +125,7 @@
         return spot.hasRun ? spot : nil
     }
 
-    /// Returns the end of a key's entries below a position, in the page that contains the last of them.
+    /// Returns the location just after a key's last entry below a position, in the page that contains that entry.
     func end(below position: Position) throws(RowStateError) -> Spot? {
         let spot = try self.find(position)
         if spot.hasRun, spot.entry > spot.page.firstEntry(ofRun: spot.run) { return spot }
@@ -156,7 +158,7 @@
         return unsafe self.index.place(after: place).map { unsafe self.index[$0].lead == lead } ?? false
     }
 
-    /// Returns whether the page before or after a place has entries of a key.
+    /// Returns whether a key also has entries in the previous or next page.
     func continues(_ key: Position, around place: Place) throws(RowStateError) -> Bool {
         if try self.continuation(of: key.with(.highest), after: place) != nil { return true }
         guard unsafe self.index[place].lead == key.lead, unsafe self.index[place].hasTail,
@@ -165,7 +167,9 @@
         return Self.find(key.with(.lowest), in: try self.page(at: previous), at: previous).hasRun
     }
 
-    /// Advances the eviction sweep from a place until a page has been evicted, and returns nil after the last slot.
+    /// Advances the eviction sweep from the given slot until a page has been evicted.
+    ///
+    /// Returns nil after the last slot.
     func evict(from start: Place) throws(RowStateError) -> Place? {
         var next = unsafe self.index.contains(start) ? start : Place(segment: start.segment + 1, index: 0)
         guard unsafe self.index.contains(next) else { return nil }

@@ -8,9 +8,9 @@
     private static var nowhere: UnsafeRawPointer { unsafe UnsafeRawPointer(bitPattern: 16).unsafelyUnwrapped }
 
     static var empty: RawBytes { unsafe RawBytes(self.nowhere, 0) }
-    /// The lowest entry key, under which the time of a key's last change is stored.
+    /// The lowest entry key, which is reserved for a key's last modification time.
     static var lowest: RawBytes { unsafe RawBytes(self.nowhere, -1) }
-    /// The bound above all entry keys, which is never stored.
+    /// A sentinel that sorts after all entry keys and is never stored.
     static var highest: RawBytes { unsafe RawBytes(self.nowhere, -2) }
 
     init(_ start: UnsafeRawPointer, _ count: Int) {
@@ -59,9 +59,9 @@
     }
 }
 
-/// A point in the order of a ``PageTree``.
+/// A position in the sort order of a ``PageTree``.
 struct Position {
-    /// The first sort key, which is the hash of a key or the time of a timer.
+    /// The primary sort key: a key's hash or a timer's timestamp.
     var lead: UInt64
     var key: RawBytes
     var entry: RawBytes

@@ -1,4 +1,5 @@
-/// The pages in a scratch file, which is divided into extents that are filled sequentially and reused when empty.
+/// Log-structured storage for pages in a scratch file, which is divided into extents that are filled sequentially and
+/// reused when empty.
 ///
 /// A *location* holds the offset of a page in its high bits and the size in its low bits, both in units of 16 bytes. It
 /// is never zero.
@@ -162,7 +163,8 @@
 
     /// Returns whether a page should be moved so that its extent can be reused.
     ///
-    /// Moving is cheap if an extent is nearly empty. Half-empty extents are only cleared to bound the garbage.
+    /// Moving is cheap if an extent is nearly empty. Half-empty extents are compacted only to limit the amount of
+    /// garbage.
     func isSparse(_ location: UInt64) -> Bool {
         let index = Self.offset(of: location) &>> self.extentShift
         let extent = unsafe self.extents[index]

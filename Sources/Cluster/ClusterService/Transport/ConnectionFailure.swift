@@ -10,7 +10,7 @@ package enum ConnectionFailure {
     package static func reason(_ error: any Error) -> String {
         switch error {
         case let error as NIOConnectionError:
-            // If several addresses were tried, any one of the errors will do.
+            // If several addresses were tried, report the first error.
             guard let first = error.connectionErrors.first else { return "the host name cannot be resolved" }
             return self.reason(first.error)
         case let error as IOError: return self.text(of: error.errnoCode)

@@ -26,7 +26,7 @@ final class ConnectionPoller {
     }
 
     private func poll(_ channel: any Channel) {
-        // An active channel has not closed its descriptor.
+        // The descriptor is still open as long as the channel is active.
         guard channel.isActive, let descriptor = self.descriptor(of: channel) else { return }
         let (clock, consumes) = (SystemMonotonicClock(), self.policy.mayConsume)
         let start = clock.nanoseconds

@@ -16,7 +16,7 @@ final class PeerLink {
         case idle
         case connecting(waiting: [Weir_Cluster_ClusterMessage])
         case open(any Channel)
-        /// No connection is attempted until the given time.
+        /// The link is backing off, and attempts no connection until the given time.
         case backingOff(until: Int64)
     }
 
@@ -39,7 +39,7 @@ final class PeerLink {
     private(set) var droppedCount = 0
     private(set) var sentCount = 0
 
-    /// The size of the frames that were sent, excluding the overhead of TLS and TCP.
+    /// The total size of the frames sent, excluding the overhead of TLS and TCP.
     private(set) var sentBytes = 0
     private var pause = PeerLink.pauseMinimum
     private var isDirty = false

@@ -92,7 +92,7 @@ final class TLSChannelCodec: ChannelDuplexHandler {
         }
         if wasHandshaking, isOpen {
             context.fireUserInboundEventTriggered(TLSHandshakeCompleted())
-            // A handler that refuses the peer has closed the channel, and nothing may be read from that peer.
+            // If a handler rejected the peer and closed the channel, no data from that peer may be delivered.
             if self.state == .closing { plaintext = ByteBuffer() }
             if self.isFlushRequested { self.flush(context: context) }
         }
@@ -154,7 +154,7 @@ final class TLSChannelCodec: ChannelDuplexHandler {
                 return self.fail(error, context)
             }
         }
-        // One buffer holds the records of all writes, because a write to the channel can call back into this codec.
+        // The TLS records of all writes go into one buffer, because writing to the channel can re-enter this codec.
         let promises = writes.compactMap(\.promise)
         for promise in promises.dropFirst() { promises[0].futureResult.cascade(to: promise) }
         context.writeAndFlush(

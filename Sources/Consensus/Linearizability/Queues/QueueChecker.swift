@@ -17,7 +17,7 @@ package struct QueueChecker: Sendable {
         self.isOrdered = isOrdered
     }
 
-    /// Returns the anomalies of the first queue that has any, at most one of each kind.
+    /// Returns at most one anomaly of each kind, from the first queue that has anomalies.
     package func check(_ history: [QueueOperation]) -> [QueueAnomaly] {
         let queues = Dictionary(grouping: history, by: \.queue).sorted { $0.key < $1.key }
         for (_, operations) in queues {
@@ -30,12 +30,12 @@ package struct QueueChecker: Sendable {
 
 /// The analysis of one queue, based on the periods during which each value was definitely in the queue.
 private struct QueueAudit {
-    /// An enqueued value, with its dequeue if there was one.
+    /// An enqueued value, with the operation that dequeued it, if any.
     private struct Item {
         let enqueue: QueueOperation
         let dequeue: QueueOperation?
 
-        /// The time from which the value was definitely in the queue, or `Int64.max` if the enqueue never returned.
+        /// The time by which the value had definitely been enqueued, or `Int64.max` if the enqueue never returned.
         var enqueuedAt: Int64 { self.enqueue.returnedAt ?? .max }
     }
 
@@ -49,7 +49,7 @@ private struct QueueAudit {
 
     /// A period during which the queue was definitely not empty.
     private struct Stay {
-        /// The operation that enqueued the first value of the period.
+        /// The operation that enqueued the first value in this period.
         let enqueue: QueueOperation
         var end: Int64
 
@@ -96,7 +96,7 @@ private struct QueueAudit {
 
     var anomalies: [QueueAnomaly] {
         let found = [self.invented, self.doubled, self.lost, self.isOrdered ? self.overtaken : nil].compactMap(\.self)
-        // A lost value would also be reported as missed, so report a missed value only if nothing else is wrong.
+        // A lost value would also look like a missed value, so report a missed value only if there is no other anomaly.
         return found.isEmpty ? [self.missed].compactMap(\.self) : found
     }
 
@@ -109,7 +109,7 @@ private struct QueueAudit {
             }
         }
         witnesses.sort { $0.time < $1.time }
-        /// For each position, the witness that ends first among those from that position on.
+        /// A suffix minimum: for each index, the earliest-ending witness at or after that index.
         var earliest = witnesses
         for index in earliest.indices.dropLast().reversed() where earliest[index + 1].end < earliest[index].end {
             earliest[index] = earliest[index + 1]
@@ -131,7 +131,7 @@ private struct QueueAudit {
         let dequeued = self.items.compactMap { item in item.dequeue.map { (enqueue: item.enqueue, dequeue: $0) } }
         let acknowledged = self.items.filter { $0.dequeue != nil }.sorted { $0.enqueuedAt < $1.enqueuedAt }
         var next = 0
-        /// The value that was dequeued last among those enqueued before the current one.
+        /// Among the values enqueued before the current one, the value that was dequeued last.
         var last: (enqueue: QueueOperation, dequeue: QueueOperation)?
         for item in dequeued {
             while next < acknowledged.count, acknowledged[next].enqueuedAt < item.enqueue.invokedAt {

@@ -16,8 +16,9 @@ package struct QueueOperation: Hashable, Sendable {
     package var action: Action
     package var invokedAt: Int64
 
-    /// The return time, or nil if the operation never returned and may have taken effect at any later time or not at
-    /// all.
+    /// The return time, or nil if the operation never returned.
+    ///
+    /// Such an operation may have taken effect at any time after its invocation, or not at all.
     package var returnedAt: Int64?
 
     package init(client: Int, queue: Int, action: Action, invokedAt: Int64, returnedAt: Int64? = nil) {
@@ -37,7 +38,7 @@ package enum QueueAnomaly: Hashable, Sendable {
     case doubled(QueueOperation, QueueOperation)
     /// An acknowledged value was never dequeued, although a dequeue found the queue empty or returned a later value.
     case lost(QueueOperation, witness: QueueOperation)
-    /// The first value was enqueued before the second but dequeued after it.
+    /// Two values were dequeued in the opposite order to that in which they were enqueued.
     case overtaken(enqueues: [QueueOperation], dequeues: [QueueOperation])
     /// A dequeue reported an empty queue although the queue was non-empty throughout the operation.
     ///

@@ -17,8 +17,9 @@ package struct HistoryOperation: Hashable, Sendable {
     package var action: Action
     package var invokedAt: Int64
 
-    /// The return time, or nil if the operation never returned and may have taken effect at any later time or not at
-    /// all.
+    /// The return time, or nil if the operation never returned.
+    ///
+    /// Such an operation may have taken effect at any time after its invocation, or not at all.
     package var returnedAt: Int64?
 
     package init(client: Int, key: Int, action: Action, invokedAt: Int64, returnedAt: Int64? = nil) {

@@ -92,8 +92,8 @@ struct HistoryReduction {
 
     /// Removes as many operations as possible while the history remains non-linearizable.
     ///
-    /// Operations are removed together with the elements of `things` that they match, first in halves and then in
-    /// smaller chunks.
+    /// Elements of `things` are removed first in halves and then in smaller chunks, together with the operations that
+    /// match them.
     private mutating func leavingOut<Thing: Hashable>(
         _ things: [Thing],
         of operations: [HistoryOperation],

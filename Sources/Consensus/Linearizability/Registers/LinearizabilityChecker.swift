@@ -35,7 +35,8 @@ package struct LinearizabilityChecker: Sendable {
         return isUnknown ? .unknown : .linearizable
     }
 
-    /// The number of steps after which the search first pauses to examine where it is stuck.
+    /// The number of steps after which the search first pauses to check the operations near the point where it is
+    /// stuck.
     ///
     /// The number is multiplied by `stepsFactor` after each pause.
     private static let firstSteps = 100_000
@@ -80,7 +81,7 @@ extension [HistoryOperation] {
         }
     }
 
-    /// The history without the unfinished writes whose values were never observed or expected.
+    /// The history, excluding unfinished writes whose values no other operation observed or expected.
     ///
     /// Such writes can be assumed not to have happened. Nothing is removed if a compare-and-set failed, because the
     /// value that made it fail is unknown.
@@ -124,7 +125,7 @@ extension HistoryOperation {
         }
     }
 
-    /// Whether the operation has no result and changes nothing.
+    /// Whether the operation has neither a known result nor a side effect.
     fileprivate var isUninformative: Bool {
         switch self.action {
         case .read(let value): value == nil || self.returnedAt == nil

@@ -2,9 +2,10 @@ import CoreTypes
 
 /// A depth-first search for a linearization of one register's operations.
 ///
-/// An unfinished operation may not have taken effect. It is tried only if no completed operation fits, it changes the
-/// value, and the next operation reads what it wrote. A configuration that failed after using some unfinished
-/// operations also fails after using more of them. Without this pruning, every subset of them would be tried.
+/// An unfinished operation may not have taken effect. It is tried only if no completed operation can be placed next, if
+/// it changes the value, and if the next operation reads that value. A configuration that failed after using some
+/// unfinished operations also fails after using more of them. Without this pruning, every subset of them would be
+/// tried.
 struct RegisterSearch {
     /// A 128-bit hash of a set of operations, which is the XOR of a random value for each operation.
     ///
@@ -18,7 +19,7 @@ struct RegisterSearch {
         }
     }
 
-    /// The set of completed operations that have been linearized, and the register's value.
+    /// A search state, which consists of the set of completed operations linearized so far and the register's value.
     private struct Configuration: Hashable {
         var done: Fingerprint
         var value: UInt32
@@ -31,7 +32,7 @@ struct RegisterSearch {
         let usage: Int
         let isUnseen: Bool
 
-        /// The index of the previous visit of the same configuration, or -1 if there is none.
+        /// The index of the previous visit to the same configuration, or -1 if there is none.
         let former: Int
     }
 
@@ -47,11 +48,12 @@ struct RegisterSearch {
 
     /// A linearized operation, with the state to restore when backtracking.
     private struct Choice {
-        /// The invocation node of a completed operation, or the return node before which an unfinished operation was
-        /// placed.
+        /// For a completed operation, its invocation node.
+        ///
+        /// For an unfinished one, the return node before which it was placed.
         let node: Int
 
-        /// The kind of an unfinished operation, or nil for a completed one.
+        /// The index of the unfinished operation's ``Kind``, or nil if the operation is completed.
         let kind: Int?
         let value: UInt32
         let isUnseen: Bool
@@ -91,7 +93,7 @@ struct RegisterSearch {
     /// Whether an unfinished operation wrote the current value and no operation has read it since.
     private var isUnseen = false
 
-    /// The combinations of unfinished operations tried so far, each as the number used of each kind.
+    /// The combinations of unfinished operations tried so far, each stored as a usage count per kind.
     ///
     /// `usage` is the index of the current combination.
     private var usages: [[UInt32]] = []
@@ -103,14 +105,14 @@ struct RegisterSearch {
     private var lastVisits: [Configuration: Int] = [:]
     private var stack: [Choice] = []
 
-    /// The current node: an operation that may come next, or the first remaining return.
+    /// The current list node, which is either a candidate for the next operation or the first remaining return event.
     private var node = 0
 
     /// The class of operations to try next: first those that read the value, then completed writes, then each kind of
     /// unfinished operation.
     ///
     /// If a write is placed too early, only an unfinished operation can satisfy the reads that should have preceded it,
-    /// and the search finds out only much later that this operation was needed elsewhere.
+    /// and the search would discover only much later that this operation was needed elsewhere.
     private var turn = Turn.reading
 
     private enum Turn {
@@ -173,7 +175,7 @@ struct RegisterSearch {
         self.lastObstacle == 0 ? nil : self.operations[self.nodes[self.lastObstacle].operation].returnedAt
     }
 
-    /// Returns whether a linearization exists, or nil if that is unknown after `stepLimit` steps in total.
+    /// Returns whether a linearization exists, or nil if that is still undecided after `stepLimit` steps in total.
     ///
     /// A later call resumes the search.
     mutating func run(stepLimit: Int) -> Bool? {
@@ -220,7 +222,7 @@ struct RegisterSearch {
         return true
     }
 
-    /// Tries to linearize an unfinished operation that was invoked before `end`, which is the first remaining return.
+    /// Tries to linearize an unfinished operation that was invoked before `end`, the first remaining return event.
     private mutating func takeUnfinished(_ kind: Int, before end: Int) -> Bool {
         let (action, positions) = (self.kinds[kind].action, self.kinds[kind].positions)
         let used = Int(self.usages[self.usage][kind])

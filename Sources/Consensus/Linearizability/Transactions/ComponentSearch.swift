@@ -5,13 +5,13 @@ struct TransactionComponents {
     /// The components, each with at least two transactions in ascending order.
     fileprivate(set) var members: [[Int32]] = []
 
-    /// The index in ``members`` for each node, or -1 for a node that is in no component.
+    /// For each node, the index of its component in ``members``, or -1 if it belongs to none.
     fileprivate(set) var positions: [Int32]
 }
 
 /// A search for the strongly connected components of a dependency graph.
 ///
-/// - Complexity: O(*n*) for *n* nodes and links.
+/// - Complexity: O(*n*) for *n* nodes and edges.
 ///
 /// Source: Tarjan, "Depth-First Search and Linear Graph Algorithms", 1972.
 struct ComponentSearch {
@@ -34,19 +34,20 @@ struct ComponentSearch {
     private var foundCount: UInt32 = 0
     private var frames: [Frame] = []
 
-    /// The discovered nodes whose component is not complete yet.
+    /// The stack of discovered nodes that have not been assigned to a component yet.
     private var open: [Int32] = []
     private var components: TransactionComponents
 
-    /// Returns the components formed by links of the given kinds, searching only within the components of `wider` if it
-    /// is given.
+    /// Returns the strongly connected components formed by edges of the given kinds.
+    ///
+    /// If `wider` is given, only its components are searched.
     static func components(
         of graph: DependencyGraph,
         _ kinds: DependencyKinds,
         within wider: TransactionComponents? = nil
     ) -> TransactionComponents {
         var search = Self(graph, kinds, within: wider)
-        // Most links lead to later transactions, whose components are complete by then.
+        // Most edges point to later transactions, so in reverse order their components are already complete.
         for node in (0..<graph.nodeCount).reversed() where search.lows[node] == 0 { search.visit(from: node) }
         return search.components
     }

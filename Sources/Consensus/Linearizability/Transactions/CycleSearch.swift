@@ -1,4 +1,4 @@
-/// A search for short dependency cycles of the most severe class that a history contains.
+/// A search for short dependency cycles that belong to the most severe anomaly class in a history.
 struct CycleSearch {
     /// A dependency cycle, and the kinds of dependencies that it may contain.
     ///
@@ -23,7 +23,7 @@ struct CycleSearch {
         let length: Int
     }
 
-    /// The maximum number of links to follow in the search for a shortest cycle.
+    /// The maximum number of edges to follow in the search for a shortest cycle.
     ///
     /// Beyond this limit, any cycle is accepted.
     private static let stepLimit = 20_000_000
@@ -33,7 +33,7 @@ struct CycleSearch {
     private var components: TransactionComponents
     private var visits: [Visit] = []
 
-    /// The number of the last search that reached each node.
+    /// For each node, the ID of the last search that visited it.
     private var marks: [Int32]
     private var searchCount: Int32 = 0
     private var stepCount = 0
@@ -48,9 +48,9 @@ struct CycleSearch {
         self.marks = self.components.members.isEmpty ? [] : Array(repeating: 0, count: graph.nodeCount)
     }
 
-    /// Returns the most severe cycle that has no real-time links.
+    /// Returns the most severe cycle without real-time edges.
     ///
-    /// The most severe cycle with real-time links is also returned if it is shorter, or if there is no other cycle.
+    /// The most severe cycle with real-time edges is also returned if it is shorter, or if there is no other cycle.
     mutating func cycles() -> [Cycle] {
         let all = self.components
         guard !all.members.isEmpty else { return [] }
@@ -119,7 +119,7 @@ struct CycleSearch {
             index = 1
         }
         let members = self.components.members[Int(self.components.positions[start.transaction])]
-        /// The members before this index have not been reached through a real-time link.
+        /// The component members before this index have not yet been reached through a real-time edge.
         var border = members.count
         while index < self.visits.count {
             let transaction = self.visits[index].transaction
@@ -146,7 +146,7 @@ struct CycleSearch {
         self.stepCount += 1
         let start = self.visits[0].transaction
         guard self.components.positions[node] == self.components.positions[start] else { return false }
-        // The end of a list leads back to a transaction that read all of it and appended to it.
+        // A list-end node can lead back to a transaction that both read the whole list and appended to it.
         if node == start { return index > 0 }
         guard self.marks[node] != self.searchCount else { return false }
         if self.graph.isEnd(node) {

@@ -1,4 +1,4 @@
-/// A set of kinds of dependencies between transactions.
+/// A set of dependency types between transactions.
 struct DependencyKinds: OptionSet, Hashable, Sendable {
     let rawValue: UInt32
 
@@ -15,10 +15,10 @@ struct DependencyKinds: OptionSet, Hashable, Sendable {
 /// which follow the transactions that read a whole list and precede those whose appends were never read. The third are
 /// time points, one before each transaction's invocation.
 ///
-/// Each time point links to the next, and a completed transaction links to the first time point after it. Real-time
-/// order thus needs two links per transaction instead of one per pair.
+/// Each time point has an edge to the next, and a completed transaction has an edge to the first time point after it.
+/// Real-time order thus needs two edges per transaction instead of one per pair.
 struct DependencyGraph: Sendable {
-    /// A link to a node, with one kind of dependency.
+    /// A directed edge to a node, labelled with one dependency type.
     struct Link: Hashable, Sendable {
         private let bits: UInt32
 
@@ -33,18 +33,19 @@ struct DependencyGraph: Sendable {
     let transactionCount: Int
     let endCount: Int
 
-    /// The first time point after the completion of each transaction.
+    /// For each transaction, the first time-point node after its completion.
     ///
     /// It is out of range if no transaction was invoked later.
     private let successors: [Int32]
 
-    /// The offset of the first link of each transaction and list end, followed by the total number of links.
+    /// The offset of the first outgoing edge of each transaction and list-end node, followed by the total number of
+    /// edges.
     private let starts: [Int32]
     private let links: [Link]
 
     /// Creates a graph.
     ///
-    /// `sources` holds the source node of each link.
+    /// `sources` holds the source node of each edge.
     init(successors: [Int32], endCount: Int, sources: [Int32], links: [Link]) {
         self.transactionCount = successors.count
         self.endCount = endCount
@@ -68,7 +69,7 @@ struct DependencyGraph: Sendable {
         node >= self.transactionCount && node < self.transactionCount + self.endCount
     }
 
-    /// Returns the links of a transaction or a list end, excluding real-time links.
+    /// Returns the outgoing edges of a transaction or list-end node, excluding real-time edges.
     func links(of node: Int) -> ArraySlice<Link> { self.links[Int(self.starts[node])..<Int(self.starts[node + 1])] }
 
     /// Returns the first transaction invoked after the given transaction completed, or nil if there is none.

@@ -20,8 +20,9 @@ struct DependencyReasons {
         }
     }
 
-    /// Returns the most informative reason of the given kinds, preferring a write, then a read, then real time, then an
-    /// anti-dependency.
+    /// Returns the most informative dependency among the given kinds.
+    ///
+    /// The order of preference is write, read, real-time and anti-dependency.
     private mutating func reason(_ first: Int, before second: Int, _ kinds: DependencyKinds) -> Dependency? {
         self.views.follow(second, self.history, self.order)
         let unread = Dictionary(self.views.unread.map { ($0.key, $0.value) }) { first, _ in first }

@@ -5,7 +5,8 @@ struct DependencyScan {
     private let order: VersionOrder
     private var views: TransactionViews
 
-    /// The list-end node for each key, or -1 if every append to it was read.
+    /// For each key, the graph node that represents the end of its list, or -1 if all values appended to the list were
+    /// read.
     private var ends: [Int32]
     private var endCount = 0
     private var sources: [Int32] = []
@@ -44,7 +45,7 @@ struct DependencyScan {
         self.links.append(DependencyGraph.Link(to: node, kind))
     }
 
-    /// Creates an end node for each list with appends that were never read.
+    /// Creates a list-end node for each list that has appended values that were never read.
     ///
     /// Lost appends are reported as anomalies instead.
     private mutating func findEnds() {

@@ -4,8 +4,8 @@
 /// completion. The lists that were read show the order of the appends, and thus which transactions must precede which.
 /// The history is valid if this relation has no cycle, because an order of the transactions then explains every result.
 ///
-/// - Complexity: O(*n*) for *n* operations and list elements, the same again for each kind of anomaly, and a bounded
-///   search for a short counterexample.
+/// - Complexity: O(*n*) for *n* operations and list elements, repeated for each kind of anomaly, plus a bounded search
+///   for a short counterexample.
 ///
 /// Source: Adya, Liskov, O'Neil, "Generalized Isolation Level Definitions", 2000; Kingsbury, Alvaro, VLDB 2020.
 package struct SerializabilityChecker: Sendable {

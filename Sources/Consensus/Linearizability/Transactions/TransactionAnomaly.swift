@@ -14,16 +14,16 @@ package enum TransactionAnomaly: Hashable, Sendable {
     case dirtyUpdate(ListValue, writer: Int, next: ListValue, nextWriter: Int)
     /// A read observed only some of another transaction's appends to a list (G1b).
     case intermediateRead(ListValue, reader: Int, writer: Int)
-    /// Two reads of the same key returned lists of which neither is a prefix of the other.
+    /// Two reads of the same key returned lists where neither is a prefix of the other.
     case incompatibleOrder(key: Int, readers: [Int])
     /// A transaction's read contradicts its own earlier reads or appends.
     case internalInconsistency(key: Int, transaction: Int)
-    /// An acknowledged value is missing from a later read and from all other reads.
+    /// An acknowledged append is missing from a later read, and no other read observed it.
     case lostAppend(ListValue, writer: Int, reader: Int)
     /// A dependency cycle, in which each transaction must precede the next, and the last must precede the first.
     case cycle([CycleStep])
 
-    /// The name of the anomaly in the literature, with its symbol if it has one.
+    /// The standard name of the anomaly, with its symbol (such as G1a) if it has one.
     package var term: String {
         switch self {
         case .garbageRead: "garbage read"

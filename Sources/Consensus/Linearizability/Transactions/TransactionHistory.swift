@@ -36,7 +36,7 @@ package struct TransactionHistory: Sendable {
         case read(count: Int32, key: Int32)
     }
 
-    /// A read whose result is neither a prefix nor an extension of the longest list read so far.
+    /// A read that conflicts with the longest list read so far, because neither is a prefix of the other.
     struct Contradiction: Sendable {
         let operation: Int
         let list: [Int64]
@@ -49,13 +49,13 @@ package struct TransactionHistory: Sendable {
     package private(set) var transactions: [Transaction] = []
     private(set) var operations: [Operation] = []
 
-    /// The index of the append operation for each value.
+    /// For each appended value, the index of the operation that appended it.
     private(set) var appends: [ListValue: Int32] = [:]
 
     /// The longest list read from each key.
     private(set) var lists: [[Int64]] = []
 
-    /// The first contradictory read of each key.
+    /// For each key, the first read that conflicts with earlier reads.
     private(set) var contradictions: [Int: Contradiction] = [:]
 
     private let sizeLimit: Int

@@ -8,8 +8,7 @@ struct TransactionViews {
 
     /// The transaction's view of one key.
     private struct View {
-        /// The number of the replay that created this view, which is needed because a transaction may be replayed
-        /// twice.
+        /// The ID of the replay that created this view, which is needed because a transaction may be replayed twice.
         var pass = 0
         /// The length of the list at the last read, or -1 if the transaction has not read it.
         var count = Int32(-1)

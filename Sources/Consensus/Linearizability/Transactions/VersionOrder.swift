@@ -1,11 +1,11 @@
-/// The order of the appends to each list, as shown by its longest read.
+/// The order of the appends to each list, as inferred from the longest read of that list.
 ///
 /// This records the transaction that appended each element, and the anomalies that are evident from the lists alone.
 struct VersionOrder: Sendable {
     /// The marker for an unknown or aborted transaction.
     static let noTransaction: Int32 = -1
 
-    /// The list index of the value that each operation appended, or -1 if that value was never read.
+    /// For each operation, the list index of the value that it appended, or -1 if that value was never read.
     private(set) var places: [Int32]
 
     /// The offset of each key's list in ``writers``, followed by the total length.
@@ -59,7 +59,7 @@ struct VersionOrder: Sendable {
         return writer == Self.noTransaction ? nil : Int(writer)
     }
 
-    /// Returns whether a list that ends at this index shows only part of a transaction's appends.
+    /// Returns whether a read that ends at this list index observes only some of a transaction's appends.
     func isIntermediate(_ key: Int, _ place: Int) -> Bool { self.isIntermediate[self.starts[key] + place] }
 
     // MARK: Building
@@ -92,7 +92,7 @@ struct VersionOrder: Sendable {
 
     private mutating func findWriters(_ history: TransactionHistory) {
         var refused: (flaw: Flaw, writer: Int)?
-        /// For each key, the transaction that appended to it last and the slot of its last append.
+        /// For each key, the last transaction that appended to it and the position of that append.
         var appended = Array(repeating: (writer: Self.noTransaction, slot: -1), count: history.lists.count)
         for number in history.transactions.indices {
             let isRefused = history.transactions[number].outcome == .refused

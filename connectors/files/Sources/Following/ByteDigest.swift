@@ -1,9 +1,10 @@
-/// The hash of a range of a file's content, after decompression and conversion to UTF-8.
+/// The hash of a byte range in a file's content, after decompression and conversion to UTF-8.
 struct ByteDigest: Hashable, Sendable {
-    /// The maximum number of leading bytes covered by a file's head digest.
+    /// The maximum number of leading bytes that are hashed to fingerprint a file.
     static let headLimit = 4_096
 
-    /// The maximum number of bytes covered by an anchor, which is the digest of the bytes that precede a position.
+    /// The maximum length of an anchor, which is the range of bytes just before a position that is hashed to verify
+    /// that position.
     static let anchorLimit = 256
 
     let offset: Int64
@@ -56,7 +57,7 @@ struct HeadIndex: Sendable {
         if self.files[head]?.isEmpty == true { self.files[head] = nil }
     }
 
-    /// Returns the files whose head is a prefix of `bytes`, longest head first.
+    /// Returns the files whose fingerprinted leading bytes (head) are a prefix of `bytes`, longest first.
     func files(matching bytes: [UInt8], at offset: Int64) -> [Int] {
         var hash = RunningHash()
         var found: [Int] = []

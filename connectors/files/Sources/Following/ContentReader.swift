@@ -68,7 +68,7 @@ final class ContentReader {
     private let path: String
     private(set) var position: Int64 = 0
 
-    /// The decoder and its buffer, or nil if the file needs neither decompression nor conversion.
+    /// The decoder and its buffer, or nil if the file needs neither decompression nor character set conversion.
     private var decoded: (reader: any SourceReader, block: SourceBlock)?
     private var blockOffset = 0
 

@@ -40,7 +40,7 @@ final class DiskInspector: FileInspector {
 
     func names(in directory: String) -> [String] {
         if let names = self.listings[directory] { return names }
-        // Content in a directory that can't be listed stays missing, which is reported.
+        // If a directory cannot be listed, any content in it remains missing and is reported as such.
         let names = (try? DirectoryListing(of: directory.isEmpty ? "." : directory))?.names ?? []
         self.listings[directory] = names
         return names
@@ -85,7 +85,7 @@ final class DiskInspector: FileInspector {
                 try reader.skipZeros()
                 (start, head) = (reader.position, try reader.read(count: ByteDigest.headLimit))
             }
-            // A character that is only half written is converted to U+FFFD for now.
+            // A partially written character is temporarily decoded as U+FFFD.
             if reader.kind == .encoded, head.suffix(3).elementsEqual("\u{FFFD}".utf8) { head.removeLast(3) }
             var tail: ByteDigest?
             if reader.kind == .plain, !head.isEmpty {
@@ -126,7 +126,7 @@ final class DiskInspector: FileInspector {
     }
 
     func bytes(of file: DiskFile, at offset: Int64, count: Int) -> [UInt8]? {
-        // The tracker retries in the next scan, and `inspect` reports an error that persists.
+        // The tracker retries in the next scan, and `inspect` reports the error if it persists.
         try? self.reader(of: file, at: offset)?.read(count: count)
     }
 

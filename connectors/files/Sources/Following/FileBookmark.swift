@@ -1,6 +1,6 @@
 internal import ConnectorKit
 
-/// The identity of a followed (tailed) file that persists across runs.
+/// The persistent identity of a followed (tailed) file, which is kept across runs.
 ///
 /// It omits the device number, which can change after a reboot.
 struct FileRecord: Hashable, Sendable {
@@ -9,7 +9,7 @@ struct FileRecord: Hashable, Sendable {
     /// This path is shown to users.
     let path: String
 
-    /// A number that distinguishes files that are otherwise identical.
+    /// A serial number that distinguishes otherwise identical files.
     var serial: UInt32 = 0
 
     /// The path of the log file after resolving any symbolic link.
@@ -17,11 +17,11 @@ struct FileRecord: Hashable, Sendable {
     /// The names of its rotated files are derived from this path.
     var home: String
 
-    /// The path at which the content was last seen.
+    /// The path at which the file's content was last seen.
     var location: String
     var inode: UInt64
 
-    /// The generation of the inode, or 0 if it is unknown.
+    /// The inode generation number, or 0 if it is unknown.
     var generation: UInt64 = 0
     var stamp = FileStamp(size: 0, modified: 0)
     var kind = ContentKind.plain
@@ -31,12 +31,12 @@ struct FileRecord: Hashable, Sendable {
     /// The hashed range grows with the file, up to a limit.
     var head: ByteDigest
 
-    /// The digest of a later byte range, which the content must match in addition to the head.
+    /// The digest of a later byte range, which the content must match in addition to the digest of its first bytes.
     ///
     /// A digest of length 0 requires only that the content extends to its offset.
     var anchor: ByteDigest?
 
-    /// The largest observed length of the content.
+    /// The largest content length observed so far.
     var length: Int64 = 0
 
     /// Whether a writer may still append to the file, in which case data may have been lost if the file disappears.
@@ -50,7 +50,7 @@ struct FileRecord: Hashable, Sendable {
     /// Whether the file is tracked but never read, which applies to old compressed files under `:from 'latest`.
     var isSkipped = false
 
-    /// The description of the rotated files that predate the stream.
+    /// A record of the rotated files that existed before the stream started.
     ///
     /// It is stored only with a source's first file.
     var baseline: RotationBaseline?
@@ -58,7 +58,7 @@ struct FileRecord: Hashable, Sendable {
 
 /// A description of the rotated log files that existed before the stream first started and that matched no pattern.
 struct RotationBaseline: Hashable, Sendable {
-    /// The maximum number of head digests to store.
+    /// The maximum number of file fingerprints (digests of the first bytes) to store.
     ///
     /// The newest files have priority.
     static let headLimit = 128
@@ -93,10 +93,10 @@ extension ReadCursor {
     }
 }
 
-/// The state of a followed file in a checkpoint, where it is stored as the name of the split.
+/// The checkpointed state of a followed (tailed) file, which is encoded in the split's name.
 ///
-/// The name is the path, a `#`, and hexadecimal fields separated by dots. Older releases wrote only the first three or four
-/// fields, and ignore the others.
+/// The name is the path, a `#`, and hexadecimal fields separated by dots. Older releases wrote only the first three or
+/// four fields, and ignore the others.
 struct FileBookmark: Hashable, Sendable {
     var record: FileRecord
 
@@ -104,7 +104,7 @@ struct FileBookmark: Hashable, Sendable {
     var position: Int64 = 0
     var cursor = ReadCursor(offset: 0)
 
-    /// Whether all records had been delivered when the file had the size and modification time stored in `record`.
+    /// Whether the file had been fully delivered as of the size and modification time stored in `record`.
     var isDrained = false
 
     /// Whether the file no longer exists and any resulting data loss has been reported.
@@ -116,7 +116,7 @@ struct FileBookmark: Hashable, Sendable {
     private static let version: UInt64 = 2
     private static let numberCount = 17
 
-    /// The valid numbers of fields in a split name.
+    /// The allowed range for the number of fields in a split name.
     ///
     /// The last field, the inode generation, is optional.
     private static let fieldCounts = 20...21

@@ -5,7 +5,7 @@ protocol FileInspector {
     /// Returns the regular file at a path, following symbolic links.
     func file(at path: String) -> DiskFile?
 
-    /// Returns a file that this process holds open, with its current path.
+    /// Returns a file that this process has open, with its current path.
     func heldFile(_ id: FileID) -> (file: DiskFile, isUnlinked: Bool)?
 
     /// Returns the target if `path` is a symbolic link, or otherwise `path` itself.
@@ -48,7 +48,7 @@ struct DiskFile: Hashable, Sendable {
     let stamp: FileStamp
 }
 
-/// The form in which a file stores its content: plain, in another character encoding, or compressed.
+/// The storage format of a file's content: plain text, text in another character encoding, or compressed data.
 ///
 /// Checkpoints store the raw values.
 enum ContentKind: UInt64, Sendable {
@@ -72,7 +72,7 @@ struct ContentSample {
     /// It is nil for a compressed or converted file, because computing it would require a full read.
     let tail: ByteDigest?
 
-    /// The generation of the inode, or 0 if it is unknown.
+    /// The inode generation number, or 0 if it is unknown.
     var generation: UInt64 = 0
 
     var headDigest: ByteDigest { ByteDigest(of: self.head, at: self.start) }

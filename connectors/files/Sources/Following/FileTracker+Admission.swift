@@ -5,7 +5,7 @@ extension FileTracker {
     /// The number of leading bytes that are compared to determine whether one file is a copy of another.
     private static let comparedBytes = 256 << 10
 
-    /// The maximum number of rotated generations of a log to examine, newest first.
+    /// The maximum number of rotated files to examine for each log, newest first.
     private static let generationLimit = 16
 
     /// The common name prefixes of logrotate `olddir` directories.
@@ -33,9 +33,9 @@ extension FileTracker {
         files.sorted { ($0.path.utf8.count, $0.path) < ($1.path.utf8.count, $1.path) }
     }
 
-    /// Starts tracking the generations of watched logs that were written and rotated between scans.
+    /// Starts tracking the rotated files of watched logs that were both written and rotated between two scans.
     ///
-    /// - Returns: The head digests of the older rotated files, if there is no baseline yet.
+    /// - Returns: The fingerprints of the older rotated files, if no ``RotationBaseline`` has been recorded yet.
     private mutating func admitRotatedFiles(_ scan: Scan, _ disk: some FileInspector) -> [ByteDigest] {
         guard !self.watches.isEmpty else { return [] }
         let (matchedPaths, matchedIDs) = (Set(scan.matched.map(\.path)), Set(scan.matched.map(\.id)))
@@ -46,7 +46,8 @@ extension FileTracker {
             let startTime = self.startTime(ofLog: home, scan)
             for file in Self.originalsFirst(paths.compactMap(disk.file(at:))) where !matchedIDs.contains(file.id) {
                 let isOld = file.stamp.modified < startTime
-                // The first scan may see a rotation between its copy and its truncation.
+                // The first scan may run in the middle of a rotation, after the log is copied but before it is
+                // truncated.
                 guard !isOld || self.baseline == nil else { continue }
                 self.consider(Candidate(file: file, isMatched: false), log: (home, watch.path, isOld), scan, disk)
                 if isOld, let entry = self.untracked[file.id], entry.original == nil { old.append(file) }
@@ -63,7 +64,7 @@ extension FileTracker {
     /// Rotated files that were last modified before it are not read.
     private func startTime(ofLog home: String, _ scan: Scan) -> Int64 {
         if let baseline = self.baseline { return baseline.startTime }
-        // A checkpoint of an older release has no baseline, but every later generation is newer than the known ones.
+        // A checkpoint from an older release has no baseline, but any file rotated later is newer than the known files.
         let known = (self.generations[home] ?? []).lazy.map { self.files[$0] }.filter { $0.isLegacy && $0.isReadable }
         return known.map(\.record.stamp.modified).min() ?? .max
     }
@@ -73,7 +74,7 @@ extension FileTracker {
         guard scan.createsSplits || self.files.contains(where: \.isLegacy) else { return }
         self.baseline = baseline
         guard let first = self.files.first else {
-            // A placeholder split lets the next run detect that it is not the first.
+            // A placeholder split lets the next run detect that it is not the first run.
             let path = self.configuration.summary
             var record = FileRecord(path: path, home: path, location: path, inode: 0, head: ByteDigest(of: [], at: 0))
             record.baseline = baseline
@@ -82,7 +83,7 @@ extension FileTracker {
         }
         self.files[0].record.baseline = baseline
         guard first.firstScan == self.scanCount else { return }
-        // A reader in another process learns of the baseline only through the name.
+        // The split name is the only way to pass the baseline to a reader in another process.
         self.indexByName[first.name] = nil
         self.files[0].name = FileBookmark(record: self.files[0].record).name
         self.indexByName[self.files[0].name] = 0
@@ -158,7 +159,7 @@ extension FileTracker {
             || self.scanCount == 1 && entry.file.stamp.modified < scan.wallTime - milliseconds * 1_000_000
     }
 
-    /// Resumes tracking a lost file if its content has reappeared in the candidate, and returns whether it has.
+    /// Resumes tracking a lost file if the candidate file contains its content, and returns whether it does.
     ///
     /// This happens, for example, if a file is moved away and back.
     private mutating func continuesLostFile(
@@ -176,8 +177,8 @@ extension FileTracker {
         return false
     }
 
-    /// Returns whether a file must be left unread, temporarily or permanently, because its content is a prefix of a
-    /// tracked file.
+    /// Returns whether a file must be skipped, temporarily or permanently, because its content is a prefix of a tracked
+    /// file.
     private mutating func isCopy(
         _ candidate: Candidate,
         _ sample: ContentSample,
@@ -196,8 +197,8 @@ extension FileTracker {
         for index in indices where self.files[index].isReadable {
             let original = self.files[index]
             let isRotation = original.record.isOrigin(of: name) && (log != nil || name.isCompressed || name.isCertain)
-            // A new log may start with the same bytes as its predecessor, and files that arrive together are separate
-            // files.
+            // A new log may start with the same bytes as its predecessor, and files that appear at the same time are
+            // not copies of each other.
             let isSeparate = original.firstScan == self.scanCount || original.record.path == file.path
             guard isRotation || !isSeparate, let source = original.file else { continue }
             guard let isPrefix = Self.isPrefix(file, at: sample.start, of: source, original.record, disk) else {
@@ -231,7 +232,7 @@ extension FileTracker {
             guard let copy = disk.bytes(of: file, at: start, count: count),
                 let original = disk.bytes(of: source, at: start, count: copy.count)
             else { return nil }
-            // A difference means nothing if the original was truncated after this scan verified it.
+            // A mismatch is inconclusive if the original was truncated after this scan verified it.
             guard copy == original else {
                 return record.match(source, on: disk, checksAnchor: record.kind == .plain) == .full ? false : nil
             }
@@ -296,7 +297,7 @@ extension FileTracker {
         let names = disk.names(in: log.directory)
         let archives = Self.archivePrefixes.flatMap { Self.names(names, withPrefix: $0, limit: Self.archiveLimit) }
             .map { log.directory + $0 + "/" }
-            // A directory that has a log of the same name belongs to that log.
+            // A directory that contains a log with the same name belongs to that other log.
             .filter { disk.isDirectory($0) && disk.file(at: $0 + log.name) == nil }
         return Set(self.rotatedLocations(ofLog: home).map(\.directory) + archives + [log.directory])
     }

@@ -21,19 +21,19 @@ extension FileTracker {
 
     /// The maximum number of entries to examine in one directory.
     ///
-    /// Rotated files with the usual names are found regardless.
+    /// Rotated files with conventional names are found even beyond this limit.
     private static let entryLimit = 10_000
 
     /// The maximum number of subdirectories of a log's directory to search for logrotate's `olddir`.
     private static let subdirectoryLimit = 64
 
-    /// The maximum number of files outside the patterns whose first bytes are read in one scan, newest first.
+    /// The maximum number of files that match no pattern but whose first bytes are read in one scan, newest first.
     private static let nearbyLimit = 1_024
 
     /// The tolerance for file systems and compressors that round modification times.
     private static let timeToleranceNanoseconds: Int64 = 2_000_000_000
 
-    /// The minimum head length, in bytes, that is sufficient on its own to identify a file's content.
+    /// The minimum number of fingerprinted leading bytes that is enough on its own to identify a file's content.
     static let distinctiveLength = 1_024
 
     mutating func findSuccessors(_ scan: Scan, _ disk: some FileInspector) {
@@ -63,16 +63,17 @@ extension FileTracker {
         }
     }
 
-    /// Returns the sort key of a pairing.
+    /// Returns the sort key for matching a tracked file with a candidate file.
     ///
-    /// Pairings are ordered by the most specific fingerprint, and then by the most plausible candidate file.
+    /// Matches are ordered by the most specific fingerprint, and then by the most plausible candidate file.
     private func order(_ index: Int, _ candidate: Candidate, _ sample: ContentSample) -> [Int64] {
         let (record, file) = (self.files[index].record, candidate.file)
         let (name, isAtHome) = (PathParts(file.path).name, record.location == record.home)
         let isRotated = record.isOrigin(of: RotatedName(name))
-        // A short log may be only a banner, which the next generation repeats.
+        // A short log may contain only a banner, which the next log file repeats after rotation.
         let isWholeBanner = record.length < Self.distinctiveLength && sample.headDigest.end == record.length
-        // A replacement at the same path precedes a rotated file, which may be an unfinished copy of that replacement.
+        // A replacement file at the same path is tried before a rotated file, which may be an unfinished copy of that
+        // replacement.
         let evidence = [
             record.isSameInode(as: file, sample), isRotated && isWholeBanner,
             file.path == record.location || file.path == record.path && isAtHome, isRotated,
@@ -84,7 +85,7 @@ extension FileTracker {
         ]
     }
 
-    /// Returns whether a file is too old to be derived from a tracked file.
+    /// Returns whether a file is too old to be a rotated or copied version of a tracked file.
     private func predates(_ file: DiskFile, _ sample: ContentSample, _ index: Int) -> Bool {
         guard !self.files[index].record.isSameInode(as: file, sample) else { return false }
         return file.stamp.modified < self.earliestCopyTime(of: index)
@@ -120,7 +121,7 @@ extension FileTracker {
                 self.untracked[file.id].map { $0.original == index && $0.file.stamp == file.stamp } == true
             let isPrefix = match == .shorter && isRotated && record.anchor?.length != 0
             let isRecent = file.stamp.modified >= record.stamp.modified &- Self.rotationMilliseconds * 1_000_000
-            // A removed file that is still open has more to read than its shorter copy.
+            // A deleted file that is still open contains more data than its shorter copy.
             guard acceptsShorter, match != .unknown, self.files[index].state != .unlinked, isRecent,
                 isKnownCopy || isPrefix
             else { return false }
@@ -130,7 +131,7 @@ extension FileTracker {
             let hasStayed = file.path == record.location
             self.files[index].record.isCopy = hasStayed ? record.isCopy : isRotated || !candidate.isMatched
         }
-        // An inode number that was reused must not make the copy look like the original after it has grown.
+        // If the copy reuses the original's inode number, it must not be mistaken for the original once it has grown.
         if !isSameFile, file.id.inode == record.inode { self.files[index].record.inode = ~record.inode }
         self.bind(index, to: candidate, sample, scan, disk)
         if self.files[index].record.location == record.home, !self.files[index].isFinal {
@@ -157,8 +158,8 @@ extension FileTracker {
             && disk.bytes(of: file, at: max(anchor.offset - 2, 0), count: 1) == [UInt8(ascii: "\n")]
     }
 
-    /// Returns the files that match no pattern and are in the directories of the given tracked files, or one level
-    /// below.
+    /// Returns the files that match no pattern and are located in the given tracked files' directories or their
+    /// immediate subdirectories.
     private func nearbyFiles(of seeking: [Int], _ scan: Scan, _ disk: some FileInspector) -> [Candidate] {
         let matched = Set(scan.matched.map(\.path))
         let homes = Set(seeking.map { self.files[$0].record.home })

@@ -23,34 +23,34 @@ struct FileTracker: Sendable {
     }
 
     struct Scan {
-        /// The files that the patterns match.
+        /// The files that match the source's patterns.
         let matched: [DiskFile]
 
-        /// The time of a monotonic clock in milliseconds.
+        /// The monotonic time in milliseconds.
         ///
         /// `wallTime` is in nanoseconds since 1970.
         let now: Int64
         let wallTime: Int64
 
-        /// Whether this process creates the splits.
+        /// Whether this process creates splits for new files.
         ///
-        /// Worker processes only track the splits that they are given.
+        /// Worker processes only track the splits that are assigned to them.
         let createsSplits: Bool
     }
 
     enum Effect {
-        /// Holds these files open and closes all others.
+        /// Keeps these files open and closes all others.
         case hold([DiskFile])
         case warn(String)
         case fail(ConnectorError)
     }
 
     struct Configuration {
-        /// The description of the source that users see.
+        /// The user-facing description of the source.
         var summary: String
         var startsAtEnd = false
 
-        /// The maximum number of files to hold open.
+        /// The maximum number of files to keep open.
         ///
         /// The most recently written files have priority.
         var heldLimit = FileTracker.heldLimit
@@ -63,7 +63,7 @@ struct FileTracker: Sendable {
         /// The time at which the file was first seen with its current size and modification time.
         var since: Int64
 
-        /// The tracked file of which this file is a rotated copy.
+        /// The index of the tracked file of which this file is a rotated copy.
         var original: Int?
 
         /// Whether the file needs no further inspection until it changes.
@@ -71,7 +71,7 @@ struct FileTracker: Sendable {
         var lastScan = 0
     }
 
-    /// A log whose rotated files are checked on each scan until a deadline.
+    /// A log that is checked for rotated files on each scan until a deadline.
     struct Watch {
         let path: String
         var until: Int64
@@ -85,7 +85,7 @@ struct FileTracker: Sendable {
     /// considered complete.
     static let settleMilliseconds: Int64 = 2_000
 
-    /// How long a deleted file is held open after its last write.
+    /// The time for which a deleted file is kept open after its last write.
     static let unlinkedMilliseconds: Int64 = 5_000
 
     /// The assumed maximum duration of a log rotation.
@@ -98,7 +98,7 @@ struct FileTracker: Sendable {
 
     /// The indices of the tracked files, grouped by ``FileRecord/home``.
     ///
-    /// Each group contains the generations of one log.
+    /// Each group contains the current and rotated files of one log.
     var generations: [String: [Int]] = [:]
 
     /// The IDs of the files on disk that are associated with a tracked file.
@@ -123,7 +123,7 @@ struct FileTracker: Sendable {
         case .drained(let name, let version, let anchor):
             guard let index = self.indexByName[name] else { break }
             self.files[index].drainedVersion = version
-            // Only a reader reaches the end of a compressed or converted file.
+            // Only a reader, not a scan, reads a compressed or converted file to its end.
             guard self.files[index].record.kind != .plain, let anchor else { break }
             self.files[index].record.anchor = anchor
         case .scan(let scan):
@@ -183,7 +183,7 @@ struct FileTracker: Sendable {
             }
         }
         guard !recalled.isEmpty else { return }
-        // Try a file that has kept its path first, because another device may have the same inode number.
+        // First try a file whose path is unchanged, because a file on another device may have the same inode number.
         for index in recalled {
             let record = self.files[index].record
             guard let file = disk.file(at: record.location),
@@ -214,7 +214,7 @@ struct FileTracker: Sendable {
         guard record.isSameInode(as: file, sample) || file.stamp == record.stamp && file.path == record.location else {
             return
         }
-        // The anchor of an unchanged compressed file is not worth a full decompression.
+        // Verifying the anchor of an unchanged compressed file is not worth decompressing the whole file.
         let match = record.match(file, on: disk, holeEnd: sample.start, checksAnchor: file.stamp != record.stamp)
         guard match == .full else { return }
         self.bind(index, to: Candidate(file: file, isMatched: isMatched), sample, scan, disk)
@@ -257,7 +257,7 @@ struct FileTracker: Sendable {
         self.watch(index, scan)
     }
 
-    /// Finds a file that no pattern matches, at its last location or through its open descriptor.
+    /// Locates a tracked file that no pattern matches, using its last known path or its open descriptor.
     private func find(_ index: Int, _ id: FileID, _ disk: some FileInspector) -> (file: DiskFile, isUnlinked: Bool)? {
         let location = self.files[index].record.location
         if let file = disk.file(at: location), file.id == id { return (file, false) }
@@ -302,7 +302,7 @@ struct FileTracker: Sendable {
         if old.isReadable, let id = old.file?.id { self.claimed.remove(id) }
         self.claimed.insert(file.id)
         self.untracked[file.id] = nil
-        // A short head may be a banner that the next generation repeats, which would hide a truncation.
+        // A short fingerprint may cover only a banner that the next log file repeats, which would hide a truncation.
         if old.record.head.length < ByteDigest.headLimit { self.watch(index, scan) }
         var new = old
         (new.state, new.changedAt, new.isAbandoned) = (.present, scan.now, false)
@@ -373,8 +373,8 @@ struct FileTracker: Sendable {
 
     private mutating func markGone(_ index: Int) {
         self.files[index].state = .gone
-        // Older releases kept deleted files in checkpoints. Rotation deletes the oldest first, so if another generation
-        // was found, this one was deleted long ago.
+        // Older releases kept deleted files in checkpoints. Rotation deletes the oldest first, so if another file of
+        // the same log was found, this one was deleted long ago.
         guard self.files[index].isLegacy, self.files[index].file == nil,
             self.generations[self.files[index].record.home]?.contains(where: {
                 self.files[$0].isLegacy && self.files[$0].file != nil

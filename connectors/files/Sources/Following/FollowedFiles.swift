@@ -34,12 +34,12 @@ final class FollowedFiles: Sendable {
         var snapshot = Snapshot()
         var failure: ConnectorError?
 
-        /// The inputs that are waiting for the next thread to acquire the tracker.
+        /// The queued inputs, which are applied by the next thread that acquires the tracker.
         var inputs: [FileTracker.Input] = []
         var isScanRequested = false
         var createsSplits = false
 
-        /// The number of files that were already returned as new splits.
+        /// The number of files already reported as new splits.
         var announcedCount = 0
         var log: (@Sendable (String) -> Void)?
         var unloggedWarning: String?
@@ -118,7 +118,7 @@ final class FollowedFiles: Sendable {
 
     func send(_ input: FileTracker.Input) { self.shared.withLock { $0.inputs.append(input) } }
 
-    /// Closes the held files when the stream ends, because the source may outlive it.
+    /// Closes the open files when the stream ends, because the source may outlive the stream.
     func releaseFiles() { self.shared.withLock { $0.snapshot.held = [:] } }
 
     // MARK: Warnings
@@ -173,14 +173,15 @@ final class FollowedFiles: Sendable {
         var failure: ConnectorError?
         for effect in (inputs + [.scan(scan)]).flatMap({ scanner.tracker.step($0, disk: disk) }) {
             switch effect {
-            // A file that can't be held is opened by its path when it is read.
+            // A file that cannot be kept open is opened by path when it is read.
             case .hold(let files): for file in files { held[file.id] = previous[file.id] ?? (try? SharedFile(file)) }
             case .warn(let text): warnings.append(text)
             case .fail(let error): failure = failure ?? error
             }
         }
         self.warn(warnings)
-        // New files are fingerprinted only once, so that time does not predict the duration of the next scan.
+        // New files are fingerprinted only once, so the time spent on that does not predict the duration of the next
+        // scan.
         let end = scanner.tracker.files.count > knownCount ? listedAt : self.clock.now()
         scanner.dueAt = now + max(Self.scanMilliseconds, Self.scanSpacing * (end - now))
         let (files, indexByName) = (scanner.tracker.files, scanner.tracker.indexByName)

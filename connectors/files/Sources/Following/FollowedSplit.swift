@@ -2,13 +2,13 @@ internal import ConnectorKit
 
 /// The read progress of one followed file, from which its checkpoint state and warnings are derived.
 struct FollowedSplit {
-    /// A position after a record, from which a later run can resume.
+    /// A record boundary from which a later run can resume reading.
     struct Progress {
         /// The offset of the last delivered record plus one.
         var position: Int64
         var cursor: ReadCursor
 
-        /// The digest of the bytes before the cursor.
+        /// The digest of the bytes just before the read position.
         var anchor: ByteDigest?
     }
 
@@ -22,7 +22,7 @@ struct FollowedSplit {
     /// The last version of the file that was read to the end.
     private var drainedVersion: TrackedFile.Version?
 
-    /// The file's size and modification time when all of its records had been delivered.
+    /// The file's size and modification time at the point when all of its records had been delivered.
     ///
     /// It is nil if an incomplete last line remains.
     private var completeStamp: FileStamp?
@@ -30,7 +30,7 @@ struct FollowedSplit {
     /// Whether the file no longer exists and any resulting data loss has been reported.
     private(set) var isRetired: Bool
 
-    /// The cached checkpoint name for the current progress.
+    /// The cached split name that encodes the current progress for a checkpoint.
     ///
     /// Caching helps because most files do not change between checkpoints.
     private var checkpointName: String?
@@ -99,7 +99,7 @@ struct FollowedSplit {
 
     private func unreadBytesWarning(_ record: FileRecord) -> String? {
         let cursor = self.progress.cursor
-        // The end of a record that is still to be skipped is not known.
+        // If a record still has to be skipped, its end offset is unknown.
         guard cursor.skip != .record || self.progress.position < record.length else { return nil }
         let count = record.length - max(cursor.offset, record.head.offset)
         guard count > 0 else { return nil }
@@ -120,7 +120,7 @@ struct FollowedSplit {
     func name(at progress: Progress, isCurrent: Bool) -> String {
         guard let file = self.file, !file.isLegacy || file.file != nil || self.isRetired else { return self.name }
         var bookmark = FileBookmark(record: file.record, position: progress.position, cursor: progress.cursor)
-        // A copy may end before the cursor, and a hole may have replaced the bytes before it.
+        // A copy may end before the cursor, and the bytes before the cursor may have been replaced by zeros.
         if let anchor = progress.anchor, anchor.length > 0, anchor.end > file.record.head.offset,
             file.record.kind != .plain || anchor.end <= file.readableLength || file.file == nil
         {

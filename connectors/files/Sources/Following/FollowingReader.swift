@@ -8,16 +8,16 @@ final class FollowingReader: FileStreamReader {
     private struct OpenSplit {
         let index: Int
 
-        /// The file's state as of the last scan before it was opened.
+        /// The file's state as of the last scan before the file was opened.
         let file: TrackedFile
         let content: ContentReader
     }
 
-    /// A run of consecutive messages from the same file in the most recent block.
+    /// A sequence of consecutive messages from the same file in the most recent block.
     private struct Run {
         let index: Int
 
-        /// The read progress before the first message of the run.
+        /// The read progress before the first message in the sequence.
         let before: FollowedSplit.Progress
         let window: RecordCutter.Window
     }
@@ -39,7 +39,7 @@ final class FollowingReader: FileStreamReader {
     /// The reason why a file cannot currently be read.
     private var obstacle: (index: Int, message: String)?
 
-    /// The files whose last line is unterminated, and when this was first detected.
+    /// The files whose last line is unterminated, each with the time at which this was first detected.
     private var unterminated: [Int: (path: String, since: Int64)] = [:]
 
     /// Warnings that are logged together at the end of the poll.
@@ -142,7 +142,7 @@ final class FollowingReader: FileStreamReader {
         }
         let disk = DiskInspector(held: self.snapshot.held, encoding: self.files.encoding)
         do throws(ConnectorError) {
-            // If the file has moved or was rewritten, the next scan finds out where its content is.
+            // If the file has moved or was rewritten, the next scan locates its content.
             guard let content = try disk.open(found, blockBytes: ContentReader.blockBytes),
                 content.kind == file.record.kind,
                 content.kind == .plain || file.record.match(found, on: disk, checksAnchor: false) == .full
@@ -194,7 +194,7 @@ final class FollowingReader: FileStreamReader {
             }
             let count = try unsafe content.read(into: space)
             if content.kind == .plain, space.count > 0 {
-                // If the file was truncated, the next scan finds out where its content is.
+                // If the file was truncated, the next scan locates its content.
                 guard count == space.count, try Self.isIntact(open) else { return self.current = nil }
             }
             self.cutter.add(count)
@@ -241,7 +241,7 @@ final class FollowingReader: FileStreamReader {
         if self.obstacle?.index == index { self.obstacle = nil }
         self.files.send(.drained(name: file.name, file.version, anchor: self.splits[index].progress.anchor))
         self.current = nil
-        // A scan may have found more while the file was open.
+        // A scan may have found more data while the file was open.
         if self.splits[index].hasMoreToRead { self.queue.insert(index, at: 0) }
     }
 
@@ -262,7 +262,7 @@ final class FollowingReader: FileStreamReader {
         guard position != self.splits[split].progress.position,
             let run = self.runs.last(where: { $0.index == split && $0.before.position <= position })
         else { return self.splits[split].currentName() }
-        // The checkpoint is in the middle of the last block.
+        // The checkpoint position falls in the middle of the last block.
         var progress = run.before
         if position > progress.position {
             let anchor = self.cutter.anchor(before: position, in: run.window)

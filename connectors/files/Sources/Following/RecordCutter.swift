@@ -14,11 +14,10 @@ enum RecordEnds: Hashable, Sendable {
     case csv(hasHeader: Bool, separator: UInt8 = UInt8(ascii: ","), hasQuotes: Bool = true)
 }
 
-/// A buffer that splits incoming bytes into complete records and delivers them as messages that point into it.
+/// A buffer that splits incoming bytes into complete records and delivers them as zero-copy messages.
 ///
-/// ## Order of calls
-/// Call `startBlock`, then `begin` for each resource. Read into the buffer from `space`, call `add`, and call `cut`
-/// until it produces nothing. The messages from `cut` are valid until the next `startBlock`.
+/// ## Order of calls Call `startBlock`, then `begin` for each input. Read into the buffer from `space`, call `add`, and
+/// call `cut` until it produces nothing. The messages from `cut` are valid until the next `startBlock`.
 @safe
 final class RecordCutter {
     /// The number of bytes to read at a time, and the maximum size of a record.
@@ -30,7 +29,7 @@ final class RecordCutter {
 
     static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
 
-    /// The limits for detecting a title above a CSV header, and for quoting that title in an error message.
+    /// The size limits for detecting a title line above a CSV header, and for quoting that line in an error message.
     private static let headBytes = 4 << 10
     private static let titleLines = 10
     private static let titleBytes = 60
@@ -39,14 +38,14 @@ final class RecordCutter {
     private var memory: UnsafeMutableRawBufferPointer
     private var capacity = RecordCutter.blockBytes
 
-    /// The bytes that are not yet part of a message.
+    /// The range of buffered bytes that have not been delivered yet.
     ///
     /// `searched` is the index up to which they have been scanned.
     private var pending = 0..<0
     private var searched = 0
     private var isQuoted = false
 
-    /// The index in `memory` at which the bytes of the resource start.
+    /// The index in `memory` at which the current input's bytes start.
     private var resourceStart = 0
 
     /// Whether delivered messages point into `memory`, which therefore must not move.
@@ -58,7 +57,7 @@ final class RecordCutter {
     /// The input offset of the first pending byte.
     private(set) var position: Int64 = 0
 
-    /// The input to skip at the current position.
+    /// The part of the input to skip at the current position.
     private var skip = ReadCursor.Skip.nothing
 
     /// The index of the first hole (long run of zero bytes) in the pending bytes.
@@ -115,7 +114,7 @@ final class RecordCutter {
 
     /// A mapping from input offsets to buffer indices.
     ///
-    /// It remains valid as long as the messages that were delivered before it was created.
+    /// It has the same lifetime as the messages that were delivered before it was created.
     struct Window {
         fileprivate let index: Int
         fileprivate let offset: Int64
@@ -187,7 +186,7 @@ final class RecordCutter {
 
     /// Accepts `count` bytes that were read into the buffer.
     func add(_ count: Int) {
-        // The earlier bytes may end with the first part of a hole.
+        // The previously read bytes may end with the start of a hole (a long run of zeros).
         let unsearched = self.pending.upperBound - ZeroHole.minimum
         self.pending = self.pending.lowerBound..<self.pending.upperBound + count
         self.skipMark()
@@ -246,7 +245,7 @@ final class RecordCutter {
         (start..<max(start, self.pending.upperBound)).first { unsafe self.memory[$0] > UInt8(ascii: " ") }
     }
 
-    /// Skips a byte order mark at the start of a resource.
+    /// Skips a byte order mark at the start of the input.
     private func skipMark() {
         let mark = Self.byteOrderMark
         guard self.position == 0, self.pending.count >= mark.count,
@@ -264,7 +263,7 @@ final class RecordCutter {
     /// Whether an incomplete record is pending.
     var hasRest: Bool { !self.pending.isEmpty }
 
-    /// Delivers complete records until the block or the cutter's own buffer is full.
+    /// Delivers complete records until the output block or the internal buffer is full.
     ///
     /// `isAtEnd` means that no more input is currently available. `isLast` means that none will ever arrive, so the
     /// remaining bytes form a record.
@@ -273,7 +272,7 @@ final class RecordCutter {
             if self.isInHole || self.holeStart == self.pending.lowerBound { self.skipHole() }
             let start = self.pending.lowerBound
             let rest = isLast && self.hasRest ? self.pending.upperBound : nil
-            // A hole ends the line that it interrupts.
+            // A hole (a long run of zeros) terminates the current line.
             guard let end = self.end(isAtEnd: isAtEnd) ?? self.holeStart ?? rest else {
                 return self.cutOversizedLine(into: block, split: split)
             }
@@ -308,7 +307,7 @@ final class RecordCutter {
     /// Delivers the beginning of a line that exceeds the limit, and discards the rest of it as it arrives.
     private func cutOversizedLine(into block: MessageBlock, split: Int) {
         if self.skip != .restOfLine {
-            // An open quote may have swallowed any number of records, so that `space` fails instead.
+            // An unclosed quote may span any number of records, so in that case `space` throws instead.
             guard self.pending.count > Self.recordLimit, !self.needsHeader, self.endOfLine(from: 0) == nil else {
                 return
             }
@@ -389,7 +388,7 @@ final class RecordCutter {
         return nil
     }
 
-    /// Returns whether a quote opens a field or is the second of an escaped pair.
+    /// Returns whether a quote opens a field or is the second half of an escaped quote.
     ///
     /// Inside an unquoted field, a quote is an ordinary character.
     private func opensField(at quote: Int) -> Bool {

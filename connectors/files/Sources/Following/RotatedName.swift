@@ -10,11 +10,11 @@ struct RotatedName {
         let isCertain: Bool
     }
 
-    /// The name without the extension of a compression format.
+    /// The file name without its compression extension.
     let uncompressed: String
     let isCompressed: Bool
 
-    /// The logs from which this name can be derived by adding a number or a date.
+    /// The possible original log names, from which this name can be derived by adding a number or a date.
     private(set) var origins: [Origin] = []
 
     /// Whether the name ends in a number or a date, as `app.log.1` does.

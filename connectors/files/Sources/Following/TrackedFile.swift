@@ -9,14 +9,14 @@ struct TrackedFile: Sendable {
         case gone
     }
 
-    /// A value that changes whenever there may be more to read.
+    /// A version stamp that changes whenever the file may have more data to read.
     struct Version: Hashable, Sendable {
         let stamp: FileStamp
         let readableLength: Int64
         let isFinal: Bool
     }
 
-    /// The name of the split in this run.
+    /// The name of the file's split in this run.
     var name: String
     var record: FileRecord
     var state: State
@@ -26,7 +26,7 @@ struct TrackedFile: Sendable {
     /// It is nil after a restart until the content is found.
     var file: DiskFile?
 
-    /// The length up to which a plain file was fingerprinted.
+    /// The offset up to which a plain text file has been fingerprinted.
     ///
     /// Readers do not read beyond it.
     var readableLength: Int64 = 0
@@ -70,7 +70,7 @@ struct TrackedFile: Sendable {
     }
 }
 
-/// The result of comparing the content of a file with a fingerprint.
+/// The result of comparing a file's content with a fingerprint.
 enum ContentMatch {
     case full
     /// The first bytes match, but the content is too short to contain the fingerprint's later range (the anchor).
@@ -114,7 +114,7 @@ extension FileRecord {
     func isOrigin(of name: RotatedName) -> Bool {
         let current = PathParts(self.location).name
         if name.derives(from: PathParts(self.home).name) || name.derives(from: current) { return true }
-        // A compression can also renumber, as from app.log.1 to app.log.2.gz.
+        // Compression can also renumber a file, as from app.log.1 to app.log.2.gz.
         let previous = RotatedName(current)
         return name.isCompressed && previous.hasSuffix && previous.origins.contains { name.derives(from: $0.name) }
     }

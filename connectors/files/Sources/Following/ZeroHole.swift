@@ -13,7 +13,7 @@ enum ZeroHole {
     /// Text in UTF-32 can start with three zeros.
     static let leadingMinimum = 4
 
-    /// Returns the start of the first hole that has at least ``minimum`` bytes within `from ..< to`.
+    /// Returns the start of the first run of at least ``minimum`` zero bytes within `from ..< to`.
     ///
     /// For text without zeros, only one byte in every ``minimum`` is examined.
     static func first(in memory: UnsafeRawPointer, from: Int, to: Int) -> Int? {

@@ -68,7 +68,7 @@ final class ClientNotices: Sendable {
         }
     }
 
-    /// Clears the warning after its cause has ended.
+    /// Clears the warning once its cause has been resolved.
     func clearWarning() {
         self.state.withLock { $0.warning = nil }
     }

@@ -4,7 +4,7 @@ extension KafkaClient {
     /// The first librdkafka version that can safely destroy a consumer even if one of its topics has been deleted.
     private static let fixedVersion: Int32 = 0x02_06_01
 
-    /// How long the queues must stay empty before all partitions are considered released.
+    /// The time for which the queues must stay empty before all partitions are considered released.
     ///
     /// `leaveTimeout` limits the total wait.
     private static let quiet = Duration.milliseconds(50)
@@ -39,7 +39,7 @@ extension KafkaClient {
         var list = TopicPartitionList(capacity: partitions.count)
         for partition in partitions { list.append(partition, offset: Int64(RD_KAFKA_OFFSET_INVALID)) }
         let error = unsafe list.withPointer { unsafe rd_kafka_incremental_unassign(self.handle, $0) }
-        // A partition that cannot be unassigned does not need to be.
+        // If a partition cannot be unassigned, there is no need to unassign it, so the error is ignored.
         _ = unsafe KafkaFailure(consuming: error)
     }
 }

@@ -142,7 +142,7 @@ struct KafkaClient: ~Copyable {
     }
 }
 
-/// A box that lets a C callback call a closure.
+/// A wrapper that lets a C callback invoke a Swift closure.
 private final class WakeSignal: Sendable {
     let wake: @Sendable () -> Void
 

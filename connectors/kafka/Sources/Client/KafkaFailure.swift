@@ -28,7 +28,7 @@ struct KafkaFailure: Error, Hashable, Sendable {
         let code = rd_kafka_resp_err_t(rawValue: self.code)
         let text = unsafe rd_kafka_err2str(code).map { unsafe String(cString: $0) } ?? "error \(self.code)"
         let name = unsafe rd_kafka_err2name(code).map { unsafe String(cString: $0) } ?? "\(self.code)"
-        // For most errors, the detail only repeats the text.
+        // For most errors, the detail only repeats the standard error description.
         return self.detail.isEmpty || self.detail == text ? "\(text) (\(name))" : "\(self.detail) (\(name))"
     }
 

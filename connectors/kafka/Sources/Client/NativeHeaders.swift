@@ -1,7 +1,7 @@
 internal import CRdkafka
 internal import ConnectorKit
 
-/// Converts between librdkafka's lists of headers and ``MessageHeaders``.
+/// Conversions between librdkafka header lists and ``MessageHeaders``.
 enum NativeHeaders {
     /// Converts encoded headers to a librdkafka header list.
     ///
@@ -9,7 +9,7 @@ enum NativeHeaders {
     static func make(_ encoded: UnsafeRawBufferPointer) -> OpaquePointer? {
         let list = unsafe rd_kafka_headers_new(0)
         unsafe MessageHeaders.forEach(in: encoded) { name, value in
-            // This fails only for a list that has been sent.
+            // This fails only if the header list has already been sent.
             _ = unsafe rd_kafka_header_add(
                 list,
                 name.baseAddress?.assumingMemoryBound(to: CChar.self),

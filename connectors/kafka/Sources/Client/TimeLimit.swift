@@ -1,4 +1,4 @@
-/// The deadline of an operation that waits for a cluster.
+/// The deadline of an operation that waits for a Kafka cluster.
 struct TimeLimit: Sendable {
     let duration: Duration
     private let deadline: ContinuousClock.Instant

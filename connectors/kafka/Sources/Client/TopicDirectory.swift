@@ -34,7 +34,7 @@ struct TopicDirectory: ~Copyable {
         timeout: Duration = timeout,
         notify: @escaping @Sendable (String) -> Void = { _ in }
     ) throws(ConnectorError) {
-        // Use the properties of a writer, so that conflicting settings are detected here.
+        // Use the producer properties, so that conflicting settings are detected here.
         let properties =
             createsTopics
             ? configuration.properties(preset: ProducerProperties.preset, required: ProducerProperties.writer)
@@ -131,7 +131,8 @@ struct TopicDirectory: ~Copyable {
 
     /// Returns the start or end offsets of the given partitions.
     ///
-    /// The protocol has special timestamps for both ends of a log, so one request per broker is enough.
+    /// The Kafka protocol uses special timestamps to denote the start and end of a log, so one request per broker is
+    /// enough.
     private func edges(
         of partitions: [TopicPartition],
         _ edge: Int64,

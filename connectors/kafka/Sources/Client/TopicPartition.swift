@@ -57,7 +57,7 @@ struct TopicPartitionList: ~Copyable {
         else { preconditionFailure("librdkafka failed to add a partition to a list") }
         unsafe added.pointee.offset = offset
         let bytes = Array(metadata.utf8)
-        // The list frees the copy.
+        // The partition list takes ownership of the copy and frees it.
         guard !bytes.isEmpty, let copy = unsafe rd_kafka_mem_malloc(nil, bytes.count) else { return }
         unsafe copy.copyMemory(from: bytes, byteCount: bytes.count)
         unsafe added.pointee.metadata = copy

@@ -18,7 +18,7 @@ struct KafkaConfiguration: Sendable {
         ),
     ]
 
-    /// The rule that brokers must be specified, either in the program or as a default at run time.
+    /// The validation rule that requires brokers to be specified, either in the program or as a default at run time.
     static let brokersNeed = SettingNeed(
         "brokers",
         defaults: ["kafka.brokers", "kafka.bootstrap.servers"],
@@ -128,7 +128,7 @@ struct KafkaConfiguration: Sendable {
     }
 }
 
-/// A description and mirror that expose no secrets.
+/// Descriptions and reflection that hide secret values.
 extension KafkaConfiguration: CustomStringConvertible, CustomReflectable {
     var description: String { "Kafka at \(self.brokers)" }
 

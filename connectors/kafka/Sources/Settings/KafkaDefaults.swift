@@ -15,7 +15,7 @@ struct KafkaDefaults: Sendable {
         for (name, value) in defaults where name.hasPrefix(Self.prefix) {
             named[String(name.dropFirst(Self.prefix.count))] = value
         }
-        // Unlike in a program, the library's own names are unambiguous here, so they are accepted.
+        // Unlike in a program, librdkafka's own property names are unambiguous here, so they are accepted.
         let servers = named.removeValue(forKey: "bootstrap.servers")
         self.brokers = named.removeValue(forKey: "brokers") ?? servers
         self.group = named.removeValue(forKey: "group.id")
@@ -23,7 +23,7 @@ struct KafkaDefaults: Sendable {
     }
 }
 
-/// A description and mirror that expose no secrets.
+/// Descriptions and reflection that hide secret values.
 extension KafkaDefaults: CustomStringConvertible, CustomReflectable {
     var description: String { "Kafka defaults" }
 

@@ -17,7 +17,7 @@ enum StartPosition: Hashable, Sendable {
         ])
     )
 
-    /// The rule that a consumer group must be specified in order to start from committed offsets.
+    /// The validation rule that requires a consumer group when reading starts from committed offsets.
     static let groupNeed = SettingNeed(
         "group",
         defaults: ["kafka.group.id"],

@@ -205,7 +205,7 @@ struct DeliverySession: ~Copyable {
         let timeout = self.interruption.isRaised ? Self.interruptedTimeout : Self.abortTimeout
         let milliseconds = TimeLimit(timeout).milliseconds()
         let error = unsafe rd_kafka_abort_transaction(self.producer.client.handle, milliseconds)
-        // The session ends whether or not that succeeded.
+        // The session ends whether or not the abort succeeded.
         _ = unsafe KafkaFailure(consuming: error)
     }
 
@@ -261,9 +261,10 @@ struct DeliverySession: ~Copyable {
 
     private func error(_ failure: KafkaFailure, _ attempt: String) -> ConnectorError {
         let notices = self.producer.client.notices
-        // A timeout is less informative than the reason why no broker is reachable, and a purge less than its cause.
+        // Report the root cause: the connection error rather than a timeout, and the reason for a purge rather than the
+        // purge itself.
         let cause = notices.failure ?? (failure.kind == .unreachable ? notices.warning ?? failure : failure)
-        // Brokers fence a producer whose transaction has timed out just as they fence one that was replaced.
+        // Brokers report the same fencing error for a timed-out transaction as for a producer that was replaced.
         let isLate = cause.kind == .fenced && self.transactionLimit?.isOver == true
         return cause.error(
             "\(attempt) for topic \(self.topic)",

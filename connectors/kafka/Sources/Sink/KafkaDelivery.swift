@@ -31,8 +31,8 @@ final class KafkaDelivery: StreamDelivery {
         try self.interruption.check()
         if let error = self.permanentError { throw error }
         var session = try DeliverySession(topic: self.topic, self.identity, self.configuration, self.interruption)
-        // The first check avoids fencing a successor. The second detects a commit between the first check and the
-        // fence.
+        // The first check avoids fencing a newer run that has taken over. The second detects a commit between the first
+        // check and the fence.
         if self.ownership.isReopening { try self.checkOwnership(of: try session.peekMarker()) }
         try session.fence()
         let checkpoint = try session.readMarker()
@@ -75,7 +75,8 @@ final class KafkaDelivery: StreamDelivery {
         if let marker = self.session?.marker {
             return try self.commit(marker) { () throws(ConnectorError) -> OutputBlock? in nil }
         }
-        // An aborted transaction keeps the ID alive. A new session would do so too, but it would fence a successor.
+        // An aborted transaction keeps the transactional ID from expiring. A new session would do so too, but it would
+        // fence any newer run.
         do {
             try self.session?.begin()
             try self.session?.mark(0)

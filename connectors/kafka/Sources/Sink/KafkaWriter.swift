@@ -80,7 +80,7 @@ final class KafkaWriter: StreamWriter {
     /// Passes as many records to the producer as fit in its queue.
     private func accept(_ records: OutputBlock, from index: inout Int) throws(ConnectorError) {
         guard case .refused(let record) = self.producer?.accept(records, from: &index) else { return }
-        // A producer that has failed fatally refuses everything, and the next call replaces it.
+        // A producer that has failed fatally rejects all records, and the next call replaces it.
         if self.producer?.fatalFailure == nil { throw self.error(record.failure, record) }
     }
 
@@ -107,8 +107,8 @@ final class KafkaWriter: StreamWriter {
             guard let undelivered else { return }
             throw self.error(undelivered.failure, undelivered)
         }
-        // A producer without a transactional ID cannot be fenced, so this error means that the brokers have forgotten
-        // it.
+        // A producer without a transactional ID cannot be fenced, so this error means that the brokers no longer have
+        // its state.
         let isTransient = failure.kind.retry != .never || failure.kind == .fenced
         guard isTransient, self.replacementCount < Self.replacementLimit, self.producer?.purge() == true else {
             throw self.error(failure, undelivered)

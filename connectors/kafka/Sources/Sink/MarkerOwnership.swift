@@ -13,7 +13,7 @@ struct DeliveryMarker: Hashable, Sendable {
 /// A broker notifies a producer that it was fenced, but a producer that has already failed for another reason is never
 /// notified. Without this check, its replacement would fence the other run and deliver the same input again.
 struct MarkerOwnership: Sendable {
-    /// The identifier of this run in the markers that it commits.
+    /// The identifier of this run, which is stored in the checkpoint markers that it commits.
     let writer: String
     private var hasRead = false
     private var known: DeliveryMarker?
@@ -29,7 +29,7 @@ struct MarkerOwnership: Sendable {
     /// Returns true unless `found` shows that another run has committed since this run first read the checkpoint
     /// marker.
     func accepts(_ found: DeliveryMarker?) -> Bool {
-        // The delivery reports a marker that has expired or is too old.
+        // A marker that has expired or is too old is reported by the delivery itself.
         guard self.hasRead, let found, found != self.known, found.writer != self.writer else { return true }
         return found.writer.isEmpty
             && (found.checkpoint == self.inDoubt || found.checkpoint <= self.known?.checkpoint ?? 0)

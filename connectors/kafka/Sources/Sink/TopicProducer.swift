@@ -112,7 +112,7 @@ struct TopicProducer: ~Copyable {
         unsafe Self.fill(&self.arguments[2], key)
         unsafe Self.fill(&self.arguments[3], value)
         unsafe self.arguments[4].u.i64 = time < 0 || time > now ? 0 : time
-        // The sequence number restores the order of returned records.
+        // The sequence number is used to put undelivered records back in order.
         unsafe self.arguments[5].u.ptr = UnsafeMutableRawPointer(bitPattern: self.acceptedCount + 1)
         unsafe self.arguments[6].u.headers = headers
         let count = unsafe headers == nil ? Self.argumentCount - 1 : Self.argumentCount
@@ -122,7 +122,7 @@ struct TopicProducer: ~Copyable {
             return .accepted
         }
         if let headers = unsafe headers { unsafe rd_kafka_headers_destroy(headers) }
-        // A record that does not fit in an empty queue never will.
+        // A record that does not fit in an empty queue can never be enqueued.
         if failure.code == RD_KAFKA_RESP_ERR__QUEUE_FULL.rawValue, self.pendingCount > 0 { return .full }
         let byteCount = unsafe (key?.count ?? 0) + (value?.count ?? 0)
         return .refused(unsafe UndeliveredRecord(failure, key: key, byteCount: byteCount))

@@ -7,9 +7,9 @@ internal import CoreTypes
 /// Messages point into librdkafka's memory and are not copied.
 @safe
 final class KafkaReader: StreamReader {
-    /// A partition, identified as in librdkafka messages by topic handle and partition number.
+    /// A partition as librdkafka messages identify it, by topic handle and partition number.
     private struct Place: Hashable {
-        /// The address of the library's topic object, which is stable while one of its partitions is read.
+        /// The address of the library's topic object, which is stable while any of its partitions is being read.
         let topic: UInt
         let partition: Int32
     }
@@ -33,11 +33,10 @@ final class KafkaReader: StreamReader {
     /// The splits that were repositioned after the current batch was received; the rest of that batch is ignored for them.
     private var staleSplits: Set<Int> = []
 
-    /// The client's count of broker and topic outages at the time when the partition logs were last marked for
-    /// verification.
+    /// The client's broker and topic outage count when the partition logs were last marked for verification.
     private var disturbanceCount = 0
 
-    /// The deadline by which a partition's end offset must catch up if it is lower than the current read position.
+    /// The deadline for a partition's end offset to catch up after it was found to be below the current read position.
     private var shortness: TimeLimit?
     private var numbers: [TopicPartition: Int] = [:]
     private var places: [Place: Int] = [:]
@@ -231,7 +230,7 @@ final class KafkaReader: StreamReader {
             throw failure.error("start reading \(partition.name)", self.configuration)
         }
         self.staleSplits.insert(number)
-        // The library may now use a different address for the topic.
+        // The library's topic object may now have a different address.
         self.places = [:]
         self.lastPlace = nil
     }
@@ -297,7 +296,7 @@ final class KafkaReader: StreamReader {
     static func time(of message: UnsafePointer<rd_kafka_message_t>) -> Int64? {
         var type = RD_KAFKA_TIMESTAMP_NOT_AVAILABLE
         let time = unsafe rd_kafka_message_timestamp(message, &type)
-        // Records in old formats have a timestamp type but no timestamp.
+        // Records in old Kafka message formats have a timestamp type but no timestamp.
         return type == RD_KAFKA_TIMESTAMP_NOT_AVAILABLE || time < 0 ? nil : time
     }
 

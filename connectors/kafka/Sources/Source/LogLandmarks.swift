@@ -7,7 +7,8 @@ internal import Synchronization
 final class LogLandmarks: Sendable {
     private let splits = Mutex<[String: StreamSplit]>([:])
 
-    /// The reference record of each topic, represented as a split that has been read up to and including that record.
+    /// The first record read from each topic, represented as a split that has been read up to and including that
+    /// record.
     var all: [String: StreamSplit] { self.splits.withLock { $0 } }
 
     func note(_ partition: TopicPartition, _ message: StreamMessage) {

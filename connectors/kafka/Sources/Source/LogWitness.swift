@@ -3,9 +3,10 @@ internal import ConnectorKit
 
 /// A verifier that checks, independently of the reader, that Kafka logs still contain the last record read from them.
 ///
-/// Without it, a reader could continue unaware in a topic that was deleted, recreated and refilled. Offsets, log ends
-/// and epochs can look the same in the new topic, but the record before the read position differs. A topic is recreated
-/// as a whole, so only one partition per topic is checked: the one with the newest record, which is retained longest.
+/// Without it, a reader could unknowingly continue reading a topic that was deleted, recreated and refilled. Offsets,
+/// log ends and epochs can look the same in the new topic, but the record before the read position differs. A topic is
+/// recreated as a whole, so only one partition per topic is checked: the one with the newest record, which is retained
+/// longest.
 final class LogWitness: StreamWitness {
     /// The timeout for a broker response.
     ///
@@ -112,7 +113,7 @@ final class LogWitness: StreamWitness {
         return unsafe KafkaFailure(consuming: error) == nil
     }
 
-    /// Waits briefly for the next event, and returns nil if nothing relevant to a log arrives.
+    /// Waits briefly for the next event, and returns nil if no event about a partition's log arrives.
     private func nextEvent() -> Event? {
         guard let queue = unsafe self.client?.queue,
             let message = unsafe rd_kafka_consume_queue(queue, Self.pauseMilliseconds)

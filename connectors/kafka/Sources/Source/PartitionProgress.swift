@@ -4,16 +4,16 @@ internal import CoreTypes
 /// A state machine that tracks a partition's read position and detects whether its log has been replaced.
 ///
 /// An offset does not identify a log. If a topic was deleted and recreated, or a new leader lacks the end of the log,
-/// different records precede the offset and would silently be skipped. Whenever the log may have been replaced, reading
-/// therefore starts one record earlier, and the last record read must still be there with the same timestamp.
+/// different records precede the offset and would silently be skipped. Whenever the log may have been replaced, the
+/// reader therefore rewinds by one record, and checks that the last record read is still there with the same timestamp.
 ///
 /// Source: docs/decisions/0048-a-replaced-kafka-topic-is-detected-by-the-last-record-read.md
 struct PartitionProgress {
     /// The action to take for a received record or event.
     enum Outcome: Hashable {
-        /// Deliver the record, which is the next message.
+        /// Deliver the record as the next message.
         case take
-        /// Deliver the record, which is the first one received.
+        /// Deliver the record, which is the first one received from the partition.
         case takeFirst
         /// Ignore the input, which is a duplicate or carries no information.
         case skip
@@ -142,7 +142,7 @@ struct PartitionProgress {
 
     /// Handles the first available offset of a log that no longer contains the last record read.
     private mutating func begin(at position: Int64) -> Outcome {
-        // The log has earlier records, so it ends before the position already read.
+        // The log starts before the position already read, so it must also end before that position.
         guard position >= self.next else { return .foreign }
         self.proof = .none
         return .restart
