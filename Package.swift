@@ -188,7 +188,10 @@ let query: [Target] = [
     target("Query/StreamPlanning", ["Columns", "Expressions", "QueryPlan", "StreamQuery"], isCold: true),
     target("Query/QueryEngine", ["Columns", "Expressions", "QueryPlan"]),
     target("Query/StreamOperators", ["Columns", "Expressions", "QueryEngine", "QueryPlan", "RowState", "StreamQuery"]),
-    target("Query/StreamFormats", ["Columns", "ConnectorKit", "Engine", "SQLBinder", "StreamQuery", "TableFormats"]),
+    target(
+        "Query/StreamFormats",
+        ["Columns", "ConnectorKit", "CoreTypes", "Engine", "SQLBinder", "StreamQuery", "TableFormats"]
+    ),
     target("Query/Parquet", ["Columns", "Compression"]),
     target(
         "Query/TableFormats",

@@ -120,7 +120,8 @@ class Formats(WithTopics):
                 self.assertEqual(self.rows(f"x {column}", table, "SELECT x::TEXT FROM t"), expected)
 
     def test_a_full_join_of_keyed_results_has_the_merged_key(self):
-        counted, keyed = self.topic("counted", lines({"k": 1}, {"k": 2}, {"k": 2})), self.topic("keyed", '2|{"v":7}\n3|{"v":8}\n', "-K", "|")
+        counted = self.topic("counted", lines({"k": 1}, {"k": 2}, {"k": 2}))
+        keyed = self.topic("keyed", '2|{"v":7}\n3|{"v":8}\n', "-K", "|")
         job = f"""CREATE TABLE t (k INT) WITH ({counted});
             CREATE TABLE u (k INT PRIMARY KEY, v INT) WITH ({keyed}, key_format = 'raw');
             CREATE TABLE o (k INT PRIMARY KEY, n INT, v INT) WITH ({self.topic("merged")}, key_format = 'raw');

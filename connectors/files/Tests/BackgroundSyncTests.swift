@@ -14,7 +14,8 @@ import Testing
 
         try sync.start(file.descriptor)
         do { try sync.wait() } catch { codes.append(error.code) }
-        do { for _ in 0..<10_000 where usleep(1_000) == 0 { try sync.start(file.descriptor) } } catch {
+        let deadline = ContinuousClock.now + .seconds(30)
+        do { while ContinuousClock.now < deadline, sched_yield() == 0 { try sync.start(file.descriptor) } } catch {
             codes.append(error.code)
         }
 

@@ -18,8 +18,7 @@ package struct RecordValue: Sendable {
 
     /// Returns a value that represents the whole record.
     package static func whole(at range: SourceRange) -> RecordValue {
-        // Closures are identified by their source range, and an empty range cannot collide with a user-written
-        // function.
+        // Closures are identified by their source range, and no function of the program has an empty range.
         let place = SourceRange(start: range.start, end: range.start)
         let record = Variable(id: 0, name: "record")
         let body = Expression(.variable(record), range: place)

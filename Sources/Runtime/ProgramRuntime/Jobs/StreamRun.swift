@@ -26,8 +26,7 @@ extension ProgramContext {
             throw EvaluationError(.unsetParameter(name: unset.name), at: unset.range)
         }
         if self.options.cluster != nil { try ProgramDefinition.stream(stream).checkHasNoPipe() }
-        // Each run of the stream creates its own endpoints, but creating them now reveals errors before the stream
-        // starts.
+        // Each run creates its own endpoints, but creating them now reveals errors before the stream starts.
         let endpoints = try self.endpoints(of: stream)
         try Self.checkHasEventTime(stream, endpoints.sources)
         let memoryBytes = self.memoryBytes(stream.settings.memoryBytes)

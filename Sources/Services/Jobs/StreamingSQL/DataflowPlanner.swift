@@ -45,8 +45,8 @@ final class DataflowPlanner {
         }
     }
 
-    private func addStages(of query: DataflowQuery) throws(QueryError) -> DataflowQuery.Plan {
-        let draft = try self.lowering.draft(query)
+    /// Adds the stages that convert the records of each input to rows.
+    private func addInputs(_ draft: StreamQueryLowering.Draft, of query: DataflowQuery) -> DataflowQuery.Plan {
         var plan = DataflowQuery.Plan()
         let unused = StreamQuery.Stage(name: "", .pass, edges: [], inputTypes: [], types: [])
         self.query.stages += repeatElement(unused, count: query.firstStage - self.query.stages.count)
@@ -70,6 +70,12 @@ final class DataflowPlanner {
                 .init(name: stage.name, shape: nil, feed: .records(input: position, values: table.values))
             )
         }
+        return plan
+    }
+
+    private func addStages(of query: DataflowQuery) throws(QueryError) -> DataflowQuery.Plan {
+        let draft = try self.lowering.draft(query)
+        var plan = self.addInputs(draft, of: query)
         guard let logical = draft.plan else {
             self.results[query.firstStage] = draft.result
             plan.hasTime = query.inputs[0].hasTime
