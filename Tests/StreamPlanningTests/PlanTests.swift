@@ -204,6 +204,12 @@ struct PlanTests {
         }
     }
 
+    @Test func `several statements that write one key are named as the cause`() {
+        let insertion = "INSERT INTO keyed SELECT k, v FROM cdc WHERE v > 1 UNION ALL SELECT k, v FROM cdc WHERE v < 0"
+        let error = #expect(throws: QueryError.self) { try StreamScript.plan(insertion) }
+        #expect(error?.message.contains("several statements") == true)
+    }
+
     @Test func `a refusal points at its cause`() {
         for (marked, part) in Self.refusals {
             let pieces = marked.split(omittingEmptySubsequences: false) { $0 == "«" || $0 == "»" }
