@@ -668,7 +668,10 @@ let fuzzTargets: [Target] =
         fuzz("ColumnBatch", ["Columns"]),
         fuzz("Parquet", ["Columns"]),
         fuzz("TextTables", ["Columns", "ConnectorKit", "CoreTypes", "SQLBinder", "TableFormats"]),
-        fuzz("Debezium", ["Columns", "ConnectorKit", "CoreTypes", "SQLBinder", "StreamFormats", "TableFormats"]),
+        fuzz(
+            "Debezium",
+            ["Columns", "ConnectorKit", "CoreTypes", "SQLBinder", "StreamFormats", "StreamQuery", "TableFormats"]
+        ),
         fuzz("SQLJob", ["QueryExecution"]),
         fuzz("RowState", ["RowState"]),
         fuzz("URL", ["HTTPCore"]),

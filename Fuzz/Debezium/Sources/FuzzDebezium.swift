@@ -3,6 +3,7 @@ import ConnectorKit
 import CoreTypes
 import SQLBinder
 import StreamFormats
+import StreamQuery
 import TableFormats
 
 /// Decodes the input as lines of Debezium messages, for a table with a primary key and for one without.
