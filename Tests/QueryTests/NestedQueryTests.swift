@@ -91,7 +91,7 @@ import WorkerService
         ("SELECT array_has(JSON '[1.0, null]', 1), list_has(JSON '[1.5]', 2)", "true|false|"),
         ("SELECT list_position(tags, 'a') FROM t WHERE id < 5", "1| 2| NULL| NULL|"),
         ("SELECT array_to_string(list_concat(tags, NULL, tags), '-') FROM t WHERE id > 2", "NULL| NULL| a-a|"),
-        ("SELECT len(list(id)), list_slice(list(id ORDER BY id), 2, -2)[-1] + 1 FROM t", "5|5|"),
+        ("SELECT list_slice(list_value(1, 2, 3, 4, 5), 2, -2)[-1] + 1", "5|"),
         ("SELECT len(string_split('a,,b,', ',')), upper(str_split('aéb', '')[2]), len(list_value())", "4|É|0|"),
         ("SELECT list_extract(d.items, -1).price + 1 FROM docs WHERE id = 1", "11|"),
         ("SELECT id FROM t, unnest(tags) WHERE 2 / json_array_length(tags) = 1", "1| 1| 4| 4|"),
@@ -155,6 +155,10 @@ import WorkerService
         #expect(RecordedQuery.lines(rows, bound.fields).sorted().joined(separator: " ") == expected)
     }
 
+    @Test func `an aggregated list has a length and typed elements`() throws {
+        #expect(try Self.outcomes("SELECT len(list(id)), list(id ORDER BY id)[-1] + 1 FROM t") == ["5|6|"])
+    }
+
     @Test func `an array can be longer than a batch`() throws {
         let query = """
             SELECT count(*), sum(x), count(*) FILTER (WHERE x = n), max(length(a::TEXT)) > 9000
@@ -173,6 +177,9 @@ import WorkerService
         ("SELECT d.prize FROM exact", "did you mean 'price'?"), ("SELECT d.items.price FROM docs", "is a list"),
         ("SELECT unnest(d) FROM docs", "needs a list"), ("FROM unnest('{}')", "it is not an array"),
         ("SELECT unnest(tags), unnest('[]') FROM t", "a second unnest"),
+        ("SELECT list_value(10) > list_value(9)", "cannot be ordered"),
+        ("SELECT list_value(1) || list_value(2)", "cannot be concatenated"),
+        ("SELECT concat(list_value(1), list_value(2))", "cannot be concatenated"),
         ("SELECT count(unnest(tags)) FROM t", "unnest is not allowed"),
         ("SELECT CASE WHEN id = 1 THEN (SELECT id FROM many) END FROM t", "more than one row"),
     ])

@@ -24,6 +24,7 @@ extension Binder {
         var tests: [Expression] = []
         switch syntax.kind {
         case .compare(let symbol):
+            if ["<", "<=", ">", ">="].contains(symbol) { try self.refuseOrdering(rows[0] + rows[1], at: range) }
             return try self.compare(
                 rows[0],
                 Expression.Comparison(rawValue: symbol) ?? .equal,

@@ -158,6 +158,7 @@ extension Binder {
         switch syntax.kind {
         case .chain(let operators):
             if operators.contains(where: { $0.hasPrefix("->") }) { return try self.chain(operators, operands, syntax) }
+            if operators[0] == "||" { try self.refuseListsAsText(operands, at: range) }
             let type: SQLType = Expression.Arithmetic(rawValue: operators[0]) == nil ? .text : .double
             return try self.chain(operators, self.readingFields(operands, syntax.operands, as: type), syntax)
         case .isNull: return operands[0].isNullTest
@@ -165,6 +166,7 @@ extension Binder {
             let value = try self.boolean(operands[0], syntax.operands[0], in: truth ? "IS TRUE" : "IS FALSE")
             return try .makeIsSame(value, truth ? .always : .never, at: range)
         case .between(let isSymmetric):
+            try self.refuseOrdering(operands, at: range)
             let values = try self.adaptingFields(operands, syntax.operands)
             return try self.between(values, isSymmetric: isSymmetric, at: range, scope)
         case .conditional(let hasSubject): return try self.conditional(operands, hasSubject: hasSubject, syntax, scope)

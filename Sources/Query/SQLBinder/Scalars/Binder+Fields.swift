@@ -45,6 +45,23 @@ extension Binder {
         )
     }
 
+    /// Throws if an operand of an inequality is a list or a structure, which would be compared as JSON text.
+    func refuseOrdering(_ operands: [Expression], at range: Range<Int>) throws(QueryError) {
+        guard operands.contains(where: { self.nestedType(of: $0)?.isContainer == true }) else { return }
+        let help = "compare their elements or fields"
+        throw QueryError("type-mismatch", "lists and structures cannot be ordered", help: help, at: range)
+    }
+
+    /// Throws if all operands of a text concatenation are lists, because the expected result is a list.
+    func refuseListsAsText(_ operands: [Expression], at range: Range<Int>?) throws(QueryError) {
+        let isList = { (operand: Expression) in
+            if case .list? = self.nestedType(of: operand)?.shape { true } else { false }
+        }
+        guard operands.count > 1, operands.allSatisfy(isList) else { return }
+        let help = "use list_concat, or cast the lists to TEXT"
+        throw QueryError("type-mismatch", "lists cannot be concatenated as text", help: help, at: range)
+    }
+
     /// The functions that accept a list or a structure because they only pass it through or concatenate its text.
     private static let containerFunctions: Set = ["coalesce", "nullif", "ifnull", "if", "concat", "concat_ws"]
 
@@ -54,6 +71,7 @@ extension Binder {
     /// rejected.
     func containerCall(_ name: Name, _ arguments: [Expression], at range: Range<Int>?) throws(QueryError) -> Expression?
     {
+        if name.key == "concat" { try self.refuseListsAsText(arguments, at: range) }
         guard let nested = arguments.lazy.compactMap(self.nestedType).first, !Self.containerFunctions.contains(name.key)
         else {
             return nil
