@@ -2,8 +2,10 @@
 
 import collections
 import json
+import os
 import random
 import subprocess
+import tarfile
 
 import harness
 import serving
@@ -150,6 +152,33 @@ class WithShop(harness.WithDirectory):
             sides = (rows, written(self.folder, sink))
             expected, actual = (collections.Counter(json.dumps(row, sort_keys=True) for row in side) for side in sides)
             self.assertEqual((list(expected - actual)[:2], list(actual - expected)[:2]), ([], []), sink)
+
+
+class FromARelease(WithShop):
+    """With WEIR_RECORD=1, the test first records the archive, which must not change after a release."""
+
+    ARCHIVE = harness.ROOT / "Tests/Released/dataflow-queries/data.tar.xz"
+
+    def record(self):
+        self.program("(stdout)", follows=True)
+        self.append(self.orders[:1200], self.payments[:1200])
+        self.succeed(*STATE, "--parallelism", "2", "--until-idle", "300ms")
+        self.ARCHIVE.parent.mkdir(exist_ok=True)
+        with tarfile.open(self.ARCHIVE, "w:xz") as archive:
+            for path in sorted(self.folder.iterdir()):
+                archive.add(path, path.name)
+
+    def test_a_stored_checkpoint_resumes(self):
+        if os.environ.get("WEIR_RECORD"):
+            self.record()
+        self.folder = self.directory / "released"
+        with tarfile.open(self.ARCHIVE) as archive:
+            archive.extractall(self.folder)
+        self.append(self.orders[1200:], self.payments[1200:])
+
+        self.succeed(*STATE, *TO_THE_END, "--parallelism", "3")
+
+        self.assert_complete()
 
 
 class InOneProgram(WithShop, test_sql_stream_tables.WithTopics):
