@@ -519,7 +519,10 @@ let testTargets: [Target] = [
     tests("ParquetTests", ["Columns", "CoreTypes", "Parquet"], resources: ["Fixtures"]),
     tests(
         "TableFormatsTests",
-        ["Columns", "ConnectorKit", "CoreTypes", "FilesConnector", "GeneratorConnector", "SQLBinder", "TableFormats"]
+        [
+            "Columns", "ConnectorKit", "CoreTypes", "Engine", "FilesConnector", "GeneratorConnector", "SQLBinder",
+            "TableFormats",
+        ]
     ),
     tests(
         "QueryExecutionTests",

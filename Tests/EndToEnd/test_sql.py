@@ -57,6 +57,15 @@ class WithShop(WithDirectory):
 
 
 class Command(WithShop):
+    def test_json_records_may_change_their_keys_between_batches(self):
+        shapes = ['{{"a":{},"b":1}}', '{{"a":{}}}', '{{"b":2, "a":{}}}']
+        lines = [shapes[n // 41_000].format(n) + "\n" for n in range(123_000)]
+        self.write("shapes.jsonl", "".join(lines))
+
+        rows = self.rows("SELECT b, count(*), min(a), max(a) FROM 'shapes.jsonl' GROUP BY b ORDER BY b", "--parallelism", "1")
+
+        self.assertEqual(rows[1:], ["1,41000,0,40999", "2,41000,82000,122999", ",41000,41000,81999"])
+
     def test_a_table_is_aligned_and_escaped(self):
         done = self.weir("sql", "SELECT * FROM (VALUES (1, '日本', true), (-250, E'a\\n\\x1b', NULL)) AS t(n, text, flag)")
 

@@ -94,20 +94,16 @@ package final class ChangeDecoder {
             self.file = (split.resource, try decoding.values.adoptLayout(of: split))
         }
         let bytes = unsafe Bytes(block.base, count: block.count)
-        var start = max(self.consumed, Int(min((self.file?.firstRecord ?? 0) - block.position, Int64(block.count))))
-        var batch = RecordBatch(expectedBytes: min(block.count - start + 1, Self.batchBytes))
-        var offsets = Selection(capacity: decoding.recordLimit)
-        while start < bytes.count, batch.count < decoding.recordLimit,
-            start - self.consumed < Self.batchBytes || batch.count == 0
-        {
-            let end = bytes.firstNewline(from: start) ?? bytes.count
-            offsets.rows[batch.count] = UInt32(truncatingIfNeeded: start)
-            batch.values.append(bytes[start..<end])
-            start = end &+ 1
-        }
-        offsets.count = batch.count
+        let start = max(self.consumed, Int(min((self.file?.firstRecord ?? 0) - block.position, Int64(block.count))))
+        var batch = RecordBatch(expectedBytes: 0)
+        batch.values = RecordText(
+            linesOf: bytes[start..<bytes.count],
+            limit: decoding.recordLimit,
+            bytesLimit: Self.batchBytes
+        )
+        let offsets = batch.values.offsets(from: start)
         if block.exceededLimit != nil { batch.malformed = (0..<batch.count).map { MalformedRecord($0, Self.tooLong) } }
-        self.consumed = min(start, bytes.count)
+        self.consumed = min(start + batch.values.byteCount, bytes.count)
         return self.result(try decoding.decode(batch), numbers: offsets) { batch.values[$0].array }
     }
 

@@ -38,8 +38,21 @@ final class JSONCellReader: CellReader {
     /// The keys and column indexes of the previous record's members, used to predict those of the next record.
     private var expected: [(key: Buffer, column: Int)] = []
 
-    /// For each column, the one-based index of its member in each record, or nil if the column is not requested.
+    /// For each column, the ``JSONValueRange`` of each record, or nil if the column is not requested.
     private var members: [Buffer?]
+    private static let rangesBytes = MemoryLayout<JSONValueRange>.stride * ColumnBatch.rowLimit
+
+    /// The offset of each record of the batch.
+    private let starts = Buffer(byteCount: 4 * ColumnBatch.rowLimit)
+
+    private var template: JSONTemplate?
+
+    /// The requested columns that the template does not contain.
+    private var absentColumns: Set<Int> = []
+
+    /// The number of batches to parse before a new template is created, which is not zero after a mismatch.
+    private var templateDelay = 0
+    private static let mismatchDelay = 8
     private var rowCount = 0
     private(set) var rejectedCount: Int64 = 0
 
@@ -55,7 +68,7 @@ final class JSONCellReader: CellReader {
             return type == .json || column.isInferred && (type.isNumeric || type == .boolean) ? .json : .content
         }
         self.members = columns.map { _ in nil }
-        for column in request.columns { self.members[column] = Buffer(byteCount: 4 * ColumnBatch.rowLimit) }
+        for column in request.columns { self.members[column] = Buffer(byteCount: Self.rangesBytes) }
     }
 
     var offset: Int64 { self.window.offset }
@@ -79,14 +92,10 @@ final class JSONCellReader: CellReader {
             }
             // Concatenated files may have a byte order mark on any line.
             if window.bytes.word(at: window.index) & 0xFF_FFFF == 0xBF_BBEF { window.index += 3 }
-            self.index.build(window.bytes.engineBytes, from: window.index, recordLimit: ColumnBatch.rowLimit)
-            window.index = self.index.end
-            self.rowCount = self.index.records.count
-            guard self.rowCount == 0 else {
-                try self.assignMembers()
-                return self.rowCount
-            }
-            guard let end = self.index.invalidLineEnd, window.bytes.word(at: window.index) & 0xFF_FFFF != 0xBF_BBEF
+            let located = try self.locateRecords()
+            window.index = located.end
+            guard self.rowCount == 0 else { return self.rowCount }
+            guard let end = located.invalidLineEnd, window.bytes.word(at: window.index) & 0xFF_FFFF != 0xBF_BBEF
             else { continue }
             guard self.request.skipsErrors else { throw self.error(in: window.bytes[window.index..<end]) }
             self.rejectedCount += 1
@@ -114,13 +123,44 @@ final class JSONCellReader: CellReader {
         return QueryError("invalid-record", message, help: help)
     }
 
+    /// Locates the records and values of the batch that starts at the window's index.
+    private func locateRecords() throws(QueryError) -> (end: Int, invalidLineEnd: Int?) {
+        let (text, starts) = (self.window.bytes, self.starts.cells(Int32.self))
+        if let template = self.template {
+            if let found = template.scan(text, from: self.window.index, starts: starts) {
+                self.rowCount = found.count
+                for column in self.absentColumns { self.clearRanges(of: column) }
+                return (found.end, nil)
+            }
+            (self.template, self.templateDelay) = (nil, Self.mismatchDelay)
+        }
+        self.index.build(text.engineBytes, from: self.window.index, recordLimit: ColumnBatch.rowLimit)
+        let records = self.index.records
+        self.rowCount = records.count
+        for row in 0..<records.count { starts[row] = records[row].start }
+        try self.assignMembers()
+        if self.templateDelay > 0 {
+            self.templateDelay -= 1
+        } else if !self.request.isSampling, self.columns.count < Self.cachedKeyLimit {
+            self.absentColumns = Set(self.request.columns)
+            self.template = JSONTemplate(self.index, in: text) { key in
+                guard let column = self.columns[key.array], column >= 0 else { return nil }
+                self.absentColumns.remove(column)
+                return self.members[column]?.cells()
+            }
+        }
+        return (self.index.end, self.index.invalidLineEnd)
+    }
+
+    private func clearRanges(of column: Int) {
+        _ = unsafe self.members[column]?.base.initializeMemory(as: UInt64.self, repeating: 0, count: self.rowCount)
+    }
+
     /// Locates the JSON member for each requested column in each record.
     private func assignMembers() throws(QueryError) {
-        for case let buffer? in self.members {
-            unsafe buffer.base.initializeMemory(as: UInt32.self, repeating: 0, count: self.rowCount)
-        }
+        for column in self.members.indices { self.clearRanges(of: column) }
         let (text, members, records) = (self.window.bytes, self.index.members, self.index.records)
-        var targets = self.members.map { $0?.cells(UInt32.self) }
+        var targets = self.members.map { $0?.cells(JSONValueRange.self) }
         var guesses = self.expected.map { (key: $0.key.bytes, column: $0.column) }
         var first = 0
         for row in 0..<records.count {
@@ -141,7 +181,8 @@ final class JSONCellReader: CellReader {
                         guesses.append((last.key.bytes, last.column))
                     }
                 }
-                if column >= 0 { targets[column]?[row] = UInt32(truncatingIfNeeded: number &+ 1) }
+                guard column >= 0 else { continue }
+                targets[column]?[row] = JSONValueRange(start: members[number].valueStart, end: members[number].valueEnd)
             }
             first = end
         }
@@ -149,6 +190,8 @@ final class JSONCellReader: CellReader {
 
     /// The maximum number of keys that are compared one by one before a hash table is consulted.
     private static let expectedKeyLimit = 256
+
+    private static let cachedKeyLimit = 4 * JSONCellReader.keyLimit
 
     private func column(of key: Columns.Bytes, row: Int) throws(QueryError) -> Int {
         let bytes = key.array
@@ -166,10 +209,10 @@ final class JSONCellReader: CellReader {
             column = self.keys.count
             self.keys.append(name)
             self.forms.append(.json)
-            self.members.append(Buffer(byteCount: 4 * ColumnBatch.rowLimit, isZeroed: true))
+            self.members.append(Buffer(byteCount: Self.rangesBytes, isZeroed: true))
         }
         if column == nil, self.request.reportsUnknownFields { try self.report(unknown: name, row: row) }
-        if self.columns.count < 4 * Self.keyLimit { self.columns[bytes] = column ?? -1 }
+        if self.columns.count < Self.cachedKeyLimit { self.columns[bytes] = column ?? -1 }
         if self.expected.count < Self.expectedKeyLimit { self.expected.append((Buffer(copying: bytes), column ?? -1)) }
         return column ?? -1
     }
@@ -187,18 +230,18 @@ final class JSONCellReader: CellReader {
     func cells(_ position: Int, rows: Selection?) -> Column {
         let column = self.request.isSampling ? position : self.request.columns[position]
         let (count, selected) = (rows?.count ?? self.rowCount, rows?.rows)
-        guard let numbers = self.members[column]?.cells(UInt32.self) else {
+        guard let ranges = self.members[column]?.cells(JSONValueRange.self) else {
             return Column(.bytes, repeating: .null, count: count)
         }
-        let (text, members, form) = (self.window.bytes, self.index.members, self.forms[column])
+        let (text, form) = (self.window.bytes, self.forms[column])
         var cells = CellColumn(capacity: count)
         for index in 0..<count {
-            let number = Int(numbers[selected.map { Int($0[index]) } ?? index]) &- 1
-            guard number >= 0, text[Int(members[number].valueStart)] != UInt8(ascii: "n") else {
+            let range = ranges[selected.map { Int($0[index]) } ?? index]
+            guard range.start > 0, text[Int(range.start)] != UInt8(ascii: "n") else {
                 cells.setNull(index)
                 continue
             }
-            let value = text[Int(members[number].valueStart)..<Int(members[number].valueEnd)]
+            let value = text[Int(range.start)..<Int(range.end)]
             let view = self.cell(value, form: form, in: &cells.arena)
             cells.set(index, view)
         }
@@ -248,7 +291,7 @@ final class JSONCellReader: CellReader {
         return arena.commit(count)
     }
 
-    func offset(ofRow row: Int) -> Int64 { self.window.position + Int64(self.index.records[row].start) }
+    func offset(ofRow row: Int) -> Int64 { self.window.position + Int64(self.starts.cells(Int32.self)[row]) }
 }
 
 extension JSONCellReader: RecordCellReader {
@@ -257,26 +300,24 @@ extension JSONCellReader: RecordCellReader {
         window.load(text)
         window.index = text.start(of: next)
         if window.bytes.word(at: window.index) & 0xFF_FFFF == 0xBF_BBEF { window.index += 3 }
-        self.index.build(window.bytes.engineBytes, from: window.index, recordLimit: ColumnBatch.rowLimit)
-        self.rowCount = self.index.records.count
-        try self.assignMembers()
-        let (objects, ends) = (self.index.records, text.ends)
+        let (end, invalidLineEnd) = try self.locateRecords()
+        let (starts, ends) = (self.starts.cells(Int32.self), text.ends)
         var records = Selection(capacity: self.rowCount)
         let (numbers, first) = (records.rows, next)
         records.count = self.rowCount
         for row in 0..<self.rowCount {
-            while ends[next] <= objects[row].start { next &+= 1 }
+            while ends[next] <= starts[row] { next &+= 1 }
             numbers[row] = UInt32(truncatingIfNeeded: next)
             if row > 0, numbers[row &- 1] == numbers[row] {
                 malformed.append(MalformedRecord(next, "the record contains several JSON objects"))
             }
         }
-        while next < ends.count, ends[next] <= self.index.end { next += 1 }
+        while next < ends.count, ends[next] <= end { next += 1 }
         guard next < ends.count else { return records }
         // A record that starts with a byte order mark, or after the row limit, is read by the next call.
         let isUnread =
-            self.index.end == text.start(of: next) && window.bytes.word(at: self.index.end) & 0xFF_FFFF == 0xBF_BBEF
-        if next == first || self.index.invalidLineEnd != nil && !isUnread {
+            end == text.start(of: next) && window.bytes.word(at: end) & 0xFF_FFFF == 0xBF_BBEF
+        if next == first || invalidLineEnd != nil && !isUnread {
             malformed.append(MalformedRecord(next, self.problem(in: text[next])))
             next += 1
         }

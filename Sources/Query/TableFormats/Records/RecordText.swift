@@ -6,7 +6,7 @@ package struct RecordText {
     private static let readAhead = 128
 
     private(set) var buffer: Buffer
-    private(set) var byteCount = 0
+    package private(set) var byteCount = 0
     /// The offset after the newline of each record.
     private(set) var ends: [Int] = []
 
@@ -37,6 +37,21 @@ package struct RecordText {
         self.ends.append(end)
     }
 
+    /// Creates a list of the first lines of a text, which it copies in one piece.
+    ///
+    /// It takes at most `limit` lines, and no further line once it has `bytesLimit` bytes.
+    package init(linesOf text: Bytes, limit: Int, bytesLimit: Int) {
+        var (ends, end) = ([Int](), 0)
+        while end < min(text.count, bytesLimit), ends.count < limit {
+            end = (text.firstNewline(from: end) ?? text.count) &+ 1
+            ends.append(end)
+        }
+        self.init(expectedBytes: end)
+        unsafe self.buffer.base.copyMemory(from: text.base, byteCount: min(end, text.count))
+        if end > 0 { self.buffer.cells(UInt8.self)[end - 1] = UInt8(ascii: "\n") }
+        (self.byteCount, self.ends) = (end, ends)
+    }
+
     /// Appends a JSON value as one line.
     ///
     /// Each newline is replaced by a carriage return, which JSON allows in the same places.
@@ -48,6 +63,15 @@ package struct RecordText {
             self.buffer.cells(UInt8.self)[found] = UInt8(ascii: "\r")
             offset = found
         }
+    }
+
+    /// Returns the offset of each record, if the first is at `base`.
+    package func offsets(from base: Int) -> Selection {
+        var offsets = Selection(capacity: self.count)
+        let rows = offsets.rows
+        for record in 0..<self.count { rows[record] = UInt32(truncatingIfNeeded: base &+ self.start(of: record)) }
+        offsets.count = self.count
+        return offsets
     }
 
     /// Zeroes the padding after the content, which scanners may read.

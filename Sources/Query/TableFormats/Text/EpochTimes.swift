@@ -24,13 +24,27 @@ enum EpochTimes {
         let first = isDate && text.count > 1 && text[0] == UInt8(ascii: "-") ? 1 : 0
         guard (1...19).contains(text.count) else { return nil }
         var digits: UInt64 = 0
-        for index in first..<text.count {
+        var start = first
+        while start &+ 8 <= text.count {
+            guard let part = self.eightDigits(text.word(at: start)) else { return nil }
+            (digits, start) = (digits &* 100_000_000 &+ part, start &+ 8)
+        }
+        for index in start..<text.count {
             guard text.isDigit(at: index) else { return nil }
             digits = digits &* 10 &+ UInt64(text[index] &- 0x30)
         }
         guard let number = Int64(exactly: digits) else { return nil }
         guard !isDate else { return number > self.dayLimit ? nil : first == 1 ? -number : number }
         return text[0] == UInt8(ascii: "0") ? nil : self.microseconds(number, digitCount: text.count)
+    }
+
+    /// Returns the number that eight ASCII digits spell, or nil if a byte is not a digit.
+    private static func eightDigits(_ word: UInt64) -> UInt64? {
+        let digits = word &- 0x3030_3030_3030_3030
+        guard (digits | (word &+ 0x4646_4646_4646_4646)) & 0x8080_8080_8080_8080 == 0 else { return nil }
+        let pairs = (digits &* 10 &+ digits &>> 8) & 0x00FF_00FF_00FF_00FF
+        let quads = (pairs &* 100 &+ pairs &>> 16) & 0x0000_FFFF_0000_FFFF
+        return (quads &* 10_000 &+ quads &>> 32) & 0xFFFF_FFFF
     }
 
     /// Converts the numeric cells, and returns their values together with the non-numeric rows.
