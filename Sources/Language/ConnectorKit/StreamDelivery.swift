@@ -13,7 +13,7 @@ public protocol ExactlyOnceSink: StreamSink {
 
 /// A sink that cannot accept every record, and therefore validates records before they are checkpointed.
 package protocol ValidatingSink: ExactlyOnceSink {
-    /// Rejects invalid records before they enter a checkpoint, since that checkpoint could never be delivered.
+    /// Rejects invalid records before they enter a checkpoint, whose output could otherwise never be delivered.
     func validate(_ records: OutputBlock, from first: Int) throws(ConnectorError)
 }
 

@@ -14,8 +14,8 @@ package struct StreamSupervisor: Sendable {
 
         /// The number of consecutive worker exits without a new checkpoint after which the job fails.
         ///
-        /// Workers that are lost in a node failure are not counted. Together, the attempts last long enough for the
-        /// worker of a frozen manager to release this job's sinks.
+        /// Workers that are lost in a node failure are not counted. The retries last long enough for the workers of an
+        /// unresponsive earlier job manager to exit and release the sinks.
         package var fruitlessLimit = 8
 
         /// The minimum time in milliseconds between restarts on one node, because a failure's cause may persist.
