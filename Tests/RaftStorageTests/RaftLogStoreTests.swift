@@ -235,6 +235,19 @@ import Testing
         try Self.checkRepair(&world, from: state, seed)
     }
 
+    @Test(arguments: 0..<UInt64(20))
+    func `erasing a damaged log keeps the position of the entries that were lost`(seed: UInt64) throws {
+        var world = try Self.filled(seed)
+        try world.store?.noteEnd()
+        let path = try #require(Self.logFiles(world.disk).last)
+        world.disk.change(path) { $0 = [] }
+        _ = try world.open()
+
+        try world.store?.erase()
+
+        #expect(try world.open().hardState.repairFloor == world.durable.last, "seed \(seed)")
+    }
+
     @Test func `a disk error fails both writing and opening the store`() throws {
         var world = try StoreWorld(seed: 4)
         world.disk.failure = EnvironmentError(

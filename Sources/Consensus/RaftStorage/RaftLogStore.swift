@@ -70,6 +70,9 @@ package final class RaftLogStore {
 
     /// Whether the log was truncated during recovery and the hard state file does not record that yet.
     private var isCut: Bool
+
+    /// The position that the log had reached before recovery found it damaged.
+    private var damagedEnd: LogPosition?
     private var isBatchOpen = false
     private var hasNewName = false
 
@@ -163,7 +166,9 @@ package final class RaftLogStore {
         let slots = try HardStateSlots(content, number: newest.number, disk: disk, directory: directory)
         let store = RaftLogStore(disk, directory, configuration, slots, content, recovery)
         let damaged = try store.findSnapshot(names)
-        return (store, store.state(recovery, damagedSnapshot: damaged))
+        let state = store.state(recovery, damagedSnapshot: damaged)
+        store.damagedEnd = state.damagedEnd
+        return (store, state)
     }
 
     private init(
@@ -365,11 +370,12 @@ package final class RaftLogStore {
 
     /// Removes the log and snapshot of a replica that is no longer a member.
     ///
-    /// Its vote and the last position of its log are retained.
+    /// Its vote and the last position of its log are retained. That position includes entries that were lost to
+    /// damage, because the replica may have acknowledged them.
     package func erase() throws(EnvironmentError) {
         precondition(!self.isBatchOpen, "the last batch must be durable before the log is erased")
-        let floor = max(self.lastPosition, self.snapshot?.metadata.position ?? .zero)
-        self.content.hardState.repairFloor = max(floor, self.content.hardState.repairFloor ?? .zero)
+        let end = max(self.lastPosition, self.snapshot?.metadata.position ?? .zero, self.damagedEnd ?? .zero)
+        self.content.hardState.repairFloor = max(end, self.content.hardState.repairFloor ?? .zero)
         self.content.known = KnownEnd()
         try self.slots.write(self.content)
         self.current = nil
