@@ -57,7 +57,7 @@ extension ActorAddress {
         Self.append("program", self.program, to: &buffer)
         if let key = self.key {
             Self.append(ValueCodec.Mark.keyword, Array("key".utf8)[...], to: &buffer)
-            // A string has a length prefix inside a value, but not as a key.
+            // A string key is stored without a length prefix, but needs one when it is nested in this map.
             if let mark = key.first, ValueCodec.Mark.isText(mark) {
                 Self.append(mark, key.dropFirst(), to: &buffer)
             } else {

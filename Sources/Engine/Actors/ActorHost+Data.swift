@@ -130,7 +130,7 @@ extension ActorHost {
 }
 
 extension Value {
-    /// This value as an option constant, or the nil constant if options do not accept its type.
+    /// This value as a constant, or the nil constant if its type is not valid for an option.
     fileprivate var word: Constant {
         switch self.tag {
         case .boolean: .boolean(self.isTruthy)

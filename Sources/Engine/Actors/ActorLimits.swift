@@ -18,7 +18,7 @@ package enum ActorLimits {
     /// form.
     static let liveStateBytes = 256 << 20
 
-    /// The maximum total size in bytes of the queued outgoing and incoming messages of transient actors on one node.
+    /// The maximum total size in bytes of the messages queued to and from transient actors on one node.
     package static let waitingBytes = 256 << 20
 
     /// The maximum size in bytes of the encoded name of a timer.

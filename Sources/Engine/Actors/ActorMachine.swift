@@ -86,7 +86,7 @@ package struct ActorMachine: ~Copyable {
         return try new.encodedForActors(by: .distributedActor, "the state", at: self.range(of: function))
     }
 
-    /// Makes an actor process one message.
+    /// Delivers one message to an actor and runs the matching clause.
     ///
     /// - Parameters:
     ///   - type: The index in ``CompiledActors/types``.
@@ -111,7 +111,7 @@ package struct ActorMachine: ~Copyable {
         return self.machine.host.takeStep(isTaken: taken.isTruthy)
     }
 
-    /// Makes an actor process one message with access to the transactional store, and records its reads and writes in
+    /// Delivers one message to an actor that can use the transactional store, and records its reads and writes in
     /// `work`.
     package mutating func step(
         _ type: Int,

@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// An actor or a reply address as programs see it: a plain map that can be stored, compared, printed and sent.
+/// An actor or a reply address, represented in programs as a plain map that can be stored, compared, printed and sent.
 ///
 /// | map                                               | meaning                                                 |
 /// | ------------------------------------------------- | ------------------------------------------------------- |

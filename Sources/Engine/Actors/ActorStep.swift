@@ -1,6 +1,6 @@
-/// The result of an actor handling one message, including the effects that it requests.
+/// The result of handling one message, including the effects that the actor requests.
 ///
-/// None of the effects has happened yet. The actor runtime commits them atomically.
+/// None of the effects has been applied yet. The actor runtime commits them atomically.
 package struct ActorStep: Hashable, Sendable {
     /// Whether a clause matched the message.
     ///

@@ -53,7 +53,7 @@ package struct ActorDefinition: Sendable {
         case functions
     }
 
-    /// The reserved name of the internal definition that lists the functions that can be referenced in messages.
+    /// The reserved name of the internal definition that lists the functions to which messages can refer.
     ///
     /// No program can define this name.
     private static let functionsName = "(functions)"

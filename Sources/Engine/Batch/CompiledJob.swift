@@ -301,7 +301,7 @@ package final class CompiledJob: Sendable {
             machine: Machine(program: self.program, limits: self.limits, host: host),
             policy: self.policy,
             deadLetters: deadLetters.map { sink in
-                // Lower partition numbers belong to the map stage.
+                // The map stage's dead-letter writers use the lower partition numbers.
                 DeadLetterWriter(
                     sink: sink,
                     partition: self.graph.stages[0].parallelism + subtask,
@@ -387,8 +387,7 @@ extension Closure {
 }
 
 extension AggregateReduce {
-    /// The reduce function's single aggregate, or nil unless the function does nothing but emit that aggregate under
-    /// the input key.
+    /// The reduce function's aggregate if the function only emits one aggregate under the input key, and otherwise nil.
     fileprivate var passedThrough: AggregateCall? {
         let parameters = self.closure.lambda.parameters
         guard self.aggregates.count == 1,

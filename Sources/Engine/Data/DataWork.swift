@@ -58,7 +58,7 @@ package struct DataWork: Sendable {
         var byteCount = 0
     }
 
-    /// The retry state of a transaction that has had a conflict.
+    /// The state of a transaction that is being retried after a conflict.
     package struct Retry: Sendable {
         /// An identifier that is shared by all attempts of the transaction.
         package let owner: UInt64

@@ -179,8 +179,7 @@ package struct EventualCalls: ~Copyable {
             let bytes = try arguments[isMember ? 1 : 2].encoded(for: builtin, "the value", at: range)
             let span = arguments.count > 3 ? arguments[3].option("ttl") : nil
             let milliseconds = try span?.milliseconds(atLeast: 1, for: builtin, at: range)
-            // A set member is also stored as the entry's value only if its key encoding is lossy, as it is for a
-            // keyword.
+            // A set member needs no stored value unless its key encoding loses information, as it does for a keyword.
             change = .put(isMember && bytes == self.key ? [] : bytes, milliseconds: milliseconds)
         } catch {
             throw error.code

@@ -1,7 +1,7 @@
 internal import ConnectorKit
 internal import FluentSyntax
 
-/// A writer that records keys in the dead-letter sink when the reduce function fails for them.
+/// A writer that sends a key to the dead-letter sink if the reduce function fails for that key.
 ///
 /// Its output part is opened when the first key is written.
 final class DeadLetterWriter {

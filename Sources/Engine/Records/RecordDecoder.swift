@@ -21,7 +21,7 @@ struct RecordDecoder: ~Copyable {
     /// The current record, valid until the next call of ``next(in:)``, or nil if ``hasFields`` is true.
     private(set) var record = Value.nil
 
-    /// Whether only the fields that the map function reads were decoded, into ``fields``, leaving ``record`` unset.
+    /// Whether the decoder stored only the fields that the map function reads in ``fields``, and left ``record`` unset.
     private(set) var hasFields = false
     let fieldCount: Int
     let fieldValues: UnsafeMutablePointer<Value>
@@ -212,7 +212,7 @@ struct RecordDecoder: ~Copyable {
         return true
     }
 
-    /// Ends a block, throwing if it held an oversized line and otherwise returning false.
+    /// Returns false at the end of a block, or throws if the block held an oversized line.
     ///
     /// For blocks of ordinary lines, the check runs only once per block.
     @inline(never)
@@ -406,7 +406,7 @@ struct RecordDecoder: ~Copyable {
     /// Decodes a value from the transactional store, whose bytes must remain unchanged while the record is in use.
     mutating func decode(stored value: UnsafeRawBufferPointer, at place: RecordPlace, in arena: inout Arena) throws {
         let start = unsafe value.baseAddress?.assumingMemoryBound(to: UInt8.self) ?? self.base
-        // Late and rejected records are written as text.
+        // Produce the record's text too, because late and rejected records are written as text.
         try self.decode(
             encoded: unsafe Bytes(start: start, count: value.count),
             at: place,

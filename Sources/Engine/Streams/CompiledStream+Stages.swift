@@ -157,8 +157,8 @@ extension CompiledStream {
         return "\(self.graph.stages[stage].name)<\(self.graph.name(of: edge.producer))"
     }
 
-    /// The ID of the special watermark entry that indicates that finished stages have discarded their state in a
-    /// checkpoint.
+    /// The ID of a special watermark entry, which marks a checkpoint in which finished stages have discarded their
+    /// state.
     package static let discardedID = "(finished)"
 
     /// The prefix of the IDs that ``channelsID(before:)`` returns.

@@ -26,7 +26,7 @@ package final class CompiledStream: Sendable {
     private let memoryBytes: Int64
     private let tableBytes: Int64?
 
-    /// The event-time ordering that is assumed for all input or, if none is set, the ordering of the first source.
+    /// The event-time ordering that is assumed for all input, which defaults to that of the first source.
     package let order: TimeOrder
     package let routing: Routing
 
@@ -208,7 +208,7 @@ package final class CompiledStream: Sendable {
         return nil
     }
 
-    /// The divisor that gives the share of the memory budget reserved for the pre-aggregation tables of all subtasks.
+    /// The ratio of the memory budget to the memory reserved for the pre-aggregation tables of all subtasks.
     private static let mapShare: Int64 = 8
 
     /// Creates the stage that reads a source.

@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// The state of a task after one time slice.
+/// The status of a task after one time slice.
 package enum TaskProgress {
     /// The task has ended.
     ///

@@ -6,7 +6,7 @@ struct TaskCode {
     /// The source range of the definition, at which errors in generated code are reported.
     let range: SourceRange
 
-    // Programs number their variables from 0, so these cannot collide.
+    // Programs number their variables from 0, so these negative IDs cannot collide with theirs.
     private static let first = Variable(id: -1, name: "first")
     private static let second = Variable(id: -2, name: "second")
     private static let third = Variable(id: -3, name: "third")

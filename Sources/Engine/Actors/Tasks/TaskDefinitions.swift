@@ -89,7 +89,7 @@ struct ServiceOptions {
         self.map = map
     }
 
-    /// Creates options from a runtime map.
+    /// Creates options from a map that the program built at run time.
     ///
     /// Only scalars and lists of scalars are copied, because circuit breakers and middleware accept nothing else.
     init(_ map: Value) throws(EvaluationError.Code) {

@@ -20,8 +20,8 @@ extension TransientHost {
             let place = self.transaction.depth > 0 ? "in a transaction" : "in a simulation"
             throw EvaluationError(.host(message: "\(builtin.name) cannot be used \(place)"), at: range)
         }
-        // On a thread that must not block, a receive clause may be aborted and restarted elsewhere, so it must not have
-        // caused any side effects yet.
+        // A receive clause on a thread that must not block may be restarted on another thread, so it must not cause
+        // side effects here.
         guard !self.world.isBrief || self.task != nil else { throw EvaluationError(.cancelled, at: range) }
         guard builtin.handler == .services else {
             let list = try Self.locate(at: range) { () throws(EvaluationError.Code) in try arena.list(arguments) }

@@ -34,7 +34,7 @@ extension TransientHost {
         in arena: inout Arena
     ) throws(EvaluationError.Code) -> Value {
         var buffer = ByteBuffer(capacity: 64)
-        // Each call site has its own counters.
+        // Include the source position in the key, so that each call site has its own counters.
         buffer.append(littleEndian: range.start)
         do { try ValueCodec.encodeKey(key, into: &buffer) } catch { throw Builtin.rateLimit.mismatch("a key", key) }
         let (limit, window) = (options.number(.count) ?? 1_000, options.number(.per) ?? 60_000)

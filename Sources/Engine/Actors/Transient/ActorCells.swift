@@ -66,7 +66,7 @@ struct ActorCells: ~Copyable {
 
     /// The number of rejected cache insertions between eviction attempts.
     ///
-    /// Evicting rarely keeps the overhead low if the working set exceeds the memory limit.
+    /// Infrequent eviction keeps the overhead low if the working set exceeds the memory limit.
     private static var refusalsPerEviction: Int { 8 }
 
     init() { unsafe self.slots = Self.makeSlots(self.slotCount) }
@@ -177,7 +177,7 @@ struct ActorCells: ~Copyable {
         return LiveState.encoding(of: self.liveStates[Int(self[slot].liveIndex)].value)
     }
 
-    /// Replaces a state, reusing the old state's memory unless that is much larger than needed.
+    /// Replaces a state, reusing the old allocation unless it is much larger than needed.
     @inline(__always)
     mutating func setState(_ state: Bytes, at slot: Int) {
         let cell = self[slot]
@@ -227,7 +227,7 @@ struct ActorCells: ~Copyable {
     /// `decodedBytes` is the arena space that `value` occupies. The state stays encoded if the cache has reached its
     /// memory limit.
     mutating func makeLive(_ value: Value, decodedBytes: Int, at slot: Int) {
-        // Headers at most double the size. The remaining capacity absorbs updates until the heap is rebuilt.
+        // Collection headers can double the size. The remaining capacity holds updates until the heap is rebuilt.
         let capacity = 3 * decodedBytes + 4 * LiveState.minimumBytes
         guard self.liveBytes + capacity <= self.liveBytesLimit else { return self.considerEviction() }
         var heap = StateHeap(capacity: capacity)

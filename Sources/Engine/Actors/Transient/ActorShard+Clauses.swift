@@ -58,7 +58,7 @@ extension ActorShard {
         self.messageCount &+= 1
         self.machine.beginRecord()
         do throws(EvaluationError) {
-            // Copy the inputs, because a suspended clause outlives the queue.
+            // Copy the inputs, because a suspended clause outlives the queue's contents.
             let key = try Self.copy(name.key, to: &self.machine.workspace.arena)
             let text = try Self.copy(NumberedReply.message(in: content), to: &self.machine.workspace.arena)
             let cell = self.cells[slot]
@@ -107,7 +107,7 @@ extension ActorShard {
     private mutating func failure(_ error: EvaluationError) -> ClauseOutcome {
         (self.machine.host.event, self.machine.host.base.work) = (nil, nil)
         self.machine.host.caller.abandon(on: self.machine.host.environment, because: error.code.message)
-        // A thrown value may be part of the live state.
+        // Release the cached state only after encoding the error, because a thrown value may point into it.
         defer { (self.machine.host.live, self.machine.host.newLiveState) = (nil, nil) }
         return .failed(error, value: self.machine.encoding(of: error))
     }

@@ -72,7 +72,7 @@ package struct ActorShard: ~Copyable {
     /// The number of messages delivered to clauses.
     package internal(set) var messageCount = 0
 
-    /// The remaining budget of the round, which the driver may lower.
+    /// The number of steps left in the scheduling round, which the driver may reduce.
     package var stepsLeft = 0
     private let isCancelled: @Sendable () -> Bool
 
@@ -102,7 +102,7 @@ package struct ActorShard: ~Copyable {
         self.cells.liveBytesLimit = ActorLimits.liveStateBytes / setting.shardCount
         self.machine.stop(when: isCancelled)
         self.machine.host.random = SplitMix64(seed: seed)
-        // Start at a random request number, so that replies to an earlier incarnation of an actor do not match.
+        // Start at a random request number, so that replies to an earlier incarnation of an actor match no new request.
         self.machine.host.lastRequestNumber = Int64(self.machine.host.random.next() >> 12)
     }
 

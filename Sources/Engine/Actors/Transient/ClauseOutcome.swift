@@ -24,7 +24,7 @@ package struct ClauseEffects {
     package let replies: [ClauseReply]
 }
 
-/// A reply from a clause to a client that is not an actor.
+/// A reply from a receive clause to a caller that is not an actor.
 package struct ClauseReply: Sendable {
     package let request: ActorRequest
     package let content: [UInt8]
@@ -42,7 +42,7 @@ package enum ClauseWait {
     case commit(DataWork)
     case external(ExternalCall)
 
-    /// A switch to a thread that may block, which the task needs because its current thread must not block.
+    /// The task's move to a thread on which blocking is allowed.
     case thread
 }
 

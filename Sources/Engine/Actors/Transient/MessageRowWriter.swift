@@ -114,7 +114,7 @@ package struct MessageRowWriter: ~Copyable {
         }
     }
 
-    /// Encodes a message from a client that is not an actor.
+    /// Encodes a message from a sender that is not an actor.
     ///
     /// If `asker` (an ``ActorRequest`` as a value) is given, the message is sent as a request. Returns the row, which
     /// is valid until the next call, and the index of the receiver's shard.

@@ -14,7 +14,7 @@ struct TransactionProgress {
     var startedAt: Int64 = 0
     var owner: UInt64 = 0
 
-    /// The result of a call outside a transaction, which is returned once the call has committed.
+    /// The result of a store call made outside a transaction, which is held until the call has committed.
     var value = Value.nil
 
     /// The number of attempts after which the clause receives a conflict error.

@@ -19,7 +19,7 @@ struct TransientHost: ~Copyable, MachineHost {
     /// The writer that holds the messages sent by the running clause.
     var messages: MessageRowWriter
 
-    // The state of the running clause.
+    // The type, key and state of the actor whose clause is running.
     private(set) var type = 0
     private(set) var key: Bytes
     private var state = Value.nil

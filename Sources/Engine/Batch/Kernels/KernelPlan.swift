@@ -62,7 +62,7 @@ indirect enum KernelEffect: Sendable {
 
 /// A map function expressed as steps over batches of rows.
 ///
-/// Each operation has its own kernel, and kernels compose.
+/// Each operation has its own kernel, and kernels can be combined.
 struct KernelPlan: Sendable {
     /// The rule for splitting a block into rows.
     let shape: SplitShape
@@ -95,8 +95,7 @@ struct KernelPlan: Sendable {
     /// The number of `emit` forms in the plan.
     var emitCount: Int { self.effects.reduce(0) { $0 + $1.emitCount } }
 
-    /// The constant value, if the plan does nothing but emit each row as a key paired with that constant, and nil
-    /// otherwise.
+    /// The emitted value if the plan only emits each row as a key with a constant value, and otherwise nil.
     var plainValue: Int64? {
         guard self.effects.count == 1, case .emit(.text(.element), .integer(.constant(let value))) = self.effects[0]
         else { return nil }

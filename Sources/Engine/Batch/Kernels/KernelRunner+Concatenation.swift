@@ -84,8 +84,8 @@ extension KernelRunner {
     private static func append(_ parts: [Part], _ selection: Selection, to target: PartTarget) {
         var index = 0
         while index < parts.count {
-            // Merge a short constant into the loop for the preceding part, which writes the constant's words in any
-            // case.
+            // Append a short constant in the same loop as the preceding part. This costs nothing, because that loop
+            // always writes the words of a constant.
             var constant = ConstantPart()
             if index + 1 < parts.count, case .bytes(let bytes) = parts[index + 1], bytes.count <= Self.stepBytes {
                 constant.append(bytes)

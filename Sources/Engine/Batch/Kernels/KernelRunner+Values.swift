@@ -215,7 +215,7 @@ extension KernelRunner {
             unsafe starts[row] = UInt32(truncatingIfNeeded: start)
             unsafe lengths[row] = UInt32(truncatingIfNeeded: buffer.count - start)
         }
-        // Keys are loaded 16 bytes at a time.
+        // Add padding, because keys are loaded 16 bytes at a time.
         buffer.reserve(64)
         let base = unsafe buffer.bytes.start
         self.texts.append(BuiltText(buffer))

@@ -265,7 +265,7 @@ package struct MapOutput: ~Copyable {
         }
         self.aggregation.add(self.pairs)
         if self.misfits.isWanted {
-            // As long as the aggregation uses integer columns, every value so far has been an integer.
+            // Skip the check while the aggregation uses integer columns, because all values are then integers.
             if self.aggregation.form != .integers { self.misfits.note(self.pairs) }
             self.misfits.forgetPairs()
         }

@@ -150,7 +150,7 @@ struct PairBuffer: ~Copyable {
         if self.bytes.count > Self.heavyBytes { self.isHeavy = true }
     }
 
-    /// Appends a value without setting its key, which must not be read.
+    /// Appends a value and leaves its key unset, so the caller must not read that key.
     ///
     /// The value must satisfy `isPlain`.
     @inline(__always)

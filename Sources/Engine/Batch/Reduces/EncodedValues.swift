@@ -73,7 +73,7 @@ extension AggregateState {
     }
 
     private static func appendLong(_ sum: Int128, to values: inout EncodedValues) {
-        // Write a sum that fits in 64 bits as two long integers. A single value would lose the fact that the inputs
+        // If the sum fits in 64 bits, split it into two long integers. A single value would not show that the inputs
         // included long integers.
         let isShort = Int64(exactly: sum) != nil
         let offset: Int128 = isShort ? 1 << 70 : 0

@@ -250,7 +250,7 @@ struct ReduceEmitter: ~Copyable {
 
     static func place(_ key: Value) -> RecordPlace {
         var buffer = ByteBuffer()
-        // Truncate a long key, because the location is only displayed.
+        // Truncate a long key, because it is used only in messages.
         if key.isText, key.text.count > Self.shownKeyBytes {
             buffer.append(key.text.slice(0, Self.shownKeyBytes))
             buffer.append("…")

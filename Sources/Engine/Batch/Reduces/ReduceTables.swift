@@ -69,9 +69,9 @@ struct ReduceTables: ~Copyable {
         if mustSpill { try self.spill() }
     }
 
-    /// The divisor that determines when a record is spilled directly.
+    /// The ratio of the memory limit to the size above which a record is spilled directly.
     ///
-    /// A record larger than the memory limit divided by this value is not copied into the table.
+    /// Such a record is not copied into the table.
     private static let directSpillDivisor = 4
 
     /// Writes the single row of a batch to disk without copying it into the table.

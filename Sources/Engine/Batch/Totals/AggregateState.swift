@@ -389,6 +389,6 @@ extension AggregateState {
 }
 
 extension Value {
-    /// Whether the value is ordered as text, which is true only of strings.
+    /// Whether the value is a string, which is the only type that is ordered as text.
     var isTextual: Bool { self.rawTag == Tag.string.rawValue }
 }

@@ -10,7 +10,7 @@ package enum IntegerColumn: UInt8, Hashable, Sendable {
 
 /// A table that aggregates integers by key in 64-bit columns.
 ///
-/// Most jobs need only this representation, whose speed is limited by memory access.
+/// Most jobs need only this representation. Its speed is limited by memory access.
 ///
 /// A non-integer value or a sum that overflows 64 bits is rejected without changing the table, and the owner then
 /// switches to a ``StateAggregation``.

@@ -172,7 +172,7 @@ package final class RecordContext {
         do { found = try map.cache.value(of: self.key.bytes) } catch { throw EvaluationError(error, at: range) }
         guard let found else { return nil }
         do {
-            // The next lookup may empty the cache.
+            // Copy the strings, because the next lookup may empty the cache.
             return try ValueCodec.decode(found, in: &arena, text: .copied)
         } catch .outOfMemory {
             throw EvaluationError(.memoryLimit(bytes: Int64(arena.limitBytes)), at: range)
@@ -252,7 +252,7 @@ final class SideStream {
     }
 }
 
-/// Information about where a split's records come from, which record functions can query.
+/// The origin of a split's records, which record functions can query.
 package struct SplitOrigin: Hashable, Sendable {
     /// The name that the program gives the source, or nil if it has none.
     let sourceName: String?

@@ -11,7 +11,7 @@ struct StageContext: ~Copyable {
     /// If none does, nothing is recorded per record.
     private let areUsed: Bool
 
-    /// A mapping from the reader's split index, which each message carries, to the subtask's split number.
+    /// The subtask's split numbers, indexed by the reader's split index that each message carries.
     private var numbers: [Int] = []
     private var reader: (any StreamReader)?
     private var origins: [SplitOrigin?] = []

@@ -3,8 +3,8 @@ package import FluentSyntax
 /// An equality test for results that may have been computed in different orders.
 ///
 /// Numbers are compared by value, and floats must agree to nine significant digits, relative to the largest number
-/// involved. A different order of addition rounds differently, and a sum that nearly cancels out keeps the rounding
-/// error of its terms.
+/// involved. A different order of addition rounds differently, and a sum that nearly cancels out still has the rounding
+/// error of its larger terms.
 package struct ApproximateEquality: Sendable {
     private let tolerance: Double
 

@@ -2,8 +2,8 @@ internal import CoreTypes
 package import FluentSyntax
 package import JobPlan
 
-/// An algebraic law that a combiner must obey, because it may run any number of times, including zero, and on its own
-/// results.
+/// An algebraic law that a combiner must obey, because it may run zero or more times and may receive its own results as
+/// input.
 package enum CombinerLaw: String, CaseIterable, Hashable, Sendable {
     /// The combiner succeeds whenever the reduce function does.
     case total
@@ -231,8 +231,8 @@ package struct CombinerLaws: ~Copyable {
         }
     }
 
-    /// Returns whether two values are equal or make the reduce function produce the same output, in which case the
-    /// difference is unobservable.
+    /// Returns whether two values are interchangeable, because they are equal or the reduce function produces the same
+    /// output for both.
     private mutating func areEquivalent(
         _ left: Constant,
         _ right: Constant,

@@ -22,8 +22,7 @@ package struct JSONFieldExtractor: ~Copyable {
 
     /// The requested names, without duplicates.
     private var names: [[UInt8]] = []
-    /// The fields that are requested more than once, each given as the output index of the duplicate and of the first
-    /// occurrence.
+    /// For each repeated request for a field, its output index and that of the first request.
     private var repetitions: [(field: Int, first: Int)] = []
     /// The output index for each entry of ``names``.
     private var fieldOfName: [Int] = []

@@ -63,7 +63,7 @@ package enum JSONLayout: Sendable {
         }
     }
 
-    /// Returns whether `text` is valid JSON so far when its first value is read as continuing past the first line.
+    /// Returns whether the incomplete value on the first line of `text` continues as valid JSON on the following lines.
     ///
     /// If `isWhole` is set and the text ends before the value does, the first line is treated as truncated.
     private static func continuesOnNextLine(_ text: Bytes, isWhole: Bool) -> Bool {

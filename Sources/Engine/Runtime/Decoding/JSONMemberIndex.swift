@@ -4,7 +4,7 @@ internal import CKernels
 ///
 /// The objects are validated, and each must be on one line.
 package struct JSONMemberIndex {
-    /// An object member, given as the offsets of its key (without quotes) and its value in the text.
+    /// An object member, represented by the offsets of its key (without quotes) and its value in the text.
     package struct Member {
         package let keyStart: Int32
         package let keyEnd: Int32
@@ -12,7 +12,7 @@ package struct JSONMemberIndex {
         package let valueEnd: Int32
     }
 
-    /// An indexed object, given as its offset in the text and the end index of its members.
+    /// An indexed object, represented by its offset in the text and the index after its last member.
     package struct Record {
         package let start: Int32
         package let memberEnd: Int32

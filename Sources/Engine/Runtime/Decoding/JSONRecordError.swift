@@ -1,4 +1,4 @@
-/// The error for a line or message that is not a JSON record, including the text that was found instead.
+/// The error for a line or message that is not a JSON record, with an excerpt of the offending text.
 package struct JSONRecordError: Error, CustomStringConvertible {
     private let error: JSONError
     private let found: String?

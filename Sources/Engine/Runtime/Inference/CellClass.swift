@@ -31,7 +31,7 @@ package struct CellClass: Hashable, Sendable {
         case ambiguousComma
     }
 
-    /// The information that would be lost if the cell were read as a number.
+    /// The kind of information that would be lost if the cell were read as a number.
     package enum Loss: UInt8, CaseIterable {
         case nothing
         /// A leading zero or plus sign would be lost, as in postal codes and telephone numbers.

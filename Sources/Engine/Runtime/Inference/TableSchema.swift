@@ -84,8 +84,8 @@ package final class TableSchema: Sendable {
         self.columns[name]?.styles[separator] ?? Self.style(own: [], table: self.tableStyles[separator] ?? [])
     }
 
-    /// Returns the number format that a column requires or, if its numbers are valid in either format, the format of
-    /// the other columns.
+    /// Returns the number format that a column requires, or that of the other columns if its numbers are valid in
+    /// either format.
     private static func style(own: Set<CSVNumberStyle>, table: Set<CSVNumberStyle>) -> CSVNumberStyle {
         if own.count > 1 { return .plain }
         return own.first ?? (table.count > 1 ? .unclear : table.first ?? .plain)

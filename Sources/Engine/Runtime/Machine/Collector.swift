@@ -79,7 +79,7 @@ struct Collector: ~Copyable {
 
     /// Copies a list builder with its full capacity.
     ///
-    /// Otherwise the next append would grow it and turn the copy into garbage.
+    /// Without the spare capacity, the next append would reallocate the builder and turn the copy into garbage.
     private mutating func copyBuilder(_ list: Value) -> Value? {
         let capacity = list.builderCapacity
         let size = Value.builderHeaderBytes + capacity * MemoryLayout<Value>.stride

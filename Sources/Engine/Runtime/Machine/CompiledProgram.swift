@@ -70,7 +70,7 @@ package final class CompiledProgram: Sendable {
     let globalSlots: [String: Int]
     /// The names of the globals, as runtime values.
     let globalTexts: [Value]
-    /// The globals without a slot that actor messages and states can reference by name.
+    /// The globals that have no slot but can be referenced by name in actor messages and states.
     let namedFunctions: [String: Value]
     /// Whether the functions are deterministic.
     ///
@@ -151,7 +151,7 @@ struct ProgramParts {
 final class PermanentMemory: Sendable {
     private static let byteLimit = 1 << 30
 
-    // SAFETY: only the compiler writes, on one thread, before the program is shared.
+    // SAFETY: only the compiler writes to the arena, on one thread, before the program is shared.
     nonisolated(unsafe) private(set) var arena = Arena(limitBytes: PermanentMemory.byteLimit)
 
     func withArena<Result>(_ body: (inout Arena) -> Result) -> Result {

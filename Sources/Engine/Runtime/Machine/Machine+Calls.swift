@@ -137,7 +137,7 @@ extension Machine where Host: ~Copyable {
             unsafe self.stack[first + 3] = Value(.list, of: extras)
         }
         if builtin == .sortBy, count == 2 {
-            // The compiled form always takes a comparison function.
+            // Insert the default order, because the compiled `sort-by` always takes a comparison function.
             self.growStack(to: first + 3)
             unsafe self.stack[first + 2] = self.stack[first + 1]
             unsafe self.stack[first + 1] = Value(.builtin, bits: UInt64(Builtin.less.rawValue))

@@ -40,7 +40,7 @@ extension Machine where Host: ~Copyable {
         let usedBytes = self.workspace.arena.usedBytes
         let movedBytes = usedBytes - arena.pinnedBytes
         self.workspace.arena.replace(arena, isSpoiled: self.workspace.limits.isStressed)
-        // Collect again before the memory limit is reached.
+        // Set the threshold so that the next collection runs before the memory limit is reached.
         let limitBytes = self.workspace.limits.memoryBytes
         self.collectionThreshold = Swift.max(
             self.firstThreshold,

@@ -53,7 +53,7 @@ extension Machine where Host: ~Copyable {
         let error = self.pendingErrors[index]
         // The cleanup handler may have thrown and caught another value in the meantime.
         self.thrown = self.pendingValues[index]
-        // Later entries are left over from cleanup handlers that themselves failed.
+        // Also remove any later entries, which were left by cleanup handlers that failed.
         self.pendingErrors.removeSubrange(index...)
         self.pendingValues.removeSubrange(index...)
         return error

@@ -68,8 +68,8 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
 
     package var host: Host
 
-    /// The evaluator for eventually consistent data, or nil unless this machine runs job functions that refer to such
-    /// data.
+    /// The evaluator for eventually consistent data, which is set only if this machine runs job functions that refer to
+    /// such data.
     let jobData: (any JobDataCalls)?
 
     /// The host's cursor for appending emitted pairs directly, or `noPairs` if the host has none.

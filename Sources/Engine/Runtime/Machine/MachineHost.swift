@@ -2,7 +2,7 @@ package import FluentSyntax
 
 /// The interface between a register machine and the code that embeds it.
 ///
-/// The host provides a lambda's only access to the outside world.
+/// A lambda can access the outside world only through the host.
 ///
 /// A machine is generic over its host, so that `emit` in a job's lambda compiles to a direct call. Values passed to the
 /// host are valid only until the call returns, so the host must copy anything that it retains.

@@ -12,10 +12,10 @@ package struct MachineLimits: Hashable, Sendable {
     /// They are fixed so that all subtasks of a job use the same definitions.
     package var timeZones = TimeZones()
 
-    /// The accessor for distributed data, or nil unless the machine runs a job's functions.
+    /// The accessor for distributed data, which is set only if the machine runs a job's functions.
     package var jobData: JobDataAccess?
 
-    /// The collector for data warnings, or nil unless the machine runs a job's functions.
+    /// The collector for data warnings, which is set only if the machine runs a job's functions.
     package var warnings: DataWarnings?
 
     /// Whether garbage is collected at every opportunity and freed memory is overwritten.

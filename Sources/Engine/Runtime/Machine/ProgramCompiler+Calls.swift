@@ -163,7 +163,7 @@ extension ProgramCompiler {
         }
     }
 
-    /// Returns whether a tail call is a self-recursive call.
+    /// Returns whether a tail call invokes the function that contains it.
     func callsItself(_ function: Expression, _ argumentCount: Int, in builder: FunctionBuilder) -> Bool {
         guard argumentCount == builder.parameterCount else { return false }
         switch function.kind {

@@ -39,8 +39,8 @@ extension ProgramCompiler {
 
     /// Returns whether equal constants may share a pool entry.
     ///
-    /// Zero and negative zero may not, because they compare equal but are distinct. The same can be true of closures
-    /// from different scopes.
+    /// Zero and negative zero compare equal but are distinct, so they need separate entries. The same can be true of
+    /// closures from different scopes.
     private static func isShareable(_ constant: Constant) -> Bool {
         switch constant {
         case .nil, .boolean, .integer, .longInteger, .string, .symbol, .keyword, .regex, .builtin: true

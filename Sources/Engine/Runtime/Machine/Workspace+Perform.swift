@@ -35,8 +35,8 @@ extension Workspace {
             try self.performTime(builtin, arguments)
         case .addTime, .truncateTime:
             try self.performCalendar(builtin, arguments)
-        // Direct calls are lowered to closures, but a function stored by another version of the program can refer to
-        // this builtin.
+        // Direct calls of `fnil` are compiled to closures, but a function stored by another version of the program can
+        // still refer to it.
         case .fnil:
             throw .invalidArgument(operation: builtin.name, reason: "it can only be called directly by name")
         // The compiler expands higher-order builtins, and the machine dispatches builtins that have side effects.

@@ -55,8 +55,8 @@ extension Double {
         guard abs(digits) < Self.powersOfTen.count else { return self.roundedAsText(digits) }
         let power = Self.powersOfTen[abs(digits)]
         let lower = (digits >= 0 ? self * power : self / power).rounded(.down)
-        // A midpoint of at most 15 digits is printed exactly, so comparing floats is the same as comparing their
-        // printed forms.
+        // The midpoint between the two possible results is printed exactly if it has at most 15 digits, so comparing
+        // floats is the same as comparing their printed forms.
         guard lower < 1e14 else { return self.roundedAsText(digits) }
         func unscaled(_ number: Double) -> Double { digits >= 0 ? number / power : number * power }
         return unscaled(self >= unscaled(lower + 0.5) ? lower + 1 : lower)

@@ -41,7 +41,7 @@ extension Workspace {
 
     /// Returns whether the regex can be matched byte by byte on this text.
     ///
-    /// That may not be possible for invalid UTF-8, whose invalid bytes match no class.
+    /// This may be impossible if the text is invalid UTF-8, because invalid bytes match no class.
     private static func isByteClass(_ record: RegexRecord, for text: Bytes) -> Bool {
         guard unsafe record.byteClass != nil else { return false }
         return !record.contains(0x80) || text.isASCII || text.isUTF8
@@ -179,14 +179,14 @@ extension Registers {
             }
             let end = window &+ separators.trailingZeroBitCount
             separators &= separators &- 1
-            // A repeated class yields no empty pieces, and no class yields an empty piece at the end of the text.
+            // An empty piece is dropped if the class is repeated or the piece is at the end of the text.
             if end > start || (end == start && end < text.count && separator.count == 0) {
                 registers[i.b] = Value(.string, text: text.slice(start, end))
                 registers[i.a, 1] = Value(Int64(end &+ 1))
                 registers[i.a, 3] = Value(.integer, bits: separators, count: window)
                 return true
             }
-            // A separator before the start offset ended an empty first piece, which was dropped.
+            // Ignore a separator before the start offset. It ended an empty first piece, which was dropped.
             if end >= start { start = end &+ 1 }
         }
     }

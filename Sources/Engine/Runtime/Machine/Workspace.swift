@@ -8,7 +8,7 @@ package struct Workspace: ~Copyable {
 
     package var arena: Arena
     package let limits: MachineLimits
-    /// The number of steps remaining until the next periodic check, which divides the step budget into slices.
+    /// The number of steps left in the current slice of the step budget, until the next periodic check.
     ///
     /// If it is negative, ``refill()`` starts the next slice or throws.
     package private(set) var stepsLeft = 0

@@ -70,7 +70,7 @@ private struct PatternReader {
             return (word == .afternoon || word == .morning) && self.isAfternoon.agree(on: word == .afternoon)
         case .fraction(let count): return self.cursor.fraction(count, into: &number) && self.set(.fraction, to: number)
         case .decimals(let separator, _):
-            // Databases drop trailing zeros, and the separator too if no digit remains.
+            // Databases drop trailing zeros, and also drop the separator if no digit remains.
             guard self.cursor.next == separator, self.cursor.byte(after: 1) &- 0x30 < 10 else { return true }
             self.cursor.skip(1)
             return self.cursor.fraction(of: 1_000, into: &number) && self.set(.fraction, to: number)

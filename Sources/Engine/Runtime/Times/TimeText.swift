@@ -20,7 +20,7 @@ struct TimeText {
 
     /// Parses a time.
     ///
-    /// Returns nil if the text is not a time, or denotes one that does not exist.
+    /// Returns nil if the text is not a time or denotes a time that does not exist.
     static func reading(of text: Bytes) -> TimeReading? {
         guard text.count <= self.byteLimit else { return nil }
         let text = text.trimmed

@@ -148,7 +148,7 @@ package struct Arena: ~Copyable {
 
     /// Creates an empty arena to receive the live values of `old`.
     ///
-    /// The bytes that are pinned in `old` are charged to its limit.
+    /// The bytes that are pinned in `old` count towards the new arena's limit.
     init(collecting old: borrowing Arena) {
         self.init(limitBytes: old.limitBytes)
         self.usedBytes = old.pinnedBytes

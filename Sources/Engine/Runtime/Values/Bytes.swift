@@ -3,7 +3,7 @@ internal import CKernels
 /// A non-owning view of bytes, such as the text of a value, an encoded key or a slice of an input block.
 @safe
 package struct Bytes: Sendable {
-    // SAFETY: a view is only read, and used while the owner of the bytes keeps them alive and unchanged.
+    // SAFETY: a view is read-only, and is used only while the owner of the bytes keeps them alive and unchanged.
     package nonisolated(unsafe) let start: UnsafePointer<UInt8>
     package let count: Int
 

@@ -96,7 +96,7 @@ extension KeyWords {
 
     /// Creates a key from bytes of any length.
     ///
-    /// It never reads across a page boundary beyond the end of those bytes.
+    /// It may read past the end of those bytes, but never into the next memory page.
     @inline(__always)
     package init(_ address: UnsafeRawPointer, count: Int, isText: Bool) {
         if count <= Self.inlineLimit {

@@ -2,7 +2,8 @@
 ///
 /// The canonical form has an optional minus sign and no leading zeros. ``WideInteger`` implements the arithmetic.
 package enum LongInteger {
-    /// Extracts the digits from text of the form `[+-]?[0-9]+` that is too large for ``NumberText/integer(of:)``.
+    /// Extracts the digits of an integer that has the form `[+-]?[0-9]+` and is too large for
+    /// ``NumberText/integer(of:)``.
     ///
     /// - Returns: The digits without leading zeros, or nil for any other text. If `isWhole` is false, the caller must
     ///   prepend a minus sign.

@@ -14,7 +14,7 @@ package enum ValueDecodingError: Error, Hashable, Sendable {
 }
 
 extension ValueCodec {
-    /// The choice of whether decoded strings point into the encoded bytes or are copied.
+    /// The storage mode for decoded strings, which either point into the encoded bytes or are copied.
     package enum TextStorage: Sendable {
         /// The text points into the encoded bytes, which the caller must keep alive as long as the value.
         case borrowed

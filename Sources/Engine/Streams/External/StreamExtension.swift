@@ -1,8 +1,8 @@
 package import ConnectorKit
 package import WireFormat
 
-/// An extension that implements a stream's external sources, stages and edges, which are those that the engine does not
-/// run itself.
+/// An extension that implements the external sources, stages and edges of a stream, which the engine does not run
+/// itself.
 ///
 /// Sources and stages are identified by their positions in the stream's graph.
 ///

@@ -3,8 +3,8 @@ internal import FluentSyntax
 internal import JobPlan
 internal import WireFormat
 
-/// The map stage of one stream subtask, which decodes, timestamps, maps and pre-aggregates records by time slice and
-/// key.
+/// The map stage of one stream subtask, which decodes, timestamps and maps records, and then pre-aggregates them by
+/// time slice and key.
 ///
 /// Call `addSplit` for each split. To process a block, call `begin` and then call `step` until it returns false. Call
 /// `endSplit` after a split's last block. `advance`, `barrier` and `end` may be called between blocks or between two
@@ -126,8 +126,7 @@ package struct StreamMapStage: ~Copyable {
         self.decoders[split].firstOffset = position
     }
 
-    /// Returns the split's resume position, which is past the last processed record's start but not past the next
-    /// one's.
+    /// Returns the split's resume position, which is one byte after the start of the last processed record.
     package func positionAfterLastRecord(of split: Int) -> Int64 { self.decoders[split].recordOffset + 1 }
 
     /// Emits the final watermark, which fires every window.

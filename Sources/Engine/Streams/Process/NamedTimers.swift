@@ -220,7 +220,7 @@ struct NamedTimers: ~Copyable {
     /// Encodes these timers together with the given state, or returns nil if there is nothing to store.
     mutating func encode(with state: StoredState?) -> StoredState? {
         self.encoding.removeAll(capacityLimit: ProcessLimits.stateBytes)
-        // Timer names must not be expired by `:ttl` before their timers have fired.
+        // `:ttl` must not remove the names of timers that have not fired yet.
         var keptFrom = state?.writtenAt
         if !self.entries.isEmpty {
             self.encoding.append(Self.mark)

@@ -132,8 +132,8 @@ struct ProcessHost: ~Copyable, MachineHost {
     // MARK: State
 
     private func state(at range: SourceRange, in arena: inout Arena) throws(EvaluationError) -> Value {
-        // A value set in this call is copied, since it may be overwritten while in use. The stored state does not
-        // change.
+        // Copy a value that was set in this call, since it may be overwritten while in use. The stored state does not
+        // change and can be borrowed.
         let (bytes, text): (Bytes?, ValueCodec.TextStorage) =
             switch self.change {
             case .none: (self.kept, .borrowed)
@@ -199,7 +199,7 @@ struct ProcessHost: ~Copyable, MachineHost {
             let reason = "invalid time \(value.integer): expected milliseconds since 1970"
             throw EvaluationError(.invalidArgument(operation: "set-timer", reason: reason), at: range)
         }
-        // Otherwise the timer could trigger itself forever.
+        // A timer that is set in `on-timer` must be later than the firing timer, or it could fire forever.
         guard !self.isTimer || value.integer > self.time else {
             let reason = "a timer set in on-timer must be later than the timer that is firing (\(self.time))"
             throw EvaluationError(.invalidArgument(operation: "set-timer", reason: reason), at: range)

@@ -31,7 +31,7 @@ struct JoinOperation: Sendable {
 
     /// Returns the latest event time that a matching record from the other side can have.
     fileprivate func lastMatch(of record: JoinRecord) -> Int64 {
-        // No record has a time outside this range.
+        // Clamp the result to the range of valid event times.
         min(max(self.times(matching: record).upperBound, -SliceGrid.timeLimit), SliceGrid.timeLimit)
     }
 
@@ -50,7 +50,7 @@ extension JoinRecord {
 
     /// Reads the output of the preceding map stage.
     ///
-    /// It is a list of a boolean that is true for the right side, and the record.
+    /// The output is a list of two elements: a boolean, which is true for the right side, and the record.
     fileprivate init(pair: Bytes, at time: Int64) throws(EngineError) {
         guard pair.count > Self.prefixBytes, pair[0] == ValueCodec.Mark.list,
             pair.littleEndian(UInt32.self, at: 1) == 2,
@@ -99,7 +99,7 @@ extension ProcessStage where Store: ~Copyable {
         _ operation: JoinOperation
     ) throws(EngineError) -> Bool {
         guard let store = self.joinStore else { preconditionFailure("a join has a store") }
-        // The records that it would match may already have expired.
+        // Drop a late record, because the records that it would match may already have expired.
         guard !operation.isOver(time, at: self.watermark) else {
             self.lateCount += 1
             return true
@@ -124,7 +124,7 @@ extension ProcessStage where Store: ~Copyable {
         return true
     }
 
-    /// Selects a key in the store, and returns its size.
+    /// Selects a key in the store, and returns the key's size.
     @discardableResult
     private mutating func select(_ key: StateKey, in store: any JoinStore) -> Int {
         self.keyEncoding.removeAll(capacityLimit: ProcessLimits.stateBytes)

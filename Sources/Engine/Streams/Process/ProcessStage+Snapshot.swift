@@ -242,7 +242,7 @@ extension ProcessStage where Store: ~Copyable {
         }
     }
 
-    /// Ends a restore, with the stored pieces that later incremental checkpoints may refer to.
+    /// Finishes a restore, and records the stored pieces that later incremental checkpoints may refer to.
     ///
     /// This subtask must have been the only one to restore these pieces, and must have restored them in full.
     package mutating func finishRestoring(keeping pieces: [StatePiece]) throws(EngineError) {

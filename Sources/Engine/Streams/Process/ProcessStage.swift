@@ -256,7 +256,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
 
     // MARK: Duplicates
 
-    /// Returns true if no record with the given key was emitted less than `within` milliseconds before or after `time`.
+    /// Returns true if no emitted record with the given key is less than `within` milliseconds from `time`.
     ///
     /// The key's state holds the event times of the emitted records.
     private mutating func isFirst(_ key: StateKey, at time: Int64, within: Int64, kept: Int64) -> Bool {

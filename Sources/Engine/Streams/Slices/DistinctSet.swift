@@ -78,8 +78,8 @@ struct DistinctValues: ~Copyable {
 
     /// Prefetches up to ``chainDepth`` entries of each of several keys, given their newest entries in `positions`.
     ///
-    /// An entry holds the index of the next one, so one key's entries can only be loaded in turn. Following all keys
-    /// in step overlaps their loads. The contents of `positions` are overwritten.
+    /// An entry holds the index of the next one, so one key's entries must be loaded sequentially. Traversing all keys
+    /// in lockstep lets their loads overlap. The contents of `positions` are overwritten.
     func prefetchChains(_ positions: UnsafeMutableBufferPointer<UInt64>, withBytes: Bool) {
         var count = 0
         for index in positions.indices {
@@ -101,7 +101,7 @@ struct DistinctValues: ~Copyable {
         }
     }
 
-    /// The number of entries per key to prefetch, which is low enough for them to stay in the fastest CPU cache.
+    /// The number of entries to prefetch per key, chosen so that they stay in the L1 cache.
     private static let chainDepth = 6
 
     @inline(__always)

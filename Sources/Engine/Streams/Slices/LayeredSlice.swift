@@ -3,8 +3,8 @@ internal import WireFormat
 /// The keyed aggregate states of one time slice, stored in layers from oldest to newest.
 ///
 /// A key's state is obtained by merging its states from all layers. A slice has one layer until it is checkpointed. A
-/// checkpoint freezes the existing layers, and later data goes into a new layer, which is exactly what the next
-/// checkpoint must write. When a checkpoint completes, its layers are incrementally merged into one.
+/// checkpoint freezes the existing layers, and later data goes into a new layer, so the next checkpoint needs to write
+/// only that layer. When a checkpoint completes, its layers are incrementally merged into one.
 ///
 /// Layers that are evicted from memory are written to disk unchanged; see ``SpilledTable``.
 ///
@@ -184,7 +184,7 @@ struct LayeredSlice: HasStartTime {
 
     // MARK: Reading and writing
 
-    /// The slice's only table, or nil unless there is exactly one table that is deduplicated and not being
+    /// The slice's only table, or nil if it has none, has several, or the table keeps duplicates or is being
     /// checkpointed.
     var onlyBox: SliceBox? {
         guard self.layers.count == 1, self.layers[0].writing == nil, self.layers[0].isComplete else { return nil }

@@ -3,8 +3,8 @@ internal import JobPlan
 
 /// The per-key aggregates of a sliding window, maintained incrementally as slices enter and leave it.
 ///
-/// The cost of a window therefore depends on what changed, not on its total contents. Counts, integer sums and distinct
-/// counts can be subtracted. A key's other states are merged from its slices when the window fires.
+/// The cost of a window therefore depends on the size of those slices, not on the size of the window. Counts, integer
+/// sums and distinct counts can be subtracted. A key's other states are merged from its slices when the window fires.
 ///
 /// | column   | words of a key                                                             |
 /// | -------- | -------------------------------------------------------------------------- |
@@ -47,8 +47,7 @@ struct RollingWindow: ~Copyable {
     /// Expired slices remain until the window advances.
     private var entered: [SlicedWindows.KeptSlice] = []
 
-    /// The queue of distinct values, from the slice that is entering or leaving the window, whose table entries are
-    /// being prefetched.
+    /// The distinct values of the entering or leaving slice that are queued while their table entries are prefetched.
     private var waiting = WaitingEntries<WaitingValue>()
     private var moving = (start: Int64(0), isEntering: true)
 

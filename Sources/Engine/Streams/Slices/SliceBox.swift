@@ -12,7 +12,7 @@ struct TableExpectation {
     /// The number of tables completed since the last check for duplicates.
     private var unseenCount = 0
 
-    /// The number of open slices at which new slice tables stop being preallocated.
+    /// The number of open slices at which space is no longer preallocated in new slice tables.
     ///
     /// Widely scattered event times produce many slices with few keys each.
     private static let openLimit = 8
@@ -48,7 +48,7 @@ struct TableExpectation {
     /// Smaller sets are cheap to deduplicate anyway.
     private static let minimumSampleCount = 256
 
-    /// The duplicate threshold.
+    /// The threshold below which duplicates are considered rare.
     ///
     /// Values are treated as unique if the ratio of duplicates to values is below `1 / repeatLimit`.
     private static let repeatLimit = 4

@@ -132,7 +132,7 @@ package struct SliceGrid: Hashable, Sendable {
 }
 
 extension SliceGrid {
-    /// Returns the time range of the slice that contains the given time, together with how it relates to the windows.
+    /// Returns the time range of the slice that contains the given time, and the slice's relation to the windows.
     func span(of time: Int64) -> SliceSpan {
         SliceSpan(
             start: self.sliceStart(of: time),

@@ -133,8 +133,8 @@ extension SliceTable {
         unsafe self.keep(Self.value(at: node), time: Int64(bitPattern: others[0]), in: words, takesLast: takesLast)
     }
 
-    /// Updates a `first` aggregate if the encoded value has an earlier event time, or a `last` aggregate if it has a
-    /// later one.
+    /// Updates a `first` aggregate if the encoded value has an earlier event time, or a `last` aggregate if it has an
+    /// equal or later one.
     mutating func keep(_ value: Bytes, time: Int64, in words: UnsafeMutablePointer<UInt64>, takesLast: Bool) {
         let held = unsafe Int64(bitPattern: words[0])
         if unsafe words[1] != 0 {

@@ -21,7 +21,8 @@ extension SliceTable {
     mutating func appendRanked(_ encoding: Bytes, to words: UnsafeMutablePointer<UInt64>, limit: Int) {
         unsafe self.append(encoding, to: words)
         let count = unsafe Int(words[2])
-        // Prune only at powers of two, so that incomparable values are not retried until the list has doubled.
+        // Prune only at powers of two, so that a list with incomparable values is not sorted again until it has
+        // doubled.
         guard count >= 2 * limit, count >= Self.rankedLeast, count & (count - 1) == 0 else { return }
         unsafe Self.keepLargest(limit, in: words, by: self.layout.recordOrder)
     }

@@ -12,7 +12,7 @@ struct SliceTable: ~Copyable {
     var store = ByteStore(firstChunkBytes: 256)
     let distincts: [DistinctSet]
 
-    /// The counter that assigns each key the numeric ID by which the distinct-value sets refer to it.
+    /// The counter for the numeric IDs that identify keys in the distinct-value sets.
     private var keyNumbers: UInt64 = 0
 
     /// Creates an empty table.

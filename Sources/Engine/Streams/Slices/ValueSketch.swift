@@ -40,7 +40,7 @@ enum ValueSketch {
         }
         let raw = 0.7213 / (1 + 1.079 / count) * count * count / sum
         if raw <= 2.5 * count, zeroCount > 0 { return Int64((count * log(count / Double(zeroCount))).rounded()) }
-        // Saturated registers give an estimate that would overflow.
+        // Cap the estimate, because it would overflow if the registers were saturated.
         return Int64(min(raw.rounded(), Double(1 << 62)))
     }
 }

@@ -29,7 +29,7 @@ struct ColdFilter: ~Copyable {
 
     var bytes: Int { Int(self.lineCount) * Self.wordsPerLine * MemoryLayout<UInt64>.stride }
 
-    /// Rehashes a key's hash, because the keys of one subtask have some hash bits in common.
+    /// Remixes a key's hash, because the keys of one subtask have some hash bits in common.
     private static func spread(_ hash: UInt64) -> UInt64 {
         KeyWords.mix(hash ^ 0xA076_1D64_78BD_642F, 0xE703_7ED1_A0B4_28DB)
     }

@@ -17,7 +17,7 @@ package struct JoinRecord {
 ///
 /// Isolation: one thread. The contents of frozen pieces may be encoded on any thread.
 package protocol JoinStore: AnyObject {
-    /// Loads the memory of the keys with these hashes into the processor's cache.
+    /// Prefetches the data of the keys with the given hashes into the CPU cache.
     func prefetch(_ hashes: [UInt64])
 
     /// Selects the key to which `add`, `removeAll` and `findMatches` apply.
@@ -28,12 +28,12 @@ package protocol JoinStore: AnyObject {
 
     func removeAll() throws(SpillError)
 
-    /// Starts an iteration over the records of one side whose times are in a range.
+    /// Starts iterating over one side's records in the given time range.
     func findMatches(isRight: Bool, times: ClosedRange<Int64>) throws(SpillError)
 
-    /// Returns the next record of the iteration in order of arrival, which is valid until the next call.
+    /// Returns the next matching record, in order of arrival.
     ///
-    /// No other method may be called until it has returned nil.
+    /// The record is valid until the next call. No other method may be called until this one has returned nil.
     func nextMatch() throws(SpillError) -> JoinRecord?
 
     /// Removes a bounded number of expired records, and returns false if none remain.
@@ -45,10 +45,10 @@ package protocol JoinStore: AnyObject {
     /// Releases the pieces of a checkpoint that has completed or been aborted.
     func settle(_ checkpoint: Int64, isStored: Bool)
 
-    /// Restores the keys of a chunk that this subtask owns, whichever subtask wrote it.
+    /// Restores this subtask's keys from a chunk, which any subtask may have written.
     func restore(_ chunk: [UInt8]) throws(SpillError)
 
-    /// Ends a restore, with the stored pieces that later checkpoints may refer to.
+    /// Finishes a restore, and records the stored pieces that later checkpoints may refer to.
     func finishRestoring(keeping pieces: [StatePiece]) throws(SpillError)
 
     var metrics: StoreMetrics { get }

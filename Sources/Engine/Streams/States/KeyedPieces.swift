@@ -59,7 +59,7 @@ struct KeyedPieces {
         if isStored {
             for position in self.pieces.indices { self.pieces[position].content = nil }
         } else if self.pieces.contains(where: { $0.isWhole && $0.content != nil }) {
-            // Keeping the full snapshot would store all data twice until the next checkpoint.
+            // Discard the unwritten full snapshot, which would otherwise duplicate all data until the next checkpoint.
             self.pieces = []
         }
     }

@@ -17,7 +17,7 @@ final class TrackedChanges {
 
     var bytes: Int { self.numbers.capacity * MemoryLayout<Int>.stride + self.removed.count }
 
-    /// The minimum size limit for the deletion log, in bytes, which applies however small the store is.
+    /// The size in bytes that the deletion log may always reach, however small the store is.
     fileprivate static let removedBytesAllowed = 1 << 20
 }
 

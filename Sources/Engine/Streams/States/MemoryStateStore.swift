@@ -413,7 +413,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
     }
 
     package mutating func removeTimer(_ timer: KeyedTimer) {
-        // An earlier timer may have been set since, so this one is not necessarily first.
+        // An earlier timer may have been set in the meantime, so this one may no longer be first.
         var before = 0
         var current = self.entries[timer.number].firstTimer
         while current > 0, self.timers[current - 1].time != timer.time {

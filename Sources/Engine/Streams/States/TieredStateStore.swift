@@ -154,8 +154,8 @@ package struct TieredStateStore: ~Copyable, KeyedStateStore {
     /// Loads the entry's key into memory if the timer is still valid, and otherwise removes the stale entry.
     private mutating func promote(_ due: ColdQueue.Place, _ lower: ColdStates) throws(SpillError) {
         let key = try ColdKey.key(lower.timers.firstKey)
-        // If the key is in memory, this entry is stale, because an in-memory timer this early would already have been
-        // returned.
+        // If the key is in memory, this entry is stale, because a valid timer for this time would already have been
+        // returned from memory.
         if !self.upper.ask(for: key), let record = try lower.record(of: key), record.serial == due.serial,
             record.times.first == due.time
         {

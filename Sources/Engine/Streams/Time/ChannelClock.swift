@@ -14,8 +14,9 @@ package struct ChannelClock: Sendable {
 
     /// Creates a clock.
     ///
-    /// If `waitsForIdle` is set, idle channels also hold the watermark back. The subtasks of an upstream stage require
-    /// this: they all follow the same sources, so the first to resume would make the results of the others late.
+    /// If `waitsForIdle` is set, idle channels also hold the watermark back. This is required if the channels come from
+    /// an upstream stage. Its subtasks all follow the same sources, so the first to resume would otherwise make the
+    /// others' results late.
     package init(channelCount: Int, waitsForIdle: Bool = false) {
         precondition(channelCount >= 1, "a subtask must have at least one channel")
         self.channels = Array(repeating: Channel(), count: channelCount)
@@ -58,7 +59,7 @@ package struct ChannelClock: Sendable {
 
     private mutating func update() -> Int64 {
         let active = self.channels.lazy.filter { [waitsForIdle] in waitsForIdle || !$0.isIdle }.map(\.watermark)
-        // The final watermark of a channel that has ended does not apply to the other channels.
+        // Exclude ended channels from the maximum, because their final watermark does not apply to the others.
         let idle = self.channels.lazy.map(\.watermark).filter { $0 != WatermarkTracker.end }
         if let reached = active.min() ?? idle.max() { self.current = max(self.current, reached) }
         return self.current

@@ -8,11 +8,11 @@ extension StreamWindows {
         return grid.windowEnd(after: last + 1) <= next + 1
     }
 
-    /// Returns the event time up to which buffered records must be sent before the given watermark is.
+    /// Returns the event time up to which buffered records must be sent ahead of the given watermark.
     ///
     /// Slices that do not belong to a firing window can keep accumulating, so most slices are sent only once.
     func lastTimeFired(by watermark: Int64) -> Int64 {
-        // A global window's table is best accumulated in the next stage from the start, so nothing is buffered here.
+        // Nothing is buffered for a global window, because it is more efficient to build its table in the next stage.
         guard case .sliced(let grid) = self.kind, grid != .everything, !self.firesEarly else { return watermark }
         guard watermark != WatermarkTracker.end else { return watermark }
         return grid.lastWindowEnd(by: watermark + 1) - 1

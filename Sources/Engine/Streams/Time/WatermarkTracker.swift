@@ -2,7 +2,7 @@
 ///
 /// A watermark of `w` means that no more records with a time of `w` or less are expected. A split's watermark is its
 /// highest time so far, minus the out-of-orderness bound, minus one. The subtask's watermark is the minimum over its
-/// active splits, or the maximum if all are finished or idle. It never decreases.
+/// active splits, or the maximum over all splits if none is active and at least one is idle. It never decreases.
 package struct WatermarkTracker: Sendable {
     /// The initial watermark, before any time is known.
     package static let none = Int64.min
@@ -194,7 +194,7 @@ package struct WatermarkTracker: Sendable {
         if isComplete, self.finishedCount == self.splits.count {
             self.current = Self.end
         } else if self.order != .unknown {
-            // Even if all splits are finished, new splits may still be added that continue from the same event time.
+            // Do not advance if all splits are finished, because new splits may continue from the same event time.
             let isSilent = self.activeCount == 0 && self.finishedCount < self.splits.count
             let reached = self.activeCount > 0 ? self.times.smallest : isSilent ? self.newest : Self.none
             if reached != Self.none { self.current = max(self.current, reached - self.disorder.bound - 1) }

@@ -162,7 +162,7 @@ struct KeyedWindows: ~Copyable {
         return .fires(newest, forgets: false)
     }
 
-    /// Transfers an incomplete window's early-firing counters to its newest slice.
+    /// Moves an incomplete window's early-firing counters to its newest slice.
     private mutating func passEarly(from former: Int, to new: Int) {
         self.store[new].earlyCount = self.store[former].earlyCount
         self.store[new].freshCount = self.store[former].freshCount

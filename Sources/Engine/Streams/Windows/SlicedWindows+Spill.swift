@@ -4,8 +4,8 @@ package struct StateSpill: Sendable {
 
     /// The memory limit in bytes for one subtask's window tables.
     ///
-    /// The limit can be exceeded while a checkpoint is reading tables, because the other tables are always allowed a
-    /// quarter of it.
+    /// The limit can be exceeded during a checkpoint, because the tables that the checkpoint is not reading may always
+    /// use a quarter of it.
     let bytesLimit: Int
 
     package init(_ store: any SpillStore, bytesLimit: Int) {

@@ -382,8 +382,8 @@ struct SlicedWindows: ~Copyable {
         return self.watermark == WatermarkTracker.end || self.grid.firstWindowEnd(holding: start) <= fired
     }
 
-    /// Returns the end times of the windows containing `time` that have already fired but can still fire again, for
-    /// keys with the given hash.
+    /// Returns the end times of the windows that contain `time` and have fired, but can fire again, for keys with the
+    /// given hash.
     func firedEnds(holding time: Int64, hash: UInt64) -> [Int64] {
         let firedEnd = max(self.firedEnd, self.groupEnd(hash))
         guard firedEnd != WatermarkTracker.none else { return [] }
@@ -423,7 +423,8 @@ struct SlicedWindows: ~Copyable {
     // MARK: Snapshots
 
     mutating func restore(watermark: Int64, firedEnd: Int64) {
-        // After rescaling, state comes from subtasks with different progress, and only the minimum holds for all keys.
+        // After rescaling, state comes from subtasks with different progress, and only the minimum is valid for all
+        // keys.
         self.watermark = self.hasRestored ? min(self.watermark, watermark) : watermark
         self.firedEnd = self.hasRestored ? min(self.firedEnd, firedEnd) : firedEnd
         self.hasRestored = true

@@ -83,7 +83,7 @@ struct RestoringSlices {
     }
 }
 
-/// Lazy restore, which lets a stage resume from a large checkpoint immediately.
+/// Lazy restore, which lets a stage resume before it has read all of a large checkpoint.
 ///
 /// New records go into separate layers. The checkpointed slices are read between batches, or when the first window
 /// fires.

@@ -56,7 +56,7 @@ package struct WindowStage: ~Copyable {
     /// The maximum number of keys fired per step, which keeps the stage from delaying other work.
     static let keysPerStep = 1_024
 
-    /// The minimum number of keys that a window must have for the bulk writer's setup cost to be worthwhile.
+    /// The minimum number of keys in a window that justifies the setup cost of the bulk writer.
     private static let keysOfLines = 16
 
     private struct Firing {
@@ -65,7 +65,7 @@ package struct WindowStage: ~Copyable {
         var box: SliceBox?
         /// The current partition if the window is on disk.
         ///
-        /// If this and `box` are nil, the data is in the rolling window.
+        /// If both this property and `box` are nil, the data is in the rolling window.
         var partition: Int?
         var cursor = TableCursor()
     }

@@ -92,13 +92,14 @@ struct CSVColumnTypes {
 
     /// Parses a number that the fast path cannot handle.
     ///
-    /// This is either a long number, or a fraction in a column that was inferred as integer because the input could not
-    /// be scanned in advance.
+    /// This is either a long number or a fraction in an integer column. The latter can occur if the type was inferred
+    /// without scanning the input in advance.
     private func number(_ cell: Bytes, _ cellClass: CellClass, column: Int) -> Value? {
         guard cellClass.loss == .nothing else { return nil }
         var style = self.styles[column]
         if style == .plain, self.types[column] == .integer, self.separator == UInt8(ascii: ";") {
-            // Such files often use decimal commas, so accept a cell only if its number format is unambiguous.
+            // Semicolon-separated files often use decimal commas, so accept a cell only if its number format is
+            // unambiguous.
             guard !cellClass.hasAmbiguousPoint else { return nil }
             style = cellClass.requiredStyle ?? style
         }
@@ -168,8 +169,7 @@ struct CSVColumnTypes {
         return marks.isEmpty ? nil : "set " + marks.map { ":decimal \"\($0)\"" }.joined(separator: " or ")
     }
 
-    /// Returns the mostly numeric columns, which are read as text only because of a few non-numeric cells, with their
-    /// numeric types.
+    /// Returns the numeric type of each column that is read as text only because of a few non-numeric cells.
     private static func mostlyNumeric(_ schema: TableSchema) -> [String: CSVCellType] {
         schema.columns.compactMapValues { column in
             if case .outliers(_, .nothing, _, _, let type) = column.doubt { type } else { nil }

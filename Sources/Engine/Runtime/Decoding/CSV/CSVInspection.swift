@@ -63,7 +63,7 @@ package struct CSVInspection: Hashable, Sendable {
             self.reader.beginResource()
         }
 
-        /// Adds the records of the next block, and returns false if the rest of the split can't be read.
+        /// Adds the records of the next block, and returns false if the rest of the split cannot be read.
         package mutating func add(_ block: SourceBlock) -> Bool {
             let start = unsafe UnsafePointer(block.base.assumingMemoryBound(to: UInt8.self))
             let bytes = unsafe Bytes(start: start, count: block.count)

@@ -84,7 +84,7 @@ package struct CSVLayout: Hashable, Sendable {
 
     /// Returns whether every separator is followed by a space.
     ///
-    /// Leading spaces in only one column do not count.
+    /// Leading spaces in only one column are not sufficient.
     private func findsSpaces(in head: Bytes, _ survey: CSVSurvey) -> Bool {
         let records = survey.records.filter { $0.start >= self.start && $0.fieldCount > 1 }
         guard self.syntax.separator != UInt8(ascii: " "), records.count > 1 else { return false }
@@ -181,7 +181,7 @@ package struct CSVLayout: Hashable, Sendable {
         return best.survey
     }
 
-    /// Treats the backslash as an escape character if the table parses correctly only that way.
+    /// Treats the backslash as an escape character if the table cannot be parsed correctly otherwise.
     private mutating func findEscape(in head: Bytes, isWhole: Bool) {
         let escape = UInt8(ascii: "\\")
         guard head.contains(escape), self.survey(head, isWhole: isWhole, limit: .max).hasFault else { return }
@@ -192,7 +192,7 @@ package struct CSVLayout: Hashable, Sendable {
 
     /// Finds the header row after any title lines, which are recognised by their different field count.
     ///
-    /// A line is accepted as the header if it has all required columns or, if none are required, if the title lines
+    /// A line is accepted as the header if it has all required columns. If none are required, the title lines must
     /// contain no separator.
     private mutating func findHeader(in head: Bytes, _ survey: CSVSurvey, _ names: [String]) {
         let records = survey.records

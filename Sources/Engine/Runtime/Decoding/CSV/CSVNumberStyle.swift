@@ -29,7 +29,7 @@ package enum CSVNumberStyle: Hashable, Sendable {
 
     /// Parses `7.0` or `7.00` as an integer, because pandas writes integer columns with missing values that way.
     ///
-    /// Three zeros are not accepted, because they could be a thousands group.
+    /// `7.000` is not accepted, because its point could be a thousands separator.
     package func wholeNumber(of text: Bytes) -> Value? {
         let mark = UInt8(ascii: self == .comma ? "," : ".")
         var end = text.count

@@ -52,8 +52,8 @@ struct CSVRecordScan {
             self.stops &= self.stops &- 1
             let byte = block[stop]
             if byte == CSVDialect.quote {
-                // If the quote might be preceded only by spaces, use the slow path. After any other character, a quote
-                // is literal text.
+                // A quote after leading spaces may open a quoted field, which needs the slow path. After any other
+                // character, a quote is literal text.
                 guard stop == fieldStart, self.hasQuotes else {
                     if block[fieldStart] == UInt8(ascii: " ") { return nil }
                     continue

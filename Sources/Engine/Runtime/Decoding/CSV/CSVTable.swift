@@ -117,7 +117,7 @@ struct CSVTable: ~Copyable {
         self.places = (self.wanted ?? []).map { header.column(of: $0.name) ?? -1 }
         self.text.removeAll()
         for name in header.names { self.text.append(utf8: name) }
-        // Take the addresses only now, because the buffer could move while it was growing.
+        // Take the addresses after filling the buffer, because it may move as it grows.
         var start = 0
         for name in header.names {
             self.keys.append(Value(.string, text: self.text.slice(start, start + name.utf8.count)))
