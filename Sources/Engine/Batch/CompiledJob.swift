@@ -341,7 +341,7 @@ private struct GraphParts {
             case .source, .merge, .sink: break
             }
         }
-        guard let decode, let map else { preconditionFailure("every job decodes and maps") }
+        guard let decode, let map else { preconditionFailure("a job must have a decode step and a map step") }
         self.decode = decode
         self.map = map
         self.output = output.format

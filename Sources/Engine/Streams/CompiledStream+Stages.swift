@@ -185,7 +185,7 @@ extension CompiledStream {
         makeJoinStore: () -> any JoinStore
     ) -> KeyedStage {
         guard case .keyed(let operation) = self.stages[stage], let keyed = self.graph.stages[stage].keyed else {
-            preconditionFailure("the stage is a window")
+            preconditionFailure("the stage is not a keyed stage")
         }
         let writes = self.graph.edges.contains { edge in
             if case .sink = edge.consumer { edge.producer == .stage(stage) } else { false }
@@ -228,7 +228,7 @@ extension CompiledStream {
         deadLetters: OutputBlock? = nil
     ) -> StreamMapStage {
         guard let compiled = self.edges[edge], case .stage(let stage) = self.graph.edges[edge].producer else {
-            preconditionFailure("the producer applies this edge")
+            preconditionFailure("this edge has no separate stage")
         }
         var map = self.makeMapStage(
             StreamFunctions(
@@ -260,7 +260,7 @@ extension CompiledStream {
         tables: [LookupTable] = [],
         deadLetters: OutputBlock? = nil
     ) -> SinkStage {
-        guard let compiled = self.edges[edge] else { preconditionFailure("the producer applies this edge") }
+        guard let compiled = self.edges[edge] else { preconditionFailure("this edge has no separate stage") }
         let (format, options) = self.sink(self.side(of: edge))
         let formatter = StreamFormatter(
             form: form,

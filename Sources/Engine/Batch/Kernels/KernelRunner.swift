@@ -123,7 +123,7 @@ struct KernelRunner: ~Copyable {
 
     @inline(__always)
     mutating func bail(_ row: Int) {
-        precondition(self.mayBail, "a row bailed although the plan rules that out")
+        precondition(self.mayBail, "a row needed the register machine although the plan rules that out")
         unsafe self.bailed[row] = 1
         self.hasBailed = true
     }

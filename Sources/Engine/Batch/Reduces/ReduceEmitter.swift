@@ -165,7 +165,7 @@ struct ReduceEmitter: ~Copyable {
                 for call in calls { arguments.append(try self.value(of: call, state)) }
                 _ = try self.machine.call(function, arguments)
             case .general:
-                preconditionFailure("a general reduce gets values, not states")
+                preconditionFailure("a general reduce function takes values, not aggregate states")
             }
         } catch let error as EngineError {
             throw error
@@ -179,7 +179,9 @@ struct ReduceEmitter: ~Copyable {
 
     private mutating func applyGeneral(to key: Value) throws(EngineError) {
         self.keyCount &+= 1
-        guard case .general(let function) = self.call else { preconditionFailure("values need a general reduce") }
+        guard case .general(let function) = self.call else {
+            preconditionFailure("only a general reduce function takes individual values")
+        }
         do {
             _ = try self.machine.call(function, key, Value(.stream, bits: 0))
         } catch {

@@ -5,7 +5,7 @@ extension Workspace {
     @inline(never)
     mutating func compareSlowly(_ i: Instruction, _ registers: Registers) throws(Code) -> Bool {
         guard let builtin = Builtin(rawValue: UInt16(i.extra)) else {
-            preconditionFailure("a comparison is a builtin")
+            preconditionFailure("a comparison instruction must name a valid builtin")
         }
         let left = registers[i.a]
         let right = registers[i.b]
@@ -38,7 +38,7 @@ extension Workspace {
     @inline(never)
     mutating func addImmediate(_ i: Instruction, _ value: Value) throws(Code) -> Value {
         guard let builtin = Builtin(rawValue: UInt16(i.extra)) else {
-            preconditionFailure("an addition is a builtin")
+            preconditionFailure("an addition instruction must name a valid builtin")
         }
         let isNegative = builtin == .subtract || builtin == .decrement
         return try self.arithmetic(builtin, value, Value(Int64(isNegative ? -i.jump : i.jump)))

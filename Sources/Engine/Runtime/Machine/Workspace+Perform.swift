@@ -41,7 +41,7 @@ extension Workspace {
             throw .invalidArgument(operation: builtin.name, reason: "it can only be called directly by name")
         // The compiler expands higher-order builtins, and the machine dispatches builtins that have side effects.
         default:
-            preconditionFailure("\(builtin.name) is not performed here")
+            preconditionFailure("\(builtin.name) must be handled by the compiler or the machine")
         }
     }
 

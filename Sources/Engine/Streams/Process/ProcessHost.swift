@@ -192,7 +192,7 @@ struct ProcessHost: ~Copyable, MachineHost {
             )
         }
         guard self.hasTimers else {
-            let reason = "this process has no on-timer function"
+            let reason = "this process stage has no on-timer function"
             throw EvaluationError(.invalidArgument(operation: "set-timer", reason: reason), at: range)
         }
         guard (-SliceGrid.timeLimit...SliceGrid.timeLimit).contains(value.integer) else {

@@ -98,7 +98,7 @@ extension ProcessStage where Store: ~Copyable {
         of key: StateKey,
         _ operation: JoinOperation
     ) throws(EngineError) -> Bool {
-        guard let store = self.joinStore else { preconditionFailure("a join has a store") }
+        guard let store = self.joinStore else { preconditionFailure("a join stage must have a join store") }
         // Drop a late record, because the records that it would match may already have expired.
         guard !operation.isOver(time, at: self.watermark) else {
             self.lateCount += 1
@@ -138,7 +138,7 @@ extension ProcessStage where Store: ~Copyable {
     /// The state lists the records in order of arrival, each with an i64 event time, a u32 length and the output of the
     /// map stage. It replaces the key's state in earlier chunks.
     mutating func migrate(_ entry: ProcessSnapshotReader.Entry, _ operation: JoinOperation) throws {
-        guard let store = self.joinStore else { preconditionFailure("a join has a store") }
+        guard let store = self.joinStore else { preconditionFailure("a join stage must have a join store") }
         self.select(entry.key, in: store)
         try store.removeAll()
         guard let state = entry.state else { return }
