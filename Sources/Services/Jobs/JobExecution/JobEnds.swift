@@ -36,7 +36,7 @@ struct JobEnds: Sendable {
         coordination.workerCount = workerCount ?? 1
         coordination.isRepeatable = self.work.isRepeatable
         coordination.keepsOrderOfSingleReaders = isGraph
-        // A single process cannot lose shuffle output, so each reader produces just one output.
+        // A single-process job cannot lose shuffle output, so each reader needs to produce only one output.
         if workerCount == nil { coordination.outputWeightBytes = .max }
         return coordination
     }
@@ -114,7 +114,7 @@ struct JobEnds: Sendable {
         }
     }
 
-    /// Commits the output of the given attempts to the sinks of their stages, and the dead letters of all `outputs`.
+    /// Commits the output of the given attempts to their stages' sinks, along with the dead letters in `outputs`.
     ///
     /// If one sink fails to commit, the coordinator aborts all of them.
     func commitSinks(

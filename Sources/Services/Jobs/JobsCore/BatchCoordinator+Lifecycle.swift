@@ -13,7 +13,8 @@ extension BatchCoordinator {
                     &effects
                 )
             }
-            // A pool sorts splits by location first, which makes no difference if there is only one reader.
+            // A pool sorts splits by location first, so omit the locations for a single reader, which does not need
+            // them.
             self.stages[stage].splits =
                 self.stages[stage].isSequential
                 ? SplitPool(splits.map { SplitDescriptor(id: $0.id, weightBytes: $0.weightBytes) }, order: .enumeration)
@@ -84,7 +85,7 @@ extension BatchCoordinator {
         case .created:
             self.change(to: .cancelled, &effects)
         case .planned:
-            // The sinks are being prepared, and are aborted once that has finished.
+            // The sinks are still being prepared, and will be aborted afterwards.
             self.change(to: .cancelling, &effects)
         case .running, .restarting:
             self.change(to: .cancelling, &effects)

@@ -5,8 +5,7 @@ import CoreTypes
 /// A speculative attempt runs on another worker and receives all of its shuffle input again. The attempt that finishes
 /// first wins. The other attempt is cancelled and must stop before anything is committed.
 extension BatchCoordinator {
-    /// Starts a speculative attempt on an idle worker for a subtask that is taking much longer than the finished
-    /// subtasks did.
+    /// Starts a speculative attempt on an idle worker for a subtask that is much slower than those that have finished.
     mutating func speculateOnSlowSubtasks(of stage: Int, _ effects: inout [Effect]) {
         let (shape, finished) = (self.stages[stage].shape, self.stages[stage].finished)
         let open = self.stages[stage].positions.filter { self.subtasks[$0].state != .finished }
@@ -66,7 +65,7 @@ extension BatchCoordinator {
             guard self.retired.remove(attempt) != nil else { return false }
             self.advance(&effects)
         case .subtaskFailed(let attempt, let failure):
-            // A failure that the program causes would recur on any worker.
+            // A failure caused by the program would recur on any worker.
             if failure.cause == .transient, self.replace([attempt]) { break }
             return self.noteEnd(of: attempt, &effects)
         case .subtaskCancelled(let attempt): return self.noteEnd(of: attempt, &effects)

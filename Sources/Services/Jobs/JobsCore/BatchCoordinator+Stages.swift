@@ -3,15 +3,15 @@ import CoreTypes
 /// Stage scheduling for jobs with a stored shuffle.
 ///
 /// A stage is needed if it has no consumers, or if a needed consumer still has to receive its output. The first stage
-/// that is needed and incomplete runs. A lost output makes its stage incomplete again, but only once that stage is
-/// needed, so only the missing outputs that are still required are recomputed.
+/// that is needed and incomplete runs. A lost output makes its stage incomplete again only if that stage is needed, so
+/// outputs that are no longer required are not recomputed.
 ///
 /// Source: Spark recomputes lost partitions from their lineage in the same way (Zaharia et al., NSDI 2012).
 extension BatchCoordinator {
     /// Assigns waiting splits to idle readers, and starts the subtasks that can run next.
     mutating func proceed(_ effects: inout [Effect]) {
         guard self.storesShuffle, self.state == .running else { return }
-        // A subtask that starts now may need an output that was lost earlier, when nothing needed it.
+        // A subtask that starts now may need an output whose loss did not matter until now.
         let needed = self.updateNeeds().stages
         for stage in self.activeStages {
             if needed[stage] { self.replyToIdleReaders(of: stage, &effects) } else { self.stop(stage, &effects) }

@@ -208,7 +208,7 @@ extension BatchCoordinator {
         guard !slow.isEmpty else { return }
         slow.sort { (self.subtasks[$0].startedAt, $0) < (self.subtasks[$1].startedAt, $1) }
         for position in readers where self.subtasks[position].isWaitingForSplits {
-            // Whatever slows a subtask down may affect its whole worker.
+            // The cause of a subtask's slowness may affect its whole worker.
             let place = self.placement.place(of: self.subtasks[position].current)
             let other = slow.firstIndex { position in
                 let execution = self.subtasks[position]

@@ -213,7 +213,8 @@ extension BatchCoordinator {
     /// have reached the limit.
     private mutating func notePlaces(ofLost positions: [Int]) -> [WorkPlace] {
         var places = positions.compactMap { self.subtasks[$0].openSplits.first }.map { WorkPlace.split($0) }
-        // Downstream subtasks start their own work only after all input has been read. Until then, blame the readers.
+        // Downstream subtasks start their own work only after all input has been read. Until then, attribute the crash
+        // to the readers.
         if places.isEmpty {
             let suspects = positions.map { self.subtasks[$0] }.filter { execution in
                 !execution.readsSplits

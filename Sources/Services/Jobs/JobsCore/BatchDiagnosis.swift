@@ -31,7 +31,7 @@ package struct BatchDiagnosis: Hashable, Sendable {
             return
         }
         var found: [Verdict] = []
-        // Skip the readers, because splits are assigned dynamically, whereas each key is bound to one subtask.
+        // Do not check the readers for skew: splits are assigned dynamically, whereas each key is bound to one subtask.
         for known in status.operators.dropFirst() where known.readsSplits != true {
             guard let uneven = known.uneven, let count = known.subtaskCount else { continue }
             found.append(

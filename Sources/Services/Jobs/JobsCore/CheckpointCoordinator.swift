@@ -47,11 +47,11 @@ package struct CheckpointCoordinator: Sendable {
     }
 
     package enum Effect: Hashable, Sendable {
-        /// Tell every source subtask to start the checkpoint.
+        /// Instruct every source subtask to start the checkpoint.
         case trigger(Int64)
-        /// Tell every source subtask to start the final checkpoint and then stop reading.
+        /// Instruct every source subtask to start the final checkpoint and then stop reading.
         case triggerLast(Int64)
-        /// Tell every subtask to switch to an unaligned checkpoint, whose barriers overtake in-flight records.
+        /// Instruct every subtask to switch to an unaligned checkpoint, whose barriers overtake in-flight records.
         case unalign(Int64)
         /// Write the checkpoint, because all subtasks have reported their snapshots.
         case store(Int64)

@@ -34,7 +34,7 @@ extension JobCatalog {
         Set(self.jobs.lazy.filter { $0.handover == .stopping }.map(\.program.predecessor))
     }
 
-    /// The jobs that are blocked by a handover, each with the reason.
+    /// The jobs that are blocked by a handover, and the reason for each.
     package var heldJobs: [UInt64: String] {
         var held: [UInt64: String] = [:]
         for job in self.jobs {
@@ -118,7 +118,7 @@ extension JobCatalog {
         // These checkpoints are about to become outdated, so no job may resume from them.
         self.jobs[place].checkpoints = []
         guard let old = self.openPredecessor(of: place) else { return }
-        // A run that is still stopping must not end the job.
+        // Advance the epoch, so that a run that is still stopping cannot end the job.
         self.jobs[old].epoch = index
         self.jobs[old].manager = Self.resumed
         self.jobs[old].detail = ""

@@ -31,8 +31,7 @@ package struct JobCatalog: StateMachine {
         /// The newest checkpoint of each of the job's streams, sorted by stream name.
         package var checkpoints: [StreamCheckpoint] = []
 
-        /// The result to show to users after the job has ended, which is either its JSON summary or the reason for its
-        /// failure.
+        /// The job's JSON summary or failure reason, shown to users after it has ended.
         package var detail = ""
     }
 

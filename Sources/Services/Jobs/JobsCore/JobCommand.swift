@@ -63,7 +63,7 @@ package struct JobSubmission: Hashable, Sendable {
 
     /// Whether the submission is within the size limits.
     ///
-    /// An oversized submission could not be decoded again.
+    /// The decoder would reject an oversized submission.
     package var isAcceptable: Bool {
         self.source.count <= Self.sourceBytesLimit && self.optionValues.count <= Self.sourceBytesLimit
             && self.savepoint.utf8.count <= Self.nameBytesLimit

@@ -151,7 +151,7 @@ extension JobCatalog.Job {
     mutating func add(output: String) {
         guard !self.outputs.contains(output), !output.contains("\n") else { return }
         let text = (self.outputs + [output]).joined(separator: "\n")
-        // If an output is not recorded, the next run reports that the output already exists.
+        // If an output does not fit and goes unrecorded, the next run reports that it already exists.
         guard text.utf8.count <= JobSubmission.parameterBytesLimit else { return }
         self.program.note(text, as: .outputs)
     }

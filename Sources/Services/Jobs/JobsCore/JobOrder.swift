@@ -1,6 +1,6 @@
 /// A scheduler that orders the jobs of one program by their data dependencies.
 ///
-/// Jobs are numbered from 0 in submission order. A job waits only for earlier jobs, so there is no deadlock.
+/// Jobs are numbered from 0 in submission order. A job waits only for earlier jobs, so deadlock is impossible.
 package struct JobOrder: Sendable {
     /// A dependency on an earlier job, which must be satisfied before a job starts.
     package struct Prerequisite: Hashable, Sendable {

@@ -23,7 +23,7 @@ package struct JobOwnership: Hashable, Sendable {
     package func includes(_ job: JobCatalog.Job, _ watch: ManagerWatch, at now: Duration) -> Bool {
         guard !job.state.isTerminal else { return false }
         guard let manager = job.manager else {
-            // A node that has just started a run is about to register as its manager.
+            // If the run has only just started, wait for the node that started it to register as its manager.
             return self.isLeader && (job.state == .submitted || watch.isStill(job, at: now))
         }
         guard self.managers.contains(manager) else { return self.isLeader }

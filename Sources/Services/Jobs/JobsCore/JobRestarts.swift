@@ -49,7 +49,7 @@ package struct JobRestart: Hashable, Sendable {
 package struct JobRestarts: Hashable, Sendable {
     /// The maximum number of retained reasons.
     ///
-    /// The least recent reason is evicted first.
+    /// The oldest reason is evicted first.
     package static let reasonsLimit = 8
 
     /// The window in milliseconds within which restarts with the same reason are merged into one entry.

@@ -55,7 +55,7 @@ package struct JobScheduler: Sendable {
     /// The cached workload kind of each active job, so that no program is analysed twice.
     private var contents: [UInt64: SlotQueue.Content] = [:]
 
-    /// A human-readable reason for each job that has not started.
+    /// A human-readable reason why each waiting job has not started.
     package private(set) var waiting: [UInt64: String] = [:]
 
     package init() {}

@@ -2,8 +2,8 @@
 ///
 /// Times are in milliseconds on a monotonic clock.
 ///
-/// External systems expire a marker and the record of its owner if nothing is delivered for a long time. It would then
-/// be impossible to determine what was delivered.
+/// If nothing is delivered for a long time, external systems discard both the marker and the record of which run owns
+/// it. It would then be impossible to determine what was delivered.
 package struct MarkerRenewal<Sink: Hashable & Sendable>: Hashable, Sendable {
     /// The maximum time between updates of a marker.
     ///

@@ -31,7 +31,7 @@ package struct ReplacementTrial: Sendable {
         let running = Set(statuses.filter { Self.startedStates.contains($0.state) }.map(\.job))
         if exchange(&self.running, with: running) != running { self.stableCount = 0 }
         self.stableCount = statuses.allSatisfy { running.contains($0.job) } ? self.stableCount + 1 : 0
-        // A failing stream waits for its checkpoint, so it cannot end while the checkpoint is deferred.
+        // Check for "failing" too, because a failing stream cannot end while it is waiting for a deferred checkpoint.
         if let failed = statuses.first(where: { ["failing", "failed"].contains($0.state) }) {
             return .failed(failed.warning ?? "\(failed.job) failed")
         }

@@ -23,8 +23,7 @@ extension SlotQueue {
         return total == 0 ? wanted : min(wanted, total)
     }
 
-    /// An admission decision, which lists the jobs that start now in submission order, and the reason why each other
-    /// job must wait.
+    /// An admission decision, which lists the admitted jobs in submission order and explains why the others must wait.
     package struct Verdict: Hashable, Sendable {
         package fileprivate(set) var beginning: [JobCatalog.Job] = []
         package fileprivate(set) var waiting: [UInt64: String] = [:]

@@ -92,7 +92,7 @@ package struct StreamDiagnosis: Hashable, Sendable {
         found += Self.findings(status)
         found += Self.pressure(status)
         if let waiting = Self.openWindows(status) {
-            // This finding already covers the splits without records.
+            // The finding about open windows already mentions the splits without records.
             found += [waiting] + (Self.time(status) + Self.input(status)).filter { !$0.isAboutSilence }
         } else {
             found += Self.time(status) + Self.input(status)

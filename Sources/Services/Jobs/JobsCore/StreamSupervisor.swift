@@ -170,7 +170,7 @@ package struct StreamSupervisor: Sendable {
     private var isLastNodeFit = false
     private var returnedAt: Int64?
 
-    /// The nodes to which the last replication failed, which are now the least preferred replication targets.
+    /// The nodes to which the last checkpoint copy failed, which are now chosen last as replicas.
     private var unfitNodes: Set<ReplicaID> = []
 
     /// The program's report of its last failure, or nil if its worker was lost without one.
@@ -222,7 +222,7 @@ package struct StreamSupervisor: Sendable {
             guard incarnation == self.incarnation else { return [] }
             self.lastMessageAt = self.now
             defer { self.hasConnected = true }
-            // A stop request that was sent before the worker connected has been lost.
+            // Resend any stop request that was sent before the worker connected, because it was lost.
             guard !self.hasConnected, self.stoppingSince != nil, case .running = self.phase else { return [] }
             return [.stop]
         case .published(let checkpoint, let incarnation): return self.publish(checkpoint, incarnation)
@@ -477,7 +477,7 @@ package struct StreamSupervisor: Sendable {
             + self.lose("its worker did not respond for \(limit / 1_000) s", isNodeLost: false)
     }
 
-    /// Stops waiting for replications that have timed out.
+    /// Stops waiting for checkpoint copies that have timed out.
     ///
     /// The data that they transfer still speeds up the next checkpoint.
     private mutating func abandonLateCopies() -> [Effect] {

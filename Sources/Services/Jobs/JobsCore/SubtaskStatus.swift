@@ -33,7 +33,7 @@ package struct SubtaskStatus: Hashable, Sendable, Codable {
 extension OperatorStatus {
     /// The number of subtasks that are reported individually.
     ///
-    /// Those with the most input are chosen.
+    /// The subtasks with the most input are chosen.
     private static let subtasksLimit = 16
 
     /// The upper bound on the subtask count in a valid status.

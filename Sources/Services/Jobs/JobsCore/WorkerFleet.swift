@@ -294,8 +294,7 @@ package struct WorkerFleet: Sendable {
             if self.regions[index].consumingStage != nil { self.regions[index].isComplete = false }
         }
         self.regions.removeAll(where: \.isEmpty)
-        // Advance first, so that a worker that must be stopped because of this failure has already received the
-        // attempts that it is told to cancel.
+        // Advance first, so that each worker receives its attempts before this failure causes them to be cancelled.
         self.advance(&effects)
         effects.append(.lost(lost, with: worker))
     }

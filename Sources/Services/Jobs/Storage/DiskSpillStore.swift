@@ -22,7 +22,7 @@ package final class DiskSpillStore: SpillStore {
         self.spill = SpillFile(disk: disk, directory: directory)
     }
 
-    /// Creates a store that compresses with the given level of zstd.
+    /// Creates a store that uses the given zstd compression level.
     package init(disk: any Disk, directory: String, compressionLevel: Int) {
         self.codecs = SpillCodecPool(level: compressionLevel)
         self.spill = SpillFile(disk: disk, directory: directory)

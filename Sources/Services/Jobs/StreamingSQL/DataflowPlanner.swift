@@ -7,11 +7,11 @@ internal import QueryPlan
 internal import StreamPlanning
 internal import StreamQuery
 
-/// The planner of the queries of a stream dataflow, which collects their stages at their positions in its graph.
+/// A planner for a stream dataflow's queries, which numbers their stages to match the dataflow's graph.
 final class DataflowPlanner {
     let lowering: StreamQueryLowering
 
-    /// The stages, among which a stage without edges stands for each one that is not external.
+    /// The dataflow's stages, with an unconnected placeholder for each stage that is not part of a query.
     private(set) var query = StreamQuery()
     private(set) var inputs: [Int: RecordColumns] = [:]
     private(set) var results: [Int: RecordResult] = [:]
@@ -20,7 +20,7 @@ final class DataflowPlanner {
 
     private init(_ lowering: StreamQueryLowering) { self.lowering = lowering }
 
-    /// Lowers a dataflow, and loads its lookups if it has `resources`.
+    /// Lowers a dataflow, and loads its lookups if `resources` is given.
     static func plan(
         _ dataflow: DataflowDefinition,
         in environment: DataflowEnvironment,
@@ -85,7 +85,7 @@ final class DataflowPlanner {
         let (planned, properties) = try StreamPlanner.planWithProperties([root], identifiers: self.lowering.identifiers)
         var stages = planned.stages.map { self.placed($0, of: planned, in: query.flow) }
         var result = draft.result
-        // A pair of a full join always has one side, whereas a row of a query may have no time at all.
+        // Even in a full join, at least one side of each pair has an event time. A query's row may have none.
         let isJoin = if case .join = query.operation { true } else { false }
         plan.hasTime = properties[0].updates == nil && properties[0].times.contains { isJoin || !$0.isNullable }
         if plan.hasTime { result.times = properties[0].times.map(\.time) }
@@ -113,10 +113,10 @@ final class DataflowPlanner {
         return plan
     }
 
-    /// Returns a stage whose edges refer to the stages and lookups of the whole dataflow.
+    /// Returns a copy of a stage whose edges use the stage and lookup indexes of the whole dataflow.
     private func placed(_ original: StreamQuery.Stage, of planned: StreamQuery, in flow: String) -> StreamQuery.Stage {
         var stage = original
-        // The stages of a common table expression are named after it.
+        // The stages of a common table expression carry its name, so they still need the flow's name as a prefix.
         if !stage.name.hasPrefix("\(flow)/") { stage.name = "\(flow)/\(stage.name)" }
         stage.edges = original.edges.map { edge in
             var edge = edge
@@ -169,7 +169,7 @@ final class DataflowPlanner {
 
     // MARK: Results that update
 
-    /// Returns the cause of updates in the terms of the form that the program uses.
+    /// Describes why a result updates, in terms of the dataflow step that the program uses.
     private static func described(
         _ updates: DataflowQuery.Updates,
         in query: DataflowQuery
@@ -192,7 +192,7 @@ final class DataflowPlanner {
         }
     }
 
-    /// Returns the stage that writes the changes of a result in the form that a sink takes.
+    /// Returns the stage that writes a result's changes in the format that the given sink accepts.
     private static func adapted(
         _ changes: StreamQuery.Stage,
         of result: RecordResult,

@@ -11,14 +11,14 @@ internal import StreamQuery
 
 /// The joins, queries and other steps of a stream dataflow that run on the operators of streaming SQL.
 ///
-/// Each is planned as a query of its own, whose tables are the records of ordinary edges, and whose result becomes
-/// records again. Every process plans the same stages from the dataflow and its parameters.
+/// Each step is planned as a separate query. The query reads the records on its incoming edges as tables, and its
+/// result is converted back to records. Every process plans the same stages from the dataflow and its parameters.
 package struct DataflowQueries: Sendable {
     private let dataflow: DataflowDefinition
     package let program: SourceFile
     package let labels: StreamExplanation.Labels
 
-    /// One warning for each state that can grow without bound.
+    /// One warning for each stage whose state can grow without bound.
     package let warnings: [Diagnostic]
 
     /// Lowers a dataflow to a stream, and also returns its queries if it has any.
@@ -38,13 +38,13 @@ package struct DataflowQueries: Sendable {
         return (stream, planner.inputs.isEmpty ? nil : queries)
     }
 
-    /// The files that are loaded before the stream starts.
+    /// The sources of the lookup tables, which are loaded before the stream starts.
     package var lookupSources: [ConnectorCall] {
         let lookups = self.dataflow.lookups
         return self.dataflow.sources.filter { lookups.contains($0.name) }.map(\.call)
     }
 
-    /// Loads the lookups, and creates the factory of the operators in one process.
+    /// Loads the lookups, and creates the operator factory for this process.
     package func makeExtension(
         _ environment: DataflowEnvironment,
         _ resources: StreamResources
@@ -65,7 +65,8 @@ package struct DataflowQueries: Sendable {
         } catch {
             throw JobDefinitionError(problems: [places.diagnostic(error)])
         }
-        // The engine gives each stage with state an equal part of its own share, whether or not it is external.
+        // The engine divides its half of the memory equally among all stateful stages, including external ones.
+        // Subtract the part that goes to its built-in stages.
         let stateful = stream.dataflow?.stages.filter { $0.operatorID != nil } ?? []
         var share = resources
         share.memoryBytes -=

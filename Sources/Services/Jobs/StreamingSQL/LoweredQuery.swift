@@ -14,7 +14,7 @@ struct LoweredQuery: Sendable {
     let tables: [StreamInputTable]
     /// The dead-letter sink for records that cannot be processed, if any table declares one.
     let deadLetters: ConnectorSettings?
-    /// The source whose rows each inserted pass-through stage fans out, by stage index.
+    /// For each inserted pass-through stage, by stage index, the source whose rows it distributes.
     private var sharedSources: [Int] = []
 
     /// Wraps the stages of a dataflow, which has its own graph, sources and sinks.
@@ -150,6 +150,6 @@ extension StreamQuery.Producer {
 }
 
 extension StreamQuery.Stage {
-    /// The description of the state in checkpoints, or nil if the stage depends on no stored rows.
+    /// The state signature that is recorded in checkpoints, or nil if the stage does not depend on stored rows.
     var storedShape: String? { self.shape.isEmpty ? nil : self.shape }
 }

@@ -11,7 +11,7 @@ internal import StreamOperators
 internal import StreamQuery
 internal import WorkerService
 
-/// The factory of the sources and operators of a streaming query in one process.
+/// A factory that creates a streaming query's sources and operators in one process.
 struct QueryExtension: StreamExtension, JoiningExtension {
     /// The destination of a sink stage.
     struct Output: Sendable {
@@ -27,11 +27,11 @@ struct QueryExtension: StreamExtension, JoiningExtension {
     let errors: QueryErrors
     let spill: any BatchSpillStore
 
-    /// The conversions from and to the records of a dataflow, by the position of their stage.
+    /// The conversions between a dataflow's records and rows, keyed by stage index.
     var inputs: [Int: RecordColumns] = [:]
     var results: [Int: RecordResult] = [:]
 
-    /// The interval at which edges and, without checkpoints, operators are flushed.
+    /// The flush interval for edges, and also for operators if the stream takes no checkpoints.
     private static let flushMilliseconds: Int64 = 1_000
     /// The flush interval for a result that is displayed interactively.
     private static let watchedMilliseconds: Int64 = 200
@@ -138,7 +138,7 @@ struct QueryExtension: StreamExtension, JoiningExtension {
 }
 
 extension StreamLookups {
-    /// Loads the lookups of a query with a function that returns the rows of a plan within a memory limit.
+    /// Loads a query's lookup tables, using the given function to run each plan within a memory limit.
     init(
         _ query: StreamQuery,
         _ resources: StreamResources,

@@ -55,7 +55,7 @@ extension DistributedJob {
             let dropReason = end == .unneeded ? state.dropReasons[worker] : nil
             let how = dropReason ?? end.text
             let message = "worker \(worker.place) \(how)"
-            // A job that has ended kills its workers, which is not a failure.
+            // A job kills its workers when it ends, so an exit after that point is not a failure.
             state.spans.end(worker, how: state.coordinator.state.isTerminal ? nil : how)
             state.lose(worker, JobFailure(.transient, message: message))
         }

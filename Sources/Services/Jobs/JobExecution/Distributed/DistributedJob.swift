@@ -42,7 +42,7 @@ package final class DistributedJob: Sendable {
         /// In a graph job, a split ID consists of the stage and the split's index.
         package var places: @Sendable (SplitID) -> Set<Int>? = { _ in nil }
 
-        /// Returns false if another run has superseded this one.
+        /// Returns whether this run may commit, which is false if another run has superseded it.
         ///
         /// It is called before output is made visible.
         package var mayCommit: @Sendable () -> Bool = { true }
@@ -56,7 +56,7 @@ package final class DistributedJob: Sendable {
 
         /// The default restart limit.
         ///
-        /// Machines fail occasionally, but more failures than this indicate a persistent problem.
+        /// Occasional machine failures are expected, but exceeding this limit indicates a persistent problem.
         private static let restartLimitStandard = 10
     }
 

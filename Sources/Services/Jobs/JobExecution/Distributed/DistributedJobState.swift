@@ -18,7 +18,8 @@ extension WorkerListener: WorkerLinks {}
 
 /// The mutable state of a ``DistributedJob``, including its coordinator and its worker fleet.
 ///
-/// Isolation: the job's lock. While it is held, messages are only queued for sending, in the order of the decisions.
+/// Isolation: the job's lock. While it is held, messages are not sent but only queued, in the order of the
+/// coordinator's decisions.
 struct DistributedJobState {
     /// An effect that may block, and is therefore performed on the job's own thread.
     enum DeferredEffect {
@@ -36,7 +37,7 @@ struct DistributedJobState {
     var splits = ListedSplits()
     private(set) var failures: [JobFailure] = []
 
-    /// The outputs of the attempts that are still valid.
+    /// The outputs of the attempts that have not been lost or superseded.
     var outputs: [SubtaskAttempt: SubtaskOutput] = [:]
 
     /// The metrics of attempts, excluding work that produced stored shuffle output.
@@ -70,7 +71,7 @@ struct DistributedJobState {
     /// The failure of each worker that has exited or was stopped because of a permanent error.
     var verdicts: [WorkerID: JobFailure] = [:]
 
-    /// The reason why each worker was stopped, for workers that are to be restarted.
+    /// The reason for stopping each worker that will be restarted.
     var dropReasons: [WorkerID: String] = [:]
     private(set) var endedWorkers: Set<WorkerID> = []
     var spans = JobSpans()

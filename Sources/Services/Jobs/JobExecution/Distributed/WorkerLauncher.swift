@@ -121,7 +121,7 @@ package struct ChildWorkerLauncher: WorkerLauncher {
         )
         let scratchDirectory = self.scratchDirectory
         return try ChildWorker(process, log: self.log ?? { _ in }) { end in
-            // Most workers are killed and have no chance to clean up.
+            // Workers usually exit by being killed, so they cannot clean up after themselves.
             LocalScratchSpace().removeLeftovers(in: scratchDirectory)
             onEnd(end)
         }

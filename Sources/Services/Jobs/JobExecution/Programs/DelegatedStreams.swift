@@ -106,7 +106,7 @@ package final class DelegatedStreams: Sendable {
         ticket?.complete(result)
     }
 
-    /// Ends all current streams, and any that are submitted later, because no more workers will be started.
+    /// Ends all current and future streams once it is known that no more workers will be started.
     package func endAll(with result: ProgramResult?) {
         let tickets = self.state.withLock { state in
             (state.open, state.isClosed) = ([], true)

@@ -3,7 +3,7 @@ package import JobsCore
 internal import Platform
 internal import Synchronization
 
-/// A record of a submitted program's output and jobs, for later status requests.
+/// A record of a submitted program's output and jobs, kept to serve later status requests.
 package final class ProgramReport: RunObserver {
     private struct State {
         var jobs: [JobSummary] = []

@@ -30,8 +30,8 @@ final class CheckpointWriter: Sendable {
 
     /// Creates the writer and starts its thread.
     ///
-    /// `base` is a checkpoint whose pieces later ones may reuse. `witness` validates the source positions of each
-    /// checkpoint. `report` receives the manifest of each completed checkpoint, or the error.
+    /// `base` is a checkpoint whose state pieces may be reused by later checkpoints. `witness` validates the source
+    /// positions of each checkpoint. `report` receives the manifest of each completed checkpoint, or the error.
     init(
         _ store: any CheckpointStore,
         base: CheckpointManifest?,

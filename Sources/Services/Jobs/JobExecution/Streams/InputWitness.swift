@@ -14,7 +14,7 @@ struct SourceSplit: Hashable, Sendable {
 /// The records at the previous checkpoint's positions must still exist, which shows that everything read since then
 /// came from the same logs. Every completed checkpoint therefore refers to the logs that the job started with.
 ///
-/// Isolation: called from one thread. The lock only satisfies the compiler.
+/// Isolation: called from one thread. The lock exists only to satisfy the compiler's concurrency checks.
 final class InputWitness: Sendable {
     private struct State {
         /// The log identity checker for each source, by source number, or nil for a source that needs none.

@@ -153,7 +153,7 @@ final class OutboxDelivery: Sendable {
     private let state = Mutex(State())
     private let threads = Mutex<PinnedThreads?>(nil)
 
-    /// The wakeup that interrupts the wait before the next attempt.
+    /// A signal that interrupts the wait between attempts.
     private let wakeup = Wakeup()
     private let clock = SystemMonotonicClock()
 
@@ -229,7 +229,7 @@ final class OutboxDelivery: Sendable {
         var reader: RecordFileReader?
         let outcome = try self.route.delivery.deliver(checkpoint: checkpoint, recorded: recorded) {
             () throws(ConnectorError) -> OutputBlock? in
-            // The transaction is already open when records are requested.
+            // The sink has already begun its transaction by the time it requests records.
             Failpoint.transactionBegun.reach()
             do throws(CheckpointError) {
                 while true {

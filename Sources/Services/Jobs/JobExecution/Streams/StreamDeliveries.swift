@@ -111,7 +111,7 @@ struct StreamDeliveries {
             let marker = try delivery.open()
             let recorded = try self.recorded(delivery.sink)
             newest = max(newest, marker ?? 0, recorded ?? 0, delivery.partialCheckpoint ?? 0)
-            // An existing marker may be about to expire, so treat the marker as fresh only if there is none yet.
+            // An existing marker may be about to expire, so postpone the first renewal only if there is no marker yet.
             if marker == nil { self.renewal.noteMove(of: delivery.sink, now: self.job.now) }
             let number = manifest?.number ?? 0
             if !self.job.options.allowsDuplicates {
@@ -183,8 +183,8 @@ struct StreamDeliveries {
         }
     }
 
-    /// Starts delivering a checkpoint's output under `span`, and renews the markers of sinks that have been idle for a
-    /// long time.
+    /// Starts delivering a checkpoint's output, traced under `span`, and renews the markers of sinks that have been
+    /// idle for a long time.
     mutating func start(_ outputs: [WrittenOutput], checkpoint: Int64, under span: OpenSpan?) {
         for delivery in self.deliveries {
             let tokens = outputs.filter { $0.sink == delivery.sink }.map(\.token)

@@ -9,7 +9,7 @@ extension StreamJob {
     /// Logs the warnings that have not been logged yet.
     func reportFindings() {
         self.reportNilKeys()
-        // Check the unit first, because a wrong unit also explains times in the future.
+        // Check the time unit first, because a wrong unit can also make event times appear to be in the future.
         guard
             let text = self.unitText ?? self.counters.findings.lazy.compactMap({ self.futureText($0) }).first
         else { return }

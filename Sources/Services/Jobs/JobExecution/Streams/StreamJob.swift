@@ -189,7 +189,7 @@ enum StreamEvent {
 
     /// A subtask has finished.
     ///
-    /// Its final snapshot is included in the next checkpoint, and in all later checkpoints without its outputs.
+    /// Its final snapshot is included in every later checkpoint, but its outputs only in the next one.
     case finished(SubtaskSnapshot, StreamSubtaskID)
 }
 

@@ -60,8 +60,8 @@ struct StreamMonitor {
     var sourcePressure: Int { self.percent(\.blockedSources) }
     var windowPressure: Int { self.percent(\.blockedWriters) }
 
-    /// Returns the percentage of time that an operator's subtasks were busy, and the percentage that they were blocked
-    /// by the next operator or a sink.
+    /// Returns the percentage of time that an operator's subtasks were busy, and the percentage of time that they were
+    /// blocked by the next operator or a sink.
     func load(ofOperator place: Int, subtaskCount: Int) -> (busy: Int, pressure: Int) {
         let known = self.samples.filter { $0.operators.indices.contains(place) }
         guard let first = known.first, let last = known.last else { return (0, 0) }

@@ -39,7 +39,7 @@ package struct StreamOptions: Sendable {
     /// The callback that receives warnings while the stream runs.
     package var warn: @Sendable (String) -> Void = { _ in }
 
-    /// A warning about this run that is known in advance.
+    /// A warning that was determined before the run started.
     package var note: String?
 
     package init() {}

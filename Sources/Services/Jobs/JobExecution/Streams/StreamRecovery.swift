@@ -159,7 +159,8 @@ struct StreamRecovery {
     /// Returns a warning if a query has state that the checkpoint lacks.
     private static func addedOperators(_ manifest: CheckpointManifest, _ job: StreamJob) -> String? {
         let added = job.stream.operatorShapes.keys.filter { manifest.operators[$0] == nil }.sorted()
-        // A checkpoint that has operators but no fingerprints may predate the shapes of sinks.
+        // A checkpoint with operators but no fingerprints may come from a version that did not list sink stages as
+        // operators.
         guard job.stream.external != nil, !added.isEmpty, manifest.fingerprints != nil || manifest.operators.isEmpty
         else { return nil }
         return "checkpoint \(manifest.number) has no state for \(added.joined(separator: ", ")), so the new results "

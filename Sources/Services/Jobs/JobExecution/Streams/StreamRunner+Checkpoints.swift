@@ -148,8 +148,8 @@ extension StreamRunner {
         store.removeLeftovers()
     }
 
-    /// Returns whether the external stages had already finished before a checkpoint, in this run or in the run that it
-    /// resumes.
+    /// Returns whether the external stages finished before the given checkpoint, either in this run or in the run from
+    /// which it resumed.
     ///
     /// A barrier reaches all stages or none, so a checkpoint without a barrier contains only the snapshots of finished
     /// subtasks.

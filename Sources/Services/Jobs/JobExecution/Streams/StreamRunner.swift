@@ -58,7 +58,8 @@ struct StreamRunner {
         self.deliveries = StreamDeliveries(job)
         self.worker = job.makeExecution(endpoints: self.deliveries.endpoints, begin: self.recovery.start)
         var configuration = job.options.checkpoints
-        // In-flight records are stored by position in a chain, so a dataflow takes only aligned checkpoints.
+        // In-flight records are keyed by their stage's position in a linear chain, so a dataflow, which is a graph,
+        // takes only aligned checkpoints.
         if job.stream.isDataflow { configuration.alignmentTimeout = .max }
         self.coordinator = CheckpointCoordinator(
             configuration: configuration,
@@ -316,11 +317,11 @@ struct StreamRunner {
 
     private mutating func isStopDue(_ now: Int64) -> Bool {
         let isStopping = self.job.state.withLock { $0.isStopping }
-        // Without --drain, a stopped stream either resumes later or drops its open windows anyway.
+        // Without --drain there is no reason to wait: the stream either resumes later or drops its open windows.
         if isStopping, !self.job.options.drains { return true }
         guard self.job.options.drains || self.silence != nil else { return false }
         let hasUpstream = self.job.options.hasUpstream()
-        // Upstream jobs keep running if only this stream is cancelled.
+        // If only this stream is cancelled, its upstream jobs keep running, so do not wait for them.
         if isStopping, hasUpstream, !self.job.options.isProgramStopping() { return true }
         let advance = self.job.counters.advance(ofSplits: self.splitCount)
         let upstream = self.drain.step(hasUpstream: hasUpstream, advance: advance, isStopping: isStopping, now: now)

@@ -9,7 +9,7 @@ internal import Platform
 ///
 /// It is used by the HTTP API and by programs.
 ///
-/// Every job is submitted through this client, so it determines the settings that all runs of a job share.
+/// Every job is submitted through this client, which fixes the settings that all runs of the job share.
 package struct JobsClient: Sendable {
     let node: ClusterNode
 

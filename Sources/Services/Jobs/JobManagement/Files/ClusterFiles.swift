@@ -214,7 +214,7 @@ struct ClusterFiles: SpreadSource {
             return try self.lists(of: listing, among: self.waitForNodes(noting: note), noting: note)
         }
         try self.report(gone, noting: note)
-        // Files that existed only on the departed nodes are now missing.
+        // Files that existed only on the nodes that went down are now missing.
         if let reason = locality.without(gone).problem { throw Self.problem(reason) }
         return lists.sorted { $0.key < $1.key }.map(\.value)
     }

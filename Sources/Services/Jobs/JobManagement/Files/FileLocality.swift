@@ -152,7 +152,7 @@ package struct InputLocality: Sendable {
         return self.locality.lazy.compactMap { self.reasonForNothing($0) }.first
     }
 
-    /// Returns the reason why an input is not visible on any node, or nil if it is or may be visible somewhere.
+    /// Returns the reason why no node can see an input, or nil if some node can or might see it.
     private func reasonForNothing(_ locality: [ReplicaID: InputVisibility]) -> String? {
         guard !self.nodes.isEmpty, locality.count == self.nodes.count else { return nil }
         let reasons = locality.sorted { $0.key < $1.key }.compactMap { _, visibility in

@@ -17,7 +17,7 @@ package struct FileSurvey: Sendable {
     /// The timeout for requests that a node can serve without listing many files.
     private static let quickMilliseconds: Int64 = 2_000
 
-    /// The timeout for requests whose replies the job cannot do without.
+    /// The timeout for requests whose replies are essential to the job.
     ///
     /// It is longer than the time needed to declare a frozen node down.
     private static let listMilliseconds: Int64 = 60_000
@@ -208,7 +208,7 @@ package struct FileSurvey: Sendable {
     /// The result of requesting a job's output.
     package enum Results: Sendable {
         case page(JobOutput.Page)
-        /// The output is missing from the node that should have it, for the given reason.
+        /// The node that should have the output does not, and the value explains why.
         case missing(String)
         /// No node responded.
         case silence

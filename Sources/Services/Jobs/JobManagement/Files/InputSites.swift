@@ -3,8 +3,8 @@ internal import Synchronization
 
 /// The sets of nodes ("sites") that hold a program's input files.
 ///
-/// They are recorded in the log in case both the job's manager and a node with some of the files fail. Otherwise the
-/// next run would silently read fewer files.
+/// They are recorded in the log in case the job's manager fails together with a node that holds some of the files.
+/// Otherwise the next run would silently read fewer files.
 final class InputSites: Sendable {
     private struct State {
         var found: Set<Set<ReplicaID>> = []

@@ -1,7 +1,7 @@
 internal import ConnectorKit
 internal import CoreTypes
 
-/// The union of an input's files across nodes, each of which may have only some of them.
+/// The combined list of an input's files across all nodes, where each node may hold only a subset.
 ///
 /// A path denotes the same file on every node that has it. If two nodes list different sizes for a path, they must be
 /// queried again, because the file may have grown.

@@ -27,7 +27,7 @@ package final class JobManager: NodeService {
         /// The time at which unacknowledged commands were last resent.
         var repeatedAt: Duration?
 
-        /// The job state that the nodes were last instructed to retain.
+        /// The jobs whose on-disk state the nodes were last instructed to retain.
         var kept: KeptState?
     }
 

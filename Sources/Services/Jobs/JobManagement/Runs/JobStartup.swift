@@ -45,7 +45,7 @@ package struct JobStartup: Codable, Hashable, Sendable {
 }
 
 extension StreamStatus {
-    /// Whether the stream has not started yet, which includes a stream that failed before its first record.
+    /// Whether the stream has not started yet, or failed before its first record.
     fileprivate var isStarting: Bool {
         ["created", "planned"].contains(self.state)
             || ["failing", "failed"].contains(self.state) && self.inputRecords ?? 0 == 0

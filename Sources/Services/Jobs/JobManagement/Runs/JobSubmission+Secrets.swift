@@ -3,7 +3,7 @@ internal import JobPlan
 package import JobsCore
 
 extension JobSubmission {
-    /// The name suffixes of connector properties that hold secrets but lack a typical secret name.
+    /// The name suffixes of connector properties that hold secrets even though their names do not suggest it.
     private static let secretSuffixes = [".key.pem", ".oauthbearer.config"]
 
     /// The submitted parameters that may be displayed, and the names of the parameters whose values are secret.

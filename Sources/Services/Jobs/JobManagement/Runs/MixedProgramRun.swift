@@ -85,7 +85,7 @@ final class MixedProgramRun: ManagedRun {
         thread.post { self.runStreams(epoch) }
         self.topLevel.run(epoch: epoch) { state, report, failure in
             self.state.withLock { $0.hasTopLevelEnded = true }
-            // A final checkpoint would confirm the handover to a program that has failed.
+            // Avoid a final checkpoint, because it would confirm the handover to a program that has failed.
             if state == .failed, self.streams.isOnTrial { self.streams.abandon() } else { self.streams.cancel() }
             thread.drain()
             return self.ending(state, report, failure)

@@ -33,7 +33,7 @@ protocol ManagedRun: Sendable {
     /// The groups of nodes that hold the input files, for files that are not available on every node.
     var sites: [[ReplicaID]] { get }
 
-    /// The run's progress, or nil if the job catalog already has all available information.
+    /// The run's progress, or nil if there is nothing to add to the job's catalog entry.
     var progress: JobProgressReport? { get }
 }
 
@@ -200,8 +200,8 @@ final class ProgramRun: ManagedRun {
         span.end(failure: self.run(epoch, under: span, conclude))
     }
 
-    /// How long top-level code that keeps running after starting its services must survive before the program counts as
-    /// started.
+    /// The time after which a program is considered started if its top-level code is still running after it has started
+    /// its services.
     private static let trialTimeout = Duration.seconds(5)
     private static let trialPollMilliseconds: Int64 = 20
 
@@ -244,8 +244,8 @@ final class ProgramRun: ManagedRun {
         }
         var retryPolicy = TakeoverRetryPolicy(isTakenOver: self.job.runCount > 0)
         while true {
-            // Reread the outputs from the log, because an earlier run may have been allowed to write until this one
-            // started.
+            // Reread the outputs from the log, because an earlier run may have recorded more of them up to the moment
+            // this run started.
             attempt.ownOutputs = Set(self.catalog.read()?.outputs ?? [])
             let startedAt = self.clock.now
             let outcome = self.run(program, attempt, report)

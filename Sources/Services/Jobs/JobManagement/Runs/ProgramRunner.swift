@@ -8,7 +8,7 @@ package import Telemetry
 ///
 /// The runtime layer implements it, so the jobs service does not depend on the other services that a program uses.
 package protocol ProgramRunner: Sendable {
-    /// Returns the connectors, configured by the parameters of a program.
+    /// Returns the connectors, configured with a program's parameters.
     func connectors(for parameters: [String: String]) -> any ConnectorResolver
 
     /// Checks the given source and returns the program, or nil if it has errors.

@@ -176,7 +176,7 @@ final class StreamProgramRun: ManagedRun {
     /// `end` is not called if the run is abandoned.
     func run(epoch: UInt64, _ end: (RunEnding) -> Void) {
         self.state.withLock { $0.epoch = epoch }
-        // Read the job only at this point, when earlier runs can no longer add checkpoints.
+        // Read the job's catalog entry only now, because earlier runs can no longer add checkpoints to it.
         guard let job = self.catalog.read() else { return }
         var runState = RunState(
             epoch: epoch,

@@ -9,14 +9,14 @@ package struct StoredCheckpoint: Codable, Sendable {
     /// The text of the manifest.
     package let manifest: String
 
-    /// The last checkpoint whose output has reached each sink to which this checkpoint has output.
+    /// The number of the last delivered checkpoint, for each sink that has output in this checkpoint.
     package let delivered: [String: Int64]
 }
 
 extension JobsClient {
-    /// Reads a checkpoint from the nodes that store it, or returns nil if none that responds still has it.
+    /// Reads a checkpoint from the nodes that store it, or returns nil if no responding node still has it.
     ///
-    /// The call blocks its thread.
+    /// This method blocks the calling thread.
     package func read(_ checkpoint: StreamCheckpoint) -> StoredCheckpoint? {
         var (text, delivered): (String?, [String: Int64]) = (nil, [:])
         let directory = "\(StateKeeper.folder(of: checkpoint.job))/\(checkpoint.stream)"

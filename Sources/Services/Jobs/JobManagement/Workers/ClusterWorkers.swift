@@ -22,8 +22,8 @@ final class ClusterWorkers: Sendable {
 
         /// The last command number that was used.
         ///
-        /// It starts at a random value because other nodes may still have recorded numbers that this node used before a
-        /// restart.
+        /// It starts at a random value, because other nodes may still remember the numbers that this node used before
+        /// it restarted.
         var lastNumber = SystemEntropy().next() >> 1
 
         /// The workers that this node has requested, by number.
@@ -419,7 +419,7 @@ final class ClusterWorkers: Sendable {
         if let running {
             if !running.order.isEnd { running.worker.end() }
         } else {
-            // The start command may still arrive.
+            // Record the cancellation, because the start command may still arrive.
             let end = knownEnd ?? .other("was cancelled before it started")
             if knownEnd == nil { self.noteEnd(of: worker, end) }
             notify(end)

@@ -112,7 +112,7 @@ final class JobWorkers: WorkerLauncher {
         }
     }
 
-    /// Returns the nodes that can access a split's file, or nil until the input has been listed.
+    /// Returns the nodes that can access a split's file, or nil if the input has not been listed yet.
     func nodes(seeing split: SplitID) -> Set<ReplicaID>? {
         self.state.withLock { $0.input.map { $0.sites[$0.site(of: split.rawValue)] } }
     }

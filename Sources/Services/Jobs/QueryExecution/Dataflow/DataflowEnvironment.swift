@@ -16,7 +16,7 @@ package protocol DataflowConnectors {
     func makeTables(_ calls: [ConnectorCall]) throws(EvaluationError) -> [TableSource]
 }
 
-/// The environment that one process needs, in addition to the definition, to plan and run a dataflow's queries.
+/// The settings and services with which one process plans and runs the queries of a dataflow definition.
 package struct DataflowEnvironment {
     package let program: SourceFile
     let connectors: any DataflowConnectors

@@ -9,7 +9,7 @@ extension DataflowLowering {
 
     // MARK: Joins
 
-    /// Returns the records of a join, whose plan in a stream ends with the event times of its sides.
+    /// Returns the records of a join, followed in a stream by a column for the event time of each side.
     func join(_ join: DataflowDefinition.Join, _ first: Records, _ second: Records) throws(QueryError) -> Records {
         let name = join.kind.rawValue
         let isFilter = join.kind == .semi || join.kind == .anti
@@ -80,7 +80,7 @@ extension DataflowLowering {
         return Records(ranked.selecting(plan.columns.suffix(1)), at: range)
     }
 
-    /// Returns the first rows in an order for each value of a plan's first columns.
+    /// Returns the first `count` rows of each group in the given order, grouping by the first `keyCount` columns.
     func first(_ count: Int, of plan: Plan, by order: [SortKey], keyCount: Int) -> Plan {
         let rank = self.identifiers.makeColumn("rank", .bigint)
         let window = Expressions.WindowSpecification(
@@ -154,7 +154,7 @@ extension DataflowLowering {
         return call
     }
 
-    /// Groups a plan by its first columns.
+    /// Groups a plan's rows by its first `keyCount` columns.
     func aggregate(_ plan: Plan, keyCount: Int, _ calls: [(String, Expressions.AggregateCall)]) -> Plan {
         let keys = Array(plan.columns.prefix(keyCount))
         let columns = self.copies(keys) + calls.map { self.identifiers.makeColumn($0, $1.type) }

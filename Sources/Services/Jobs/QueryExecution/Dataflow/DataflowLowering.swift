@@ -9,7 +9,7 @@ internal import WorkerService
 
 /// The translation of a batch dataflow to the logical plans of its sinks.
 ///
-/// A stream uses it for its lookups, and for the plan of each of its queries.
+/// A stream dataflow also uses it to plan its lookups and each of its queries.
 final class DataflowLowering {
     typealias Plan = QueryPlan.LogicalPlan
 
@@ -20,7 +20,8 @@ final class DataflowLowering {
         enum Origin {
             case source(DataflowDefinition.Source)
             case rows(Plan, RecordInput)
-            /// The input of a query in a stream, whose plan has the given outputs and may then have an event time.
+            /// An input of a streaming query, as a function that plans the given outputs and an optional event-time
+            /// column.
             case stream(([RecordOutput]) throws(QueryError) -> Plan)
         }
 
@@ -74,12 +75,12 @@ final class DataflowLowering {
         self.definition = definition
         self.environment = environment
         self.facts = facts
-        // The lookups of a stream are read before its sinks are open.
+        // A stream loads its lookups before its sinks are open, so lookups cannot produce dead letters.
         let policy = definition.settings.onError
         self.onError = definition.isStream && policy != .skip ? .fail : policy
     }
 
-    /// Lowers the sources and flows whose names are included.
+    /// Lowers the sources and flows whose names satisfy `isIncluded`.
     func lowerFlows(including isIncluded: (String) -> Bool) throws(QueryError) {
         for source in self.definition.sources where isIncluded(source.name) {
             try self.define(source.name, as: Records(.source(source), at: source.range))
@@ -125,7 +126,7 @@ final class DataflowLowering {
         guard isIncomplete, case .csv = format else {
             return self.roots.append(Root(plan: try self.encoded(records), call: call, format: format))
         }
-        // Every part file needs the full set of columns from its first line on, so collect the field names first.
+        // Every part file needs the full set of columns before its first line, so collect the field names first.
         let make = try self.sharing(records, as: "records for CSV")
         let plan = try self.encoded(make()).joined(.left, self.fieldNames(of: make()), on: .always)
         self.roots.append(Root(plan: plan, call: call, format: format))

@@ -9,14 +9,14 @@ package import QueryPlan
 internal import StreamQuery
 internal import WorkerService
 
-/// The translation of the queries of a stream dataflow to logical plans, with the operators of a batch dataflow.
+/// A translator from a stream dataflow's queries to logical plans, which reuses the batch dataflow operators.
 package final class StreamQueryLowering {
     /// The logical form of one ``DataflowQuery``.
     package struct Draft {
-        /// The plan, or nil for a `columns` step, whose result is its only input.
+        /// The plan, or nil for a `columns` step, which passes its single input through.
         package let plan: QueryPlan.LogicalPlan?
 
-        /// The new tables, each with the position of its records among the query's inputs.
+        /// The tables created for this query, each with the index of the query input that supplies its records.
         package let inputs: [(position: Int, table: RecordColumns)]
         package let result: RecordResult
     }
@@ -35,9 +35,9 @@ package final class StreamQueryLowering {
         self.loading = loading
     }
 
-    /// Calls `body` with a lowering, on a stack that is large enough for any query.
+    /// Creates an instance and passes it to `body`, on a stack that is large enough for any query.
     ///
-    /// Without `resources`, all lookups are empty, which does not change the plan of a stream.
+    /// If `resources` is nil, all lookup tables are left empty. This does not affect the stream's plan.
     package static func run<Value>(
         _ definition: DataflowDefinition,
         in environment: DataflowEnvironment,
@@ -59,7 +59,7 @@ package final class StreamQueryLowering {
 
     package var identifiers: PlanIdentifiers { self.lowering.identifiers }
 
-    /// Returns the positions of the queries so far, with `range` for errors that have no position.
+    /// Returns the source map of the queries lowered so far, which reports errors without a position at `range`.
     package func places(at range: SourceRange) -> ErrorPlaces { self.lowering.places(at: range) }
 
     package func draft(_ query: DataflowQuery) throws(QueryError) -> Draft {
@@ -120,12 +120,12 @@ package final class StreamQueryLowering {
         return DataflowLowering.Records(origin, at: query.range)
     }
 
-    /// Returns a table with the given outputs of a lookup's records.
+    /// Returns a table that holds the given outputs for each record of a lookup.
     private func lookup(_ name: String, _ outputs: [RecordOutput]) throws(QueryError) -> Plan {
         var rows: [ColumnBatch] = []
         if let (lookups, resources) = self.loading {
             let definition = lookups.definition
-            // The records of a table would round its decimals and times.
+            // Read a table directly if possible, because converting its rows to records would round decimals and times.
             let isTable = outputs.allSatisfy { if case .sql = $0.encoding { true } else { false } }
             let plan =
                 if isTable, let table = lookups.tables[name] { lookups.reference(to: table.plan) } else {
@@ -202,7 +202,7 @@ extension DataflowEnvironment {
     }
 }
 
-/// The connectors of a dataflow that is only planned.
+/// Placeholder connectors for a dataflow that is planned but not run.
 private struct NoConnectors: DataflowConnectors {
     private static let unavailable = ConnectorError(.user, retry: .never, "the dataflow is not running")
 

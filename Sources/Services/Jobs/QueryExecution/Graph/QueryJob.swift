@@ -10,7 +10,7 @@ package import WorkerService
 
 /// The destination of one of a query's results.
 package enum QueryDestination: Sendable {
-    /// A sink, to which each subtask writes one part with an encoder that may use the subtask's resources.
+    /// A sink to which each subtask writes one part, using an encoder that has access to the subtask's resources.
     case sink(
         any Sink,
         content: SinkContent,

@@ -5,7 +5,7 @@ internal import FluentSyntax
 package import JobPlan
 package import StreamQuery
 
-/// The records of a stream dataflow as a table, with one column for their event time.
+/// A table view of a stream dataflow's records, with one column for their event time.
 package final class RecordColumns: StreamTable {
     package let summary: String
     package let fields: [Field]
@@ -14,12 +14,12 @@ package final class RecordColumns: StreamTable {
 
     fileprivate let outputs: [RecordOutput]
 
-    /// The position of the output that has the event time instead of a value of the record.
+    /// The index of the output that holds the event time rather than a value from the record.
     fileprivate let timeOutput: Int
     fileprivate let skipsErrors: Bool
     fileprivate let recordBytesLimit: Int
 
-    /// Creates the table, and adds a last column for the event time if `timeOutput` is nil.
+    /// Creates the table, appending a column for the event time if `timeOutput` is nil.
     init(_ input: DataflowQuery.Input, _ outputs: [RecordOutput], timeOutput: Int?, _ lowering: DataflowLowering) {
         let time = RecordValue.field("event-time", at: lowering.definition.range)
         self.outputs = outputs + (timeOutput == nil ? [RecordOutput(time, .sql(.timestamptz), for: ":time")] : [])
@@ -33,7 +33,7 @@ package final class RecordColumns: StreamTable {
         self.streaming = streaming
     }
 
-    /// The values of each record that the edges into the table must send.
+    /// The values that the table's incoming edges must send for each record.
     package var values: [RecordValue] {
         self.outputs.indices.filter { $0 != self.timeOutput }.map { self.outputs[$0].value }
     }
@@ -45,13 +45,13 @@ package final class RecordColumns: StreamTable {
         QueryError("internal", "cannot read the stream \(self.summary) in a batch job")
     }
 
-    /// Creates the converter of one subtask of the named stage.
+    /// Creates a record-to-row converter for one subtask of the named stage.
     package func makeIntake(stage: String, deadLetters: OutputBlock?) -> RecordIntake {
         RecordIntake(self, stage: stage, deadLetters: deadLetters)
     }
 }
 
-/// A converter of the ``RecordColumns/values`` of records to rows.
+/// A converter that builds a row from the ``RecordColumns/values`` of each record.
 ///
 /// Isolation: one thread.
 package final class RecordIntake {
@@ -69,7 +69,8 @@ package final class RecordIntake {
         self.arena = Arena(limitBytes: table.recordBytesLimit)
     }
 
-    /// Returns the rows of the records, and the records that were skipped because a value does not fit its column.
+    /// Converts records to rows, and also returns the records that were skipped because a value does not fit its
+    /// column.
     package func convert(
         _ records: EmittedRecords
     ) throws(EngineError) -> (batches: [ColumnBatch], rejected: [RejectedRecord]) {

@@ -4,17 +4,17 @@ internal import FluentSyntax
 internal import Platform
 package import StreamQuery
 
-/// The way in which the rows of a query become the records of a stream dataflow.
+/// The rules for converting a query's rows to the records of a stream dataflow.
 package struct RecordResult: Sendable {
     fileprivate let form: RecordInput
     fileprivate let recordBytesLimit: Int
 
-    /// The columns of which the latest that is not NULL is the event time.
+    /// The time columns, whose latest non-NULL value becomes the record's event time.
     ///
-    /// Without any, a record gets the wall-clock time.
+    /// If the array is empty, the wall-clock time is used.
     package var times: [EventTime] = []
 
-    /// The form of changes: an upsert has a key and is nil for a deletion, and any other change has a field `op`.
+    /// The encoding of changes, either as keyed upserts in which nil is a deletion, or as records with an `op` field.
     package var mode = SinkMode.append
 
     init(_ form: RecordInput, recordBytesLimit: Int) {
@@ -22,7 +22,7 @@ package struct RecordResult: Sendable {
         self.recordBytesLimit = recordBytesLimit
     }
 
-    /// Whether the records have a field with the name that marks a change as an addition or a removal.
+    /// Whether the records already have a field named `op`, the name used to mark a change as an addition or removal.
     package var hasChangeField: Bool {
         if case .fields(let fields) = self.form { fields.contains { $0.name == "op" } } else { false }
     }
@@ -40,7 +40,7 @@ package final class RecordResultWriter {
     private var arena: Arena
     private var buffer = ByteBuffer()
 
-    /// The maximum number of records that one change may stand for.
+    /// The maximum number of records that one change may expand to.
     private static let repetitionLimit: Int64 = 1 << 20
 
     fileprivate init(_ result: RecordResult, _ records: EmittedRecords) {
@@ -54,7 +54,7 @@ package final class RecordResultWriter {
         case .changes: self.form = .fields([("op", .sql(.text))] + fields)
         case .upsert(let keys):
             let decodings = fields.flatMap { repeatElement($0.decoding, count: $0.decoding.columnCount) }
-            // The keys of a ranking are encoded values in the columns after the fields.
+            // The keys of a ranking are stored as encoded values, in extra columns after the record's fields.
             self.keys =
                 keys.filter { $0 >= decodings.count }.map { ($0, .value) }
                 + keys.filter { $0 < decodings.count }.map { ($0, decodings[$0]) }
@@ -99,7 +99,7 @@ package final class RecordResultWriter {
         if case .pair = self.form { record = try self.arena.collection(.list, of: [record, right]) }
         guard let keys else { return try self.records.append(record, time: time, key: nil) }
         let values = try keys.map { try $0.decoding.value(in: columns, from: $0.column, row: row, &self.arena) }
-        // A sink takes nil for the lack of a key.
+        // A sink interprets nil as a missing key, so wrap a nil key in a list.
         let key = values.count == 1 && !values[0].has(.nil) ? values[0] : try self.arena.collection(.list, of: values)
         self.buffer.removeAll()
         try ValueCodec.encode(key, into: &self.buffer)

@@ -72,7 +72,7 @@ enum RecordInput: Sendable {
     /// A nil result is dropped.
     case pair(Closure)
 
-    /// Creates the form of a record that has a field for each SQL column.
+    /// Creates a rule that builds a record with one field for each SQL column.
     init(_ fields: [Field]) { self = .fields(fields.map { ($0.name, .sql($0.type)) }) }
 
     /// Returns the record in a row, or the two records of a pair.

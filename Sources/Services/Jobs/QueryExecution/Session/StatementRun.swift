@@ -40,13 +40,13 @@ final class StatementRun {
     /// Whether the run is in its validation phase, in which an error means that the statement itself is invalid.
     var isValidating = true
 
-    /// The job to which the statement that is being bound is added.
+    /// The job that receives the statement currently being bound.
     private var draft = JobDraft()
 
     /// The deferred statements, which write files and have not run yet.
     private var deferred: JobDraft?
 
-    /// The files that the statements checked so far would have written if they had run.
+    /// The files that the statements checked so far would write if they were run.
     private var unwritten: [TableReference] = []
 
     init(_ session: QuerySession, text: QueryText, output: ResultOutput?, cancellation: QueryCancellation) {

@@ -46,7 +46,7 @@ enum CheckpointBlob {
     }
 
     fileprivate static func append(_ bytes: [UInt8], to file: any DiskFile) throws(EnvironmentError) {
-        // A typed error can't pass through the closure's rethrow.
+        // `withUnsafeBytes` does not preserve the error's type, so return the error in a `Result`.
         let result = unsafe bytes.withUnsafeBytes { buffer in
             Result { () throws(EnvironmentError) in try unsafe file.append(buffer) }
         }

@@ -62,7 +62,7 @@ package struct CheckpointManifest: Hashable, Sendable {
 
     /// Output that becomes visible once this checkpoint is complete.
     package struct Delivery: Hashable, Sendable {
-        /// The name of the job's sink: `output`, `alerts`, `late` or `dead-letters`.
+        /// The name of the job's sink: `output`, `alerts`, `late`, `dead-letters` or `side-NAME`.
         package let sink: String
         package let subtask: Int
 

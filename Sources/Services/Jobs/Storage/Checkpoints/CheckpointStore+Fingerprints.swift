@@ -19,7 +19,7 @@ extension DiskCheckpointStore {
         let body = lines.sorted().joined()
         let bytes = Array((body + Self.lastLine(after: body) + "\n").utf8)
         let path = "\(self.path(manifest.number))/\(Self.fingerprintsName)"
-        // The file exists only if an earlier attempt failed.
+        // Remove any file left by a failed earlier attempt.
         try? self.disk.remove(path)
         let file = try self.disk.createFile(path)
         let result = unsafe bytes.withUnsafeBytes { buffer in

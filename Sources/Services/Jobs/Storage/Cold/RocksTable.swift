@@ -56,7 +56,7 @@ final class RocksTable: ColdTable, @unchecked Sendable {
         unsafe functions.writebatch_destroy(self.batch)
         unsafe functions.writeoptions_destroy(self.writeOptions)
         unsafe functions.readoptions_destroy(self.readOptions)
-        // Otherwise closing would wait for running compactions.
+        // Cancel background work first, so that closing does not wait for running compactions.
         unsafe functions.cancel_all_background_work(self.handle, 1)
         unsafe functions.close(self.handle)
     }

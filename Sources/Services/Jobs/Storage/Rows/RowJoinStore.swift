@@ -2,19 +2,19 @@ package import Engine
 package import Environment
 internal import RowState
 
-/// The buffered records of an interval join, as ordered entries of a `RowStateStore`.
+/// A buffer that keeps the records of an interval join as ordered entries in a `RowStateStore`.
 ///
-/// An entry key is a *prefix*, which consists of a byte for the side and the event time, followed by a sequence number
-/// that records the order of arrival. Numbers are big-endian, and the sign bit of the time is inverted. Each prefix has
-/// a timer for its expiry, whose key is the record's key followed by the prefix. The header of a checkpoint is the last
-/// sequence number.
+/// An entry key consists of a *prefix* (one byte for the join side, then the event time) and a sequence number that
+/// records the order of arrival. Numbers are big-endian, and the sign bit of the time is inverted. Each prefix has an
+/// expiry timer, whose key is the record's key followed by the prefix. A checkpoint's header holds the last sequence
+/// number.
 package final class RowJoinStore: JoinStore {
     /// A record that a scan has found.
     private struct Match {
         let sequence: UInt64
         let time: Int64
 
-        /// The position of the record in `copies`, which is empty if the record must be read again.
+        /// The record's byte range in `copies`, or an empty range if the record must be read from the store again.
         let copy: Range<Int32>
     }
 
@@ -25,27 +25,27 @@ package final class RowJoinStore: JoinStore {
     private let cursor: RowCursor
     private var lastSequence: UInt64 = 0
 
-    /// The selected key, followed by entry keys.
+    /// A buffer that holds the selected join key, followed by the entry keys that are in use.
     private var key = ByteBuffer()
     private var keyBytes = 0
     private var hash: UInt64 = 0
 
     /// The number of matches that are sorted at a time.
     ///
-    /// If a record has more, its range is scanned again for each further group.
+    /// If a record has more matches, its time range is rescanned for each further group of this size.
     private let matchLimit: Int
     private var matches: [Match] = []
     private var nextIndex = 0
 
-    /// The range of the current iteration, and whether it has matches after those in `matches`.
+    /// The side and time range being scanned, and whether more matches follow those in `matches`.
     private var range: (isRight: Bool, times: ClosedRange<Int64>) = (false, 0...0)
     private var hasMore = false
 
-    /// The number of bytes that a scan copies, which saves a lookup for each of these matches.
+    /// The maximum number of record bytes that a scan copies to avoid looking up each match again.
     private let copyLimit: Int
     private var copies = ByteBuffer()
 
-    /// Creates an empty store that spills to `directory` beyond `budgetBytes`, or never if `directory` is nil.
+    /// Creates an empty store that spills to `directory`, if one is given, once it exceeds `budgetBytes`.
     package init(subtask: Int, parallelism: Int, budgetBytes: Int, disk: any Disk, directory: String?) {
         // An eighth of the budget is reserved for the matches of one record.
         self.matchLimit = min(max(budgetBytes / 512, 64), 1 << 22)
@@ -92,7 +92,7 @@ package final class RowJoinStore: JoinStore {
         self.key.append(littleEndian: (time ^ .min).byteSwapped)
     }
 
-    /// Returns an entry key of the selected key, which is valid until `key` changes.
+    /// Builds an entry key under the selected join key, in a buffer that is valid until `key` changes.
     private func entry(isRight: Bool, time: Int64, sequence: UInt64) -> UnsafeRawBufferPointer {
         self.key.truncate(to: self.keyBytes)
         self.appendPrefix(isRight: isRight, time: time)
@@ -151,7 +151,7 @@ package final class RowJoinStore: JoinStore {
         do { try self.scan(after: 0) } catch { throw SpillError(error) }
     }
 
-    /// Collects the matches that were the first to arrive after the record with the given sequence number.
+    /// Collects the next group of matches in arrival order, starting after the given sequence number.
     private func scan(after first: UInt64) throws(RowStateError) {
         self.key.truncate(to: self.keyBytes)
         self.appendPrefix(isRight: self.range.isRight, time: self.range.times.lowerBound)

@@ -2,7 +2,7 @@ package import Engine
 package import RowState
 
 extension StatePiece {
-    /// Converts a piece of a `RowStateStore` for a checkpoint.
+    /// Creates a checkpoint piece from a piece of a `RowStateStore`.
     package init(_ piece: RowStatePiece) {
         self.init(
             name: piece.name,
@@ -14,7 +14,7 @@ extension StatePiece {
 }
 
 extension RowStatePiece {
-    /// Converts a piece that a completed checkpoint contains.
+    /// Creates a reference to a piece that is stored in a completed checkpoint.
     package init(_ stored: StatePiece) {
         self.init(
             name: stored.name,
@@ -26,7 +26,7 @@ extension RowStatePiece {
     }
 }
 
-/// The frozen rows of an operator as the content of a checkpoint.
+/// An adapter that writes a snapshot of an operator's rows to a checkpoint.
 private struct FrozenRows: FrozenState {
     let content: any FrozenRowState
 

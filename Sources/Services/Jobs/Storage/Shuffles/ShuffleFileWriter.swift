@@ -145,7 +145,7 @@ package final class ShuffleFileWriter {
         try self.write()
         let index = ShuffleFile.index(self.blocks, label: label)
         let bytes = index + ShuffleFile.trailer(of: index)
-        // The closure's typed error can't pass through the array's method.
+        // `withUnsafeBytes` does not preserve the error's type, so return the error in a `Result`.
         let outcome = unsafe bytes.withUnsafeBytes { bytes in
             Result { () throws(SpillError) in try unsafe self.append(bytes) }
         }

@@ -106,7 +106,8 @@ final class QuerySource: ExternalSource {
                 times = changes.count == 0 ? nil : try time.evaluate(changes.rows)[0]
             }
         }
-        // The first rejected record fails the job, so keep expressions from reporting an error in a later record first.
+        // The first rejected record fails the job. Drop all rows, so that an error in a later one cannot be reported
+        // first.
         if !self.skipsErrors, !result.rejected.isEmpty { keep([]) }
         let failures = changes.count == 0 ? [] : try self.edge.take(changes)
         self.isBusy = try self.edge.step()
@@ -163,7 +164,8 @@ final class QuerySource: ExternalSource {
     private func rejected(_ record: Int, _ reason: String) -> RejectedRecord {
         var bytes: [UInt8] = []
         switch self.input {
-        // In a block of columns, the record is a row that may exceed the size. Such tables have no dead letters.
+        // In a columnar block, `record` is a row index that may exceed the block's size. Such tables have no dead
+        // letters.
         case .lines(let block, _):
             let record = min(record, block.count)
             let rest = unsafe UnsafeRawBufferPointer(start: block.base + record, count: block.count - record)

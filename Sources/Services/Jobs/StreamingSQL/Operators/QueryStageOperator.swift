@@ -31,7 +31,7 @@ final class QueryStageOperator: ExternalOperator {
     private let operation: any StreamOperator
     private let ports: [Port]
     private let edges: [OutgoingEdge]
-    /// The converter of the records that the stage receives, if it is the input of a dataflow's query.
+    /// The converter from incoming records to rows, if this stage is an input of a dataflow's query.
     private let intake: RecordIntake?
     /// The function that passes rows to the destination of a sink stage.
     private let write: ((ChangeBatch) throws(QueryError) -> Void)?
@@ -180,7 +180,7 @@ final class QueryStageOperator: ExternalOperator {
     var rejectedExamples: [RejectedRecord] { self.examples.records }
 }
 
-/// A converter of the errors of a query into those of the engine, with their position in the SQL text.
+/// A converter from query errors to engine errors, which adds their position in the SQL text.
 struct QueryErrors: Sendable {
     let render: @Sendable (QueryError) -> String
 

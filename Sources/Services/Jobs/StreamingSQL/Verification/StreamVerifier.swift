@@ -28,17 +28,17 @@ package struct SinkVerdict: Sendable {
 struct VerifiedCheckpoint {
     enum Origin {
         case stateDirectory
-        /// A copy that the job may have passed long ago.
+        /// An exported copy of a checkpoint, which may be far behind the job's current position.
         case savepoint
         case cluster
     }
 
     let manifest: CheckpointManifest
-    /// The last checkpoint whose output has reached each sink.
+    /// The number of the last checkpoint delivered to each sink.
     let delivered: [String: Int64]
     let origin: Origin
 
-    /// The input that the checkpoint covers.
+    /// The read positions up to which the checkpoint covers the input.
     fileprivate var positions: [String: Int64] {
         Dictionary(self.manifest.splits.map { ($0.name, $0.position) }, uniquingKeysWith: max)
     }
@@ -52,11 +52,11 @@ package final class StreamVerifier: StreamBackend {
         package let verdicts: [SinkVerdict]
     }
 
-    /// The maximum number of attempts to read the sinks without a new checkpoint intervening.
+    /// The maximum number of attempts to read the sinks, which are retried if a new checkpoint intervenes.
     private static let attemptLimit = 5
     private static let pauseMilliseconds: Int64 = 200
 
-    /// A function that returns the newest checkpoint of the stream with a name.
+    /// A function that returns the newest checkpoint of the named stream.
     private let newestCheckpoint: @Sendable (String) throws(QueryError) -> VerifiedCheckpoint
     private let options: QueryOptions
     private let results = Mutex<[Report]>([])
@@ -67,7 +67,7 @@ package final class StreamVerifier: StreamBackend {
         self.options = options
     }
 
-    /// Creates a verifier for a job on a cluster, from which `fetch` gets the newest checkpoint of a stream.
+    /// Creates a verifier for a job on a cluster, using `fetch` to retrieve a stream's newest checkpoint.
     package init(
         options: QueryOptions,
         fetch: @escaping @Sendable (String) throws -> (manifest: String, delivered: [String: Int64])
@@ -95,7 +95,7 @@ package final class StreamVerifier: StreamBackend {
             let run = Verification(draft, planned.lowered, checkpoint, options: self.options)
             // The sinks are read first, because only they can change when the job takes another checkpoint.
             var sinks = run.readSinks()
-            // A later checkpoint of the same input has the same result.
+            // Compare read positions, because a later checkpoint that covers the same input has the same result.
             let hasAdvanced = try self.newestCheckpoint(draft.name).positions != checkpoint.positions
             if hasAdvanced || sinks.contains(where: \.isUndelivered), attempt < Self.attemptLimit {
                 attempt += 1
@@ -133,7 +133,7 @@ package final class StreamVerifier: StreamBackend {
                 throw QueryError("no-checkpoint", message, help: "a stream is named after its file")
             }
             let delivered = manifest.deliveries.map { ($0.sink, (try? store.deliveredCheckpoint(of: $0.sink)) ?? 0) }
-            // A stopped job also leaves a savepoint in its state directory.
+            // A stopped job leaves a savepoint in its own state directory too, but that directory has a status file.
             let isCopy = manifest.isSavepoint && (try? LocalDisk().list(store.directory))?.contains("status") != true
             return VerifiedCheckpoint(
                 manifest: manifest,

@@ -151,7 +151,8 @@ struct TableReplay {
         }
     }
 
-    /// Decodes the current block, and passes on the changes of the wanted records that the stream would accept.
+    /// Decodes the current block, and passes on the changes from the selected records unless the stream would reject
+    /// them.
     ///
     /// Returns the number of positions that the block covers.
     @discardableResult

@@ -67,8 +67,8 @@ struct Verification {
         if reference.options["format"] == nil { reference.format = reference.format ?? "json" }
         // A stream writes CSV records without a header.
         if case .csv = destination.content { reference.options["header"] = TableOption(.text("false")) }
-        // Debezium changes are summed without their key, so the order of the parts does not matter.
-        // No entry of a map replaces another, even if their values have the same key columns.
+        // Debezium changes are summed without a key, so the order of the part files does not matter. A map needs no key
+        // either, because its entries never replace each other, even if their key columns are equal.
         if case .upserts(let keys) = destination.accepts, destination.sinkSettings.name != "distributed-map" {
             reference.primaryKey = keys
         }

@@ -34,7 +34,7 @@ package struct BatchWork: Sendable {
         self.name = job.graph.name
         self.stages = job.graph.stageShapes
         self.sinks = [endpoints.sink, endpoints.deadLetters].compactMap(\.self)
-        // Dead letters are not part of the shuffle output, so they are lost if their reader is lost.
+        // Dead letters are not part of the shuffle output, so they are lost with the reader that produced them.
         self.isRepeatable = job.isRepeatable && endpoints.deadLetters == nil
         self.lastConsumers = self.stages.lastConsumers
         self.exchangeBytes = job.graph.memory.exchangeBytes

@@ -140,8 +140,8 @@ package struct StageContext {
 
 /// The subtasks of a stage that start together in one process, which can share state such as a hash table.
 ///
-/// One of them may fail or be cancelled while the others continue. State that it has left incomplete must then be
-/// completed by another task, or make that task fail with a transient failure.
+/// One of them may fail or be cancelled while the others continue. Another task that finds the shared state incomplete
+/// must then either complete it or report a transient failure.
 package final class StageGroup: Sendable {
     /// The indexes of the subtasks, in ascending order.
     package let subtasks: [Int]

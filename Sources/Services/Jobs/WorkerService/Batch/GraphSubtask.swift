@@ -5,7 +5,7 @@ internal import WireFormat
 
 /// A subtask that drives a ``StageTask`` by feeding it input and splits and storing its outputs.
 ///
-/// Each step makes at most one long call, so that the call's busy time is recorded before its result is reported.
+/// Each step makes at most one long-running call, so that its busy time is recorded before its result is reported.
 ///
 /// Isolation: one worker thread.
 final class GraphSubtask: Subtask {

@@ -34,7 +34,7 @@ package protocol WorkerReport: AnyObject, Sendable {
 }
 
 extension WorkerReport {
-    /// Does nothing, because a coordinator in the same process crashes with its subtasks.
+    /// Does nothing, because a coordinator in the same process would not survive a subtask's crash.
     package func willRead(_ split: SplitID, from offset: Int64, by attempt: SubtaskAttempt) {}
 
     /// Reports the output to a coordinator in the same process, which needs only its identity.

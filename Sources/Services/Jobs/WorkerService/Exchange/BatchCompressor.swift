@@ -37,7 +37,7 @@ struct LinkGauge: Sendable {
     }
 }
 
-/// A policy that compresses batches if sending them uncompressed takes longer than compressing and sending them.
+/// A policy that compresses batches only if doing so reduces the total time to send them.
 struct CompressionChoice: Sendable {
     /// The compression cost in nanoseconds per byte and the compression ratio of the most recently compressed batch.
     private var last: (cost: Double, rest: Double)?

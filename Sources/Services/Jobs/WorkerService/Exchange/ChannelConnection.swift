@@ -11,7 +11,7 @@ final class ChannelConnection: ExchangeConnection {
 
     /// The write buffer.
     ///
-    /// It is reused once the socket has accepted its contents, while it is still in the processor's cache.
+    /// It is reused as soon as the socket has accepted its contents, so that it stays in the processor's cache.
     private let buffer: NIOLoopBoundBox<ByteBuffer>
 
     private let gauge = Mutex(LinkGauge())

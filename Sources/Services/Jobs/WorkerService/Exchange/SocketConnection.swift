@@ -36,7 +36,7 @@ final class SocketConnection: ExchangeConnection, ByteSource {
                 writer?.post(work)
             }
         } catch {
-            // The reading thread detects the closed socket.
+            // The reading thread will detect that the socket is closed.
             self.socket.close()
         }
     }

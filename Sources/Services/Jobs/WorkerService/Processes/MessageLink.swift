@@ -16,7 +16,7 @@ final class MessageLink: Sendable {
     func send(_ bytes: [UInt8]) { self.send(bytes, nil) }
 
     private func send(_ bytes: [UInt8], _ promise: EventLoopPromise<Void>?) {
-        // Always use the queue of the transport's thread, even on that thread, to preserve the order of messages.
+        // Always queue the write, even when called on the transport's thread, to preserve the order of messages.
         self.channel.eventLoop.execute {
             var buffer = self.channel.allocator.buffer(capacity: bytes.count + 4)
             buffer.writeInteger(UInt32(bytes.count), endianness: .little)

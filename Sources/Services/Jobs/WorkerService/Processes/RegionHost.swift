@@ -41,7 +41,7 @@ protocol ManagerRoute: Sendable {
     /// Sends a message without blocking.
     func send(_ message: WorkerMessage)
 
-    /// Sends a message and waits until it will be delivered even if this worker dies, or until the connection ends.
+    /// Sends a message and waits until its delivery no longer depends on this worker, or until the connection ends.
     func sendAndWait(_ message: WorkerMessage)
 }
 

@@ -6,8 +6,8 @@ package import WireFormat
 extension WorkerMessage {
     /// The protocol version, which increases with every change to a message that existing jobs use.
     ///
-    /// Both sides must have the same version. The messages that only graph jobs use have their own tags instead, so
-    /// that other jobs keep running while a cluster is upgraded.
+    /// Both sides must have the same version. Messages used only by graph jobs have separate tags instead of a new
+    /// version, so that other jobs keep running during a cluster upgrade.
     static let version: UInt16 = 8
 
     private enum Tag: UInt8 {

@@ -180,7 +180,7 @@ extension WorkerRegions {
     private func begin<Host: RegionHost>(_ number: RegionNumber, by host: Host) throws(ExchangeError)
     where Host.Links == Links {
         guard let region = self.state.withLock({ $0.regions[number] }) else { throw .unknownRegion(number) }
-        // If the region was cancelled earlier, it has already been started so that it could report the cancellation.
+        // A region that was cancelled earlier has already been started in order to report the cancellation.
         guard !region.worker.hasStarted else { return }
         host.connect(region.links)
         self.start(region, by: host)

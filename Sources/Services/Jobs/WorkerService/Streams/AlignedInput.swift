@@ -50,7 +50,7 @@ struct AlignedInput {
 
     /// Creates an input whose elements are counted by `meter`.
     ///
-    /// `followsStage` is true if the senders in a chain are the subtasks of a stage and not of the source.
+    /// In a chain, `followsStage` is true if the input comes from another stage rather than from the source.
     init(
         _ inbox: StreamInbox,
         meter: SubtaskMeter = SubtaskMeter(),

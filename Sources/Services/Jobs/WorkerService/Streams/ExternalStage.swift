@@ -98,7 +98,7 @@ struct ExternalStage: StageOperator {
                 self.watermark = watermark
                 try self.operation.advance(to: watermark)
             }
-            // The watermark advances without an idle stage, so flush any buffered rows before they become late.
+            // An idle stage no longer holds back the watermark, so flush any buffered rows before they become late.
             if isIdle, !self.isIdle, !self.isSink { try self.operation.tick() }
         case .clock(let now):
             guard now > self.lastTick else { return }

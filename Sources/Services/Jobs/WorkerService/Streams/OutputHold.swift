@@ -5,7 +5,7 @@ internal import Synchronization
 
 /// A gate that delays a stream's output until all input has been read, for sinks that display output immediately.
 ///
-/// The delay is needed because until then an out-of-order record may force the stream to restart.
+/// Until then, an out-of-order record could still force the stream to restart.
 ///
 /// Isolation: any thread.
 package final class OutputHold: Sendable {
@@ -162,7 +162,7 @@ struct HeldRecords {
     }
 
     private static func write(_ bytes: [UInt8], to run: any SpillRunWriter) throws(SpillError) {
-        // A typed error can't pass through the closure's rethrow.
+        // `withUnsafeBytes` does not preserve the error's type, so return the error in a `Result`.
         let result = unsafe bytes.withUnsafeBytes { bytes in
             Result { () throws(SpillError) in
                 for start in stride(from: 0, to: bytes.count, by: SpillLimits.blockBytes) {

@@ -2,14 +2,16 @@ internal import Engine
 
 /// A tracker for the combined watermark of a dataflow stage's input ports.
 ///
-/// Ports that depend on the same sources form a group. The result is the minimum over the active groups, or the maximum
-/// if all are idle, and it never decreases.
+/// Ports that depend on the same sources form a group. The combined watermark is the minimum over the active groups, or
+/// the maximum if all are idle. It never decreases.
 ///
-/// The subtasks of upstream stages all follow the same sources, but at different speeds. A group of such channels is
-/// therefore idle only if all of them are. Otherwise the first to resume would make the results of the others late.
+/// The upstream subtasks of a group process records from the same sources, but at different speeds. A group is
+/// therefore idle only if all of its channels are. Otherwise the first channel to resume would make the results on the
+/// others late.
 ///
-/// The inputs of a join may be far apart in event time, and would lose their rows if a pause moved them to the time of
-/// the other. An idle group of a join therefore keeps its distance: it advances as much as the newest group does.
+/// The inputs of a join may be far apart in event time. If an idle input jumped to the other input's watermark, its
+/// rows would be dropped. An idle group of a join therefore keeps a constant lag: it advances by the same amount as the
+/// group that is furthest ahead.
 struct PortClock {
     /// The properties of one port, which has a channel for each upstream subtask.
     struct Port {
@@ -32,10 +34,10 @@ struct PortClock {
         var watermark = WatermarkTracker.none
         var isIdle = false
 
-        /// Whether the watermark is that of the group's own records.
+        /// Whether the watermark was derived from the group's own records.
         var hasTime = false
 
-        /// The advance of the newest group since this one became idle.
+        /// How far the highest watermark of all groups has advanced since this group became idle.
         var drift: Int128 = 0
     }
 
@@ -85,7 +87,7 @@ struct PortClock {
         return self.update(group, self.groups[group].source?.setIdle(channel % self.parallelism))
     }
 
-    /// The highest watermark of the groups that have a time and have not ended.
+    /// The highest watermark among the groups that have reported one and have not ended.
     private var newest: Int64? {
         self.groups.lazy.filter { $0.hasTime && $0.watermark != WatermarkTracker.end }.map(\.watermark).max()
     }

@@ -1,7 +1,7 @@
 internal import CoreTypes
 
-/// The read progress of a set of splits, as the number for which the external system has responded and the number that
-/// have been read to the end at least once.
+/// Counts of the splits for which the external system has responded, and of those that have been read to the end at
+/// least once.
 struct SplitAdvances: Hashable, Sendable {
     var replyCount = 0
     var caughtUpCount = 0

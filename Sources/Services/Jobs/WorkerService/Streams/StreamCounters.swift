@@ -48,7 +48,7 @@ package final class StreamCounters: Sendable {
         var reached = WatermarkTracker.none
         var findings = TimeFindings()
 
-        /// The metrics for the subtask's buffered, unsent data and for its splits without new records.
+        /// The metrics for the subtask's unsent data and for its silent splits.
         ///
         /// Neither is available for subtasks in other processes.
         var gathered = GatheredMetrics()

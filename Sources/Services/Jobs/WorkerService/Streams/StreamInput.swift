@@ -117,7 +117,7 @@ final class FileStreamInput: StreamInput {
     private var timeLimit = WatermarkTracker.end
     private(set) var heldCount = 0
 
-    /// The maximum number of open files, at which the file that is furthest ahead in event time is temporarily closed.
+    /// The limit on open files, which is enforced by temporarily closing the file that is furthest ahead in event time.
     private static let openLimit = 128
 
     init(source: any Source, framing: Framing, block: SourceBlock, isOrdered: Bool = false) {

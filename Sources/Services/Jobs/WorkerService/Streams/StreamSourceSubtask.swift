@@ -50,8 +50,7 @@ final class StreamSourceSubtask: StreamSubtask {
     /// The number of polls so far.
     private var pollCount = 0
 
-    /// The number of polls after which the next source in round-robin order is polled first, however far ahead it is in
-    /// event time.
+    /// The interval, in polls, at which each source in turn is polled first, however far ahead it is in event time.
     private static let turnLimit = 16
     private let mailbox: StreamMailbox
     private let wakeup: Wakeup

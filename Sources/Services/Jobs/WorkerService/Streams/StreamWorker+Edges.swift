@@ -3,7 +3,7 @@ internal import Engine
 internal import JobPlan
 internal import Platform
 
-/// The construction of the inputs and outputs that connect the subtasks of a stream.
+/// Methods that create the inputs and outputs connecting a stream's subtasks.
 extension StreamWorker {
     /// The number of bytes of a file to read at a time.
     private static let blockBytes = 256 << 10
@@ -25,7 +25,7 @@ extension StreamWorker {
         let ports = graph.inputs(of: .stage(stage)).map { edge in
             let producer = graph.edges[edge].producer
             let isOfSource = if case .source = producer { true } else { false }
-            // The producer sends a restored final watermark again.
+            // Do not start from a restored final watermark, because the producer will resend it.
             let watermark = max(self.sentWatermark(on: edge), reached ?? WatermarkTracker.none)
             let initial = watermark == WatermarkTracker.end ? WatermarkTracker.none : watermark
             return PortClock.Port(origins: graph.origins(of: producer), isOfSource: isOfSource, watermark: initial)

@@ -2,7 +2,7 @@ internal import ConnectorKit
 internal import Engine
 internal import JobPlan
 
-/// The construction of the subtasks of external sources and stages.
+/// Methods that create the subtasks of external sources and stages.
 extension StreamWorker {
     private var external: any StreamExtension {
         guard let external = self.stream.external else { preconditionFailure("the stream must have an extension") }

@@ -26,7 +26,7 @@ struct QuerySettings: Hashable, Sendable {
         (["h", "hour"], 3_600_000), (["d", "day"], 86_400_000), (["w", "week"], 604_800_000),
     ]
 
-    /// What to use instead of common Flink settings.
+    /// The Weir equivalents of common Flink settings, as hints for error messages.
     private static let equivalents = [
         "execution.checkpointing.interval": "use the options --state and --checkpoint-interval of the command",
         "execution.savepoint.path": "use the option --from of the command",
@@ -36,7 +36,7 @@ struct QuerySettings: Hashable, Sendable {
         "table.local-time-zone": "the time zone is always UTC",
     ]
 
-    /// Changes a setting, which may have Flink's name.
+    /// Changes a setting, identified by either its Weir name or its Flink name.
     mutating func set(_ name: String, to value: String) throws(QueryError) {
         let text = value.lowercased()
         switch name {

@@ -39,7 +39,8 @@ extension StatementRun {
         return planned
     }
 
-    /// Runs a stream until its input ends or it is stopped, or only records its plan if the statements are checked.
+    /// Runs a stream until its input ends or it is stopped, or just records its plan if the statements are only being
+    /// checked.
     func runStream(_ draft: JobDraft) throws(QueryError) {
         var draft = draft
         let shown = draft.members.indices.filter { draft.members[$0].target == nil }

@@ -82,7 +82,7 @@ package struct StreamDraft {
 }
 
 extension StreamResources {
-    /// Creates the resources of a stream whose description has the memory limit over all processes.
+    /// Creates a stream's resources from its description, whose memory limit is the total for all processes.
     package init(_ description: JobDescription, hasCheckpoints: Bool) {
         (self.parallelism, self.threadCount) = (description.parallelism, description.threadCount)
         (self.memoryBytes, self.tableBytes) = (description.memoryBytes, description.tableBytes)
@@ -131,7 +131,7 @@ package struct StreamResources: Sendable {
     package var threadCount: Int
     /// The total memory limit across all processes.
     package var memoryBytes: Int64
-    /// The memory that each operator state may use before it spills, or nil to derive this from the stream's memory
+    /// The memory that each operator's state may use before it spills, or nil to derive this from the stream's memory
     /// limit.
     package var tableBytes: Int64?
     package var spillDirectory: String

@@ -19,7 +19,7 @@ package final class StreamResult: Sendable {
     private static let shownRowLimit = 200_000
 
     private let fields: [Field]
-    /// The order in which rows are redrawn, as keys over the positions of the columns.
+    /// The sort keys for redrawn rows, which refer to columns by index.
     private let order: [SortKey]
     private let updates: Bool
     private let output: ResultOutput

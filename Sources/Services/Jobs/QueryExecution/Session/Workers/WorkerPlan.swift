@@ -125,8 +125,8 @@ struct WorkerPlan {
                 writer.write(withExtendedLifetime(buffer) { buffer.bytes.array })
             }
         }
-        // Earlier versions cannot bind a table declaration, so they can run only jobs that need just the table's fields
-        // and options.
+        // Earlier versions cannot bind a table declaration, so send one only if the table's fields and options are not
+        // enough.
         let statements = member.views.filter { name, _ in
             guard !isStream, case .table(let definition, _) = member.catalog[name] else { return true }
             return definition.external?.needsDeclaration == true || definition.hasComputedColumns

@@ -7,7 +7,7 @@ internal import WireFormat
 
 /// A subtask that sends the outputs stored on this worker to the downstream subtasks.
 ///
-/// A receiver that is full does not block the others.
+/// A receiver with a full inbox does not block the others.
 ///
 /// Isolation: one worker thread.
 final class OutputServer: Subtask {
@@ -151,7 +151,7 @@ final class OutputServer: Subtask {
 
     /// Reports a lost output.
     ///
-    /// The subtasks that are waiting for the rest of it are restarted.
+    /// The subtasks that have not yet received all of that output are restarted.
     private func fail(_ output: ShuffleOutput.ID, _ error: SpillError) {
         self.hasFailed = true
         self.report.lose(output, JobFailure(.transient, message: error.message))

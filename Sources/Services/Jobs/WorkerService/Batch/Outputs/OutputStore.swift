@@ -37,8 +37,8 @@ package final class OutputStore: Sendable {
 
     /// The number of bytes that are written uncompressed before compression is turned on.
     ///
-    /// The first gigabyte is sent while it is still in the page cache. Beyond that, the disk is slower than
-    /// compression.
+    /// The first gigabyte is still in the page cache when it is sent. Beyond that, compression costs less time than the
+    /// disk I/O that it saves.
     private static let plainBytesLimit: Int64 = 1 << 30
     private let writtenBytes = Atomic<Int64>(0)
 

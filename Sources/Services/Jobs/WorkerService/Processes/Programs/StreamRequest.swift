@@ -1,7 +1,6 @@
 internal import WireFormat
 
-/// A request for a program's worker to run a stream that the program's top-level code, running on the manager, has
-/// submitted.
+/// A request that asks a program's worker to run a stream submitted by the top-level code on the manager.
 package struct StreamRequest: Hashable, Sendable {
     /// The number that identifies the submission.
     ///

@@ -103,7 +103,7 @@ extension CounterReport {
             writer.write(UInt32(findings.key))
             findings.value.write(to: &writer)
         }
-        // These counters occur only in streams that earlier versions cannot run anyway.
+        // Appending these counters is compatible, because they occur only in streams that earlier versions cannot run.
         guard self.findings.values.contains(where: \.hasStateCounts) else { return }
         for (_, findings) in self.findings.sorted(by: { $0.key < $1.key }) {
             writer.write(findings.unknownRetractionCount)

@@ -399,7 +399,7 @@ package final class DistributedStream: StreamExecution {
 
     /// Handles a lost connection between the processes.
     private func lose(_ reason: String) {
-        // All connections close when the stream ends.
+        // A closed connection is expected once the stream has ended.
         guard self.state.withLock({ $0.exchange != nil }) else { return }
         // Wait briefly, because the exit status of a crashed process is a more informative reason.
         self.transport.after(milliseconds: Self.lossMilliseconds) {
