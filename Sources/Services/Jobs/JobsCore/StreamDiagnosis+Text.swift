@@ -47,7 +47,7 @@ extension StreamDiagnosis.Verdict: CustomStringConvertible {
                 + Self.text(ofSilent: silentCount, milliseconds)
         case .stopping: "the stream is stopping: it is taking a final checkpoint or firing its windows"
         case .sourceUnavailable(let reason):
-            "the source cannot be read at present: \(reason); it is retried automatically"
+            "the source cannot be read at present: \(reason); the read is retried automatically"
         case .checkpointsFailing(let reason):
             "checkpoints are failing: \(reason); the stream keeps running and will attempt the next checkpoint"
         case .checkpointOverdue(let age):

@@ -153,10 +153,10 @@ final class DataflowPlanner {
         if let growth = stage.growth {
             let help =
                 switch stage.operation {
-                case .session: "choose a gap after which each key is eventually silent"
-                case .join: "bound the join by event time, as :to does"
-                case .firstRow: "use (deduplicate KEY :within SPAN) if old keys may be forgotten"
-                default: "use a window if the number of keys is not limited"
+                case .session: "choose a gap short enough that every session eventually ends"
+                case .join: "bound the join by event time, for example with :to"
+                case .firstRow: "use (deduplicate KEY :within SPAN) if old keys can be allowed to expire"
+                default: "use a window if the number of keys is unbounded"
                 }
             let message = "the state of \(stage.name) can grow without bound: \(growth)"
             let warning = QueryError("unbounded-state", message, help: help, at: stage.range)
@@ -186,7 +186,7 @@ final class DataflowPlanner {
                 "updating-result",
                 "\(join.kind.rawValue) \(kind) would update its result, because a later record can match one that was "
                     + "written as unmatched",
-                help: "\(help), or write the join in (sql …) to get its updates"
+                help: "\(help), or write the join in (sql …), which can emit updates"
             )
         default: return updates
         }
@@ -222,7 +222,7 @@ final class DataflowPlanner {
                 "unproved-key",
                 "\(sink.call.name) needs a unique key, but \(sink.input) has no columns that are known to be unique "
                     + "after \(updates.cause)",
-                help: "select the keys of GROUP BY, or the partition and the number of a row_number",
+                help: "select the GROUP BY keys, or a row_number together with its PARTITION BY keys",
                 at: range
             )
         }

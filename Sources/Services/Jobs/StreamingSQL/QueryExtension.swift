@@ -42,7 +42,7 @@ struct QueryExtension: StreamExtension, JoiningExtension {
 
     var alignsTicks: Bool { !self.resources.hasCheckpoints }
 
-    var skipAdvice: String { "set the table's option on_error = 'skip' to skip such records" }
+    var skipAdvice: String { "set the table option on_error = 'skip' to skip such records" }
 
     func joinsByTime(_ stage: Int) -> Bool {
         if case .intervalJoin = self.lowered.query.stages[stage].operation { true } else { false }

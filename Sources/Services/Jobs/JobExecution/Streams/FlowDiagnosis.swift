@@ -85,7 +85,7 @@ struct FlowDiagnosis {
                 + (isJoin
                     ? "which joins such records with each other"
                     : "which treats such records as duplicates of each other")
-                + "; set :nil-key to 'pass to let them pass unmatched, 'drop to drop them, or 'match if nil is a valid "
+                + "; set :nil-key to 'pass to emit them unmatched, 'drop to drop them, or 'match if nil is a valid "
                 + "key"
         }
         return texts.isEmpty ? nil : texts.joined(separator: "; ")

@@ -152,7 +152,7 @@ struct StreamRecovery {
         let list = names.sorted().prefix(self.changeLimit).joined(separator: ", ")
         let rest = names.count > self.changeLimit ? " and \(names.count - self.changeLimit) more" : ""
         return "\(list)\(rest) changed since checkpoint \(manifest.number), so the restored state of "
-            + "\(operators.joined(separator: ", ")) mixes keys or values of the old and the new program; if that is not "
+            + "\(operators.joined(separator: ", ")) mixes keys or values from the old and new programs; if that is not "
             + "intended, restore the old definitions or start without the checkpoint"
     }
 

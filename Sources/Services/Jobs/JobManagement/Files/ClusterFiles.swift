@@ -363,7 +363,7 @@ struct ClusterFiles: SpreadSource {
             ? "submit it with --workers \(shortage.neededCount) or more"
             : "set :partitions to \(shortage.neededCount) or more"
         throw Self.problem(
-            "'\(self.summary)' is spread over several nodes, and the job has too few readers to run one on each; "
+            "'\(self.summary)' is spread over several nodes, but the job has too few readers to cover them all; "
                 + "\(advice)"
         )
     }

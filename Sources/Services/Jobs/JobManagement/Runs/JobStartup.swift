@@ -23,7 +23,7 @@ package struct JobStartup: Codable, Hashable, Sendable {
     init?(streams: [StreamStatus]) {
         let starting = streams.filter(\.isStarting)
         guard let first = starting.first(where: { $0.warning != nil }) ?? starting.first else { return nil }
-        let reason = "\(first.job): \(first.warning ?? "it has not reached its source")"
+        let reason = "\(first.job): \(first.warning ?? "it has not connected to its source yet")"
         self.init(reason, isDeployed: starting.allSatisfy { $0.warning != nil && $0.state == "created" })
     }
 

@@ -91,7 +91,7 @@ package struct PlannedDataflow {
         for root in roots {
             let call = root.call
             if case .stored = root.format {
-                let help = "write files, and load them with define-mapreduce"
+                let help = "write the output to files, and then load them with define-mapreduce"
                 throw QueryError(
                     "unsupported",
                     "a batch dataflow cannot write to \(call.name)",
@@ -111,7 +111,7 @@ package struct PlannedDataflow {
             guard call.name == "distributed-path", let text = call.arguments.first?.optionText else { continue }
             let path = (text.hasPrefix("/") ? ["/"] : ["."]) + text.split(separator: "/").filter { $0 != "." }
             guard !paths.contains(where: { $0.starts(with: path) || path.starts(with: $0) }) else {
-                let message = "the directory \(text) overlaps that of another sink"
+                let message = "the directory \(text) overlaps another sink's directory"
                 throw QueryError("duplicate-name", message, help: "give each sink its own directory", in: call.range)
             }
             paths.append(path)

@@ -78,7 +78,7 @@ package final class RecordResultWriter {
             }
             let weight = weights?[row] ?? 1
             guard weight.magnitude <= Self.repetitionLimit else {
-                let message = "cannot write a row that occurs \(weight.magnitude) times at once"
+                let message = "cannot write \(weight.magnitude) copies of the same row at once"
                 throw QueryError("too-many-rows", message, help: "group the result, and write the count of each row")
             }
             do {

@@ -161,7 +161,7 @@ final class StatementRun {
         Diagnostic(
             .warning,
             Self.dependency.code,
-            "this statement and the following ones were not checked, because it reads the output of an earlier "
+            "this statement and the following ones were not checked, because this one reads the output of an earlier "
                 + "statement",
             help: "it runs after that output has been committed, so the statements of the file do not run as one "
                 + "atomic job",
@@ -245,7 +245,7 @@ final class StatementRun {
         let lines = (try? JobOutput(directory: summary.output).page(from: JobOutput.Place()).lines) ?? []
         let shown = lines.prefix(Self.publishedRowLimit + 1)
         let count = "\(Quantity.exact(summary.outputRecords)) \(summary.outputRecords == 1 ? "row" : "rows")"
-        let footer = summary.outputRecords < shown.count ? "(\(count))" : "(\(count), of which the first are shown)"
+        let footer = summary.outputRecords < shown.count ? "(\(count))" : "(\(count); only the first rows are shown)"
         try self.output?.write(Array((shown + [footer]).map { $0 + "\n" }.joined().utf8))
     }
 
@@ -374,7 +374,7 @@ final class CollectedRows: Sendable {
         let free = Quantity.memory(Int64(max(0, limitBytes)))
         let error = QueryError(
             "limit-exceeded",
-            "cannot fill the table \(table): its rows need more than the \(free) that are left for in-memory tables",
+            "cannot fill the table \(table): its rows need more than the \(free) still available for in-memory tables",
             help: "use a view, or write the rows to a file with COPY … TO 'name.parquet'"
         )
         self.init(limitBytes: limitBytes, error: error)

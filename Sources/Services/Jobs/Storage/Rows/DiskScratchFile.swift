@@ -6,7 +6,7 @@ internal import RowState
 /// It is deleted even if the process is killed.
 package final class DiskScratchFile: ScratchFile {
     private struct Truncated: Error, CustomStringConvertible {
-        var description: String { "the file of spilled state is shorter than the data that was written to it" }
+        var description: String { "the spill file is shorter than the data that was written to it" }
     }
 
     private let file: any DiskFile

@@ -38,14 +38,14 @@ struct Doubts {
         let sink = destination.sinkSettings
         let readsFiles = run.lowered.tables.contains { $0.sourceSettings.name == "distributed-files" }
         if run.checkpoint.origin == .cluster, readsFiles || sink.name == "distributed-path" {
-            self.note("the files on this machine may not be those that the nodes have")
+            self.note("the files on this machine may differ from those on the nodes")
         }
         if sink.options["exactly-once"] == .boolean(false) { self.note("the sink is not written exactly once") }
         let sharing = run.draft.outputs.count { other in
             let settings = run.destination(of: other)?.sinkSettings
             return settings?.name == sink.name && settings?.arguments == sink.arguments
         }
-        if sharing > 1 { self.note("several statements write this sink") }
+        if sharing > 1 { self.note("several statements write to this sink") }
         if case .upserts(let keys) = destination.accepts,
             Set(expected.counts.keys.map { row in keys.map { row[$0] } }).count < expected.counts.values.reduce(0, +)
         {
@@ -100,7 +100,7 @@ struct Doubts {
             guard seen.insert(index).inserted else { continue }
             switch stages[index].operation {
             case .windowAggregate, .session, .intervalJoin, .windowRank, .firstRow(_, .some), .over:
-                self.note("the query uses event time, so rows may have been late or be in windows that are still open")
+                self.note("the query uses event time, so some rows may be late or in windows that are still open")
             default: break
             }
             if stages[index].timeToLive != nil { self.note("state_ttl is set, so state may have expired") }

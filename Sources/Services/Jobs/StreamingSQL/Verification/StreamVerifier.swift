@@ -103,7 +103,7 @@ package final class StreamVerifier: StreamBackend {
                 continue
             }
             if hasAdvanced {
-                let reason = "the job processed more input while the sinks were read; stop the job, and try again"
+                let reason = "the job processed more input while the sinks were being read; stop the job, and try again"
                 sinks = sinks.map { _ in .failure(.undecided(reason)) }
             }
             let report = Report(checkpoint: checkpoint.manifest.number, verdicts: run.compare(sinks))

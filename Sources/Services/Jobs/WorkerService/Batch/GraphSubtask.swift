@@ -91,7 +91,7 @@ final class GraphSubtask: Subtask {
         case .finishing: self.phase = .reporting(try self.task.finish())
         case .reporting(let parts):
             guard self.output?.hasRows != true else {
-                throw JobFailure(.permanent, message: "internal error: '\(self.shape.title)' emitted rows too late")
+                throw JobFailure(.permanent, message: "internal error: '\(self.shape.title)' emitted rows after flush")
             }
             var result = SubtaskOutput()
             result.parts = parts

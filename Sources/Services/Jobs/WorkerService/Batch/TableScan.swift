@@ -32,7 +32,7 @@ package struct TableScan: Sendable {
     }
 
     package static var cancellation: ConnectorError {
-        ConnectorError(.external, retry: .never, "the job was cancelled while its types were being inferred")
+        ConnectorError(.external, retry: .never, "the job was cancelled while column types were being inferred")
     }
 
     /// Reads the splits completely, and throws if one cannot be read or the scan is cancelled.

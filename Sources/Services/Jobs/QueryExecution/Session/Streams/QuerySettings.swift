@@ -28,11 +28,11 @@ struct QuerySettings: Hashable, Sendable {
 
     /// The Weir equivalents of common Flink settings, as hints for error messages.
     private static let equivalents = [
-        "execution.checkpointing.interval": "use the options --state and --checkpoint-interval of the command",
-        "execution.savepoint.path": "use the option --from of the command",
-        "parallelism.default": "use the option --parallelism of the command",
+        "execution.checkpointing.interval": "use the command-line options --state and --checkpoint-interval",
+        "execution.savepoint.path": "use the command-line option --from",
+        "parallelism.default": "use the command-line option --parallelism",
         "pipeline.name": "a job is named after its file",
-        "table.exec.source.idle-timeout": "set the option idle_after of each table",
+        "table.exec.source.idle-timeout": "set the idle_after option on each table",
         "table.local-time-zone": "the time zone is always UTC",
     ]
 

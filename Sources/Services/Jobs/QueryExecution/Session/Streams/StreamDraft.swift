@@ -100,8 +100,8 @@ extension StreamResources {
         let tooLarge = QueryError(
             "lookup-too-large",
             "cannot load a table that the stream is joined with: it needs more than the "
-                + "\(Quantity.memory(Int64(max(limitBytes, 0)))) that are left for lookup tables",
-            help: "raise --memory, or select fewer of its rows and columns"
+                + "\(Quantity.memory(Int64(max(limitBytes, 0)))) still available for lookup tables",
+            help: "raise --memory, or select fewer rows or columns from the table"
         )
         let rows = CollectedRows(limitBytes: limitBytes, error: tooLarge)
         let planning = PlannerOptions(parallelism: self.threadCount, memoryBytes: self.processBytes / 2)
