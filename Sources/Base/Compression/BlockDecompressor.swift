@@ -13,7 +13,7 @@ package enum BlockCodec: Hashable, Sendable {
     case lz4Raw
     /// LZ4 in Hadoop framing, in the LZ4 frame format, or without a header.
     ///
-    /// Writers use the same codec name for all three.
+    /// Parquet writers use the same codec name for all three variants.
     case lz4
 }
 

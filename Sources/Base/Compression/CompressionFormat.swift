@@ -38,7 +38,7 @@ package enum CompressionFormat: String, Hashable, Sendable, CaseIterable {
 
     /// Infers the format from the extension of a file name.
     ///
-    /// The file's contents may be in a different format.
+    /// The extension is only a hint, because the file's contents may be in a different format.
     package init?(fileName: String) {
         guard let format = Self.allCases.first(where: { $0.endings.contains(where: fileName.hasSuffix) }) else {
             return nil

@@ -50,7 +50,7 @@ package enum Quantity {
     private static func scaled(_ value: Double, units: [String], step: Double = 1_000) -> String {
         var value = value
         var index = 0
-        // Values from 999.5 would round up to four digits.
+        // Values of 999.5 or more would round up to four digits.
         while value >= step - 0.5, index + 1 < units.count {
             value /= step
             index += 1

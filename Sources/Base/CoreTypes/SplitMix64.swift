@@ -21,8 +21,8 @@ public struct SplitMix64: RandomNumberGenerator, Sendable {
 
     /// Returns a number in `range`, which must not be empty.
     ///
-    /// This does not use the standard library's mapping, so that a seed gives the same sequence on any toolchain. The
-    /// bias is below 2⁻³² for ranges shorter than 2³².
+    /// The standard library's method of mapping to a range is avoided, so that a seed gives the same sequence on any
+    /// toolchain. The bias is below 2⁻³² for ranges shorter than 2³².
     public mutating func next(in range: Range<Int>) -> Int {
         precondition(!range.isEmpty, "the range must not be empty")
         let width = UInt64(range.upperBound - range.lowerBound)

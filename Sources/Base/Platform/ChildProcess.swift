@@ -13,8 +13,7 @@ package final class ChildProcess: Sendable {
     private let hasEnded = Mutex(false)
     private let wasEndedHere = Atomic<Bool>(false)
 
-    /// The descriptor from which the child's standard error is read, or -1 if the child inherits this process's
-    /// standard error.
+    /// The descriptor from which the child's standard error is read, or -1 if standard error is inherited.
     private let errors: Int32
 
     /// The path of this process's own executable.

@@ -47,8 +47,8 @@ package struct LocalDisk: Disk {
     package func createUnnamedFile(in directory: String) throws(EnvironmentError) -> any DiskFile {
         let descriptor = unsafe PathCalls.pass(directory, failure: -1) { unsafe weir_open_unnamed($0) }
         if descriptor >= 0 { return LocalFile(path: directory, descriptor: descriptor) }
-        // Old kernels return EISDIR and file systems without support return EOPNOTSUPP. Then create a named file and
-        // unlink it immediately.
+        // Old kernels return EISDIR and file systems without support return EOPNOTSUPP. In either case, create a named
+        // file and unlink it immediately.
         guard errno == EOPNOTSUPP || errno == EISDIR || errno == EINVAL else {
             throw .last("create a temporary file in '\(directory)'")
         }

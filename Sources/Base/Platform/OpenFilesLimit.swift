@@ -4,7 +4,7 @@ private import Glibc
 package enum OpenFilesLimit {
     /// The highest limit to request.
     ///
-    /// Some machines allow a thousand times as many open files, but Weir does not need them.
+    /// Some machines allow a limit a thousand times as high, which Weir does not need.
     private static let most: rlim_t = 1 << 20
 
     /// Raises the soft limit to the hard limit, up to a maximum.

@@ -47,8 +47,8 @@ package struct PinnedThreads: ~Copyable {
         let allowed = isPinned ? Processors.allowed() : []
         let processors = (Processors.quota() ?? .max) < allowed.count ? [] : allowed
         if !processors.isEmpty { _ = Self.unpinsOthers }
-        // The gate stays closed while the threads are created, so that either all of them run or none does, because
-        // they may wait for each other.
+        // The threads may wait for each other, so either all of them must run or none. The gate blocks them until all
+        // have been created.
         let gate = StartGate()
         self.threads = try gate.open { () throws(EnvironmentError) in
             var threads: [pthread_t] = []

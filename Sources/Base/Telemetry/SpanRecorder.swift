@@ -85,7 +85,7 @@ package final class SpanRecorder: Tracer {
         self.take(span)
     }
 
-    /// Calls `next` until it returns an ID, retrying in the rare case that the random value is 0, which is invalid.
+    /// Calls `next` until it returns an ID, because a random value of 0 is not a valid ID.
     private func draw<ID>(_ next: () -> ID?) -> ID {
         while true {
             if let id = next() { return id }

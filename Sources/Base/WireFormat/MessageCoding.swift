@@ -10,7 +10,7 @@ package struct MessageWriter: Sendable {
 
     /// Writes an integer.
     ///
-    /// The specialisations serve other modules, which would otherwise run the much slower generic code.
+    /// The specialisations are for callers in other modules, which would otherwise run the much slower generic code.
     @specialized(where Number == UInt8)
     @specialized(where Number == UInt16)
     @specialized(where Number == UInt32)

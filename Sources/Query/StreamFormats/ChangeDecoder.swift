@@ -40,7 +40,7 @@ package final class ChangeDecoder {
     /// The size in bytes at which a batch of records is closed even if it has fewer than the maximum number of rows.
     private static let batchBytes = 1 << 20
 
-    /// The decoding of text, or nil if the blocks are those of a ``TableBatchSource``, whose offsets are rows.
+    /// The decoder for text records, or nil if the blocks come from a ``TableBatchSource``, whose offsets count rows.
     private let decoding: RecordDecoding?
     private let storages: [Storage]
     private let table: StreamInputTable

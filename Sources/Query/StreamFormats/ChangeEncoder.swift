@@ -86,7 +86,7 @@ package final class ChangeEncoder {
         }
     }
 
-    /// Appends the rows of a result that only appends, each as often as its weight says.
+    /// Appends the rows of an append-only result, repeating each row according to its weight.
     private static func appendBatches(_ batch: ChangeBatch, to block: OutputBlock) throws(QueryError) {
         guard let weights = batch.weights?.int64s else { return ParquetParts.append(batch.rows, to: block) }
         var rows = Selection(capacity: ColumnBatch.rowLimit)
@@ -195,8 +195,8 @@ package final class ChangeEncoder {
 
 /// A converter from rows to entries of a strongly consistent map.
 ///
-/// The key of an entry is the value of the key column, or a list if there are several. Its value is a map of all
-/// columns.
+/// The key of an entry is the value of the key column, or a list of values if there are several key columns. The
+/// entry's value is a map of all columns.
 private struct MapEntries: ~Copyable {
     private let keyCount: Int
     private var arena = Arena(limitBytes: 4 * StreamInputTable.recordBytesLimit)
@@ -209,7 +209,7 @@ private struct MapEntries: ~Copyable {
         self.keyCount = keyCount
     }
 
-    /// Returns the field with the type that is used to store it.
+    /// Returns the field with its type replaced by the type in which it is stored.
     ///
     /// A decimal is stored as JSON if it may need to be written as a string to preserve its precision.
     static func stored(_ field: Field) -> Field {

@@ -10,7 +10,7 @@ final class DebeziumValues {
         let field: Field
         let name: Buffer
         let isKey: Bool
-        /// The number of nanoseconds in one unit of a time.
+        /// The unit of a time value, in nanoseconds.
         var unit: Int64?
         /// The scale of a decimal that is written in base64.
         var scale: Int?
@@ -27,7 +27,7 @@ final class DebeziumValues {
     private var output = TextWriter()
     private var decoded = TextWriter()
 
-    /// Creates a rewriter of the given fields, or returns nil if Debezium encodes none of them.
+    /// Creates a rewriter for the given fields, or returns nil if Debezium encodes none of them.
     init?(_ table: StreamInputTable, fields: [Int]) {
         self.declaredUnit = table.layout.timeUnit
         self.columns = fields.compactMap { index in
@@ -44,7 +44,7 @@ final class DebeziumValues {
     /// Whether the rows of messages without a schema need no rewriting.
     private var hasOnlyPlainNumbers = false
 
-    /// Sets the schema of the rows that follow, which is empty if their message has none.
+    /// Sets the schema for subsequent rows, which is empty if their message has no schema.
     func adopt(schema: Bytes) {
         guard !schema.equals(self.schema.bytes) else { return }
         self.schema.count = 0
@@ -61,7 +61,7 @@ final class DebeziumValues {
         }
     }
 
-    /// Returns the column with the given JSON string as its name, which is compared without regard to ASCII case.
+    /// Returns the index of the column whose name matches the given JSON string, ignoring ASCII case.
     private func column(named key: Bytes) -> Int? {
         var found: Int?
         for index in self.columns.indices where self.columns[index].name.byteCount == key.count {
@@ -96,7 +96,7 @@ final class DebeziumValues {
             )
         }
         if column.field.type == .bytea {
-            // Weir's own sinks write bytes in hexadecimal, after a backslash and an x.
+            // Weir's own sinks write bytes in hexadecimal with the prefix `\x`, and such values need no rewriting.
             guard let text = value.unquoted, text.count < 3 || text[2] != UInt8(ascii: "x") || text[0] != 0x5C else {
                 return false
             }
@@ -116,7 +116,7 @@ final class DebeziumValues {
             guard let number = value.integer else { return false }
             let isTime = column.field.type == .time
             guard let unit = column.unit ?? self.declaredUnit ?? (number == 0 ? 1 : nil) else {
-                // These lengths are recognised as in any JSON table. Debezium never writes seconds.
+                // The JSON reader infers the unit from 13, 16 or 19 digits. Debezium never writes seconds.
                 if !isTime, number > 0, value.count >= 13, value.count % 3 == 1 { return false }
                 throw invalid("has an unknown unit; enable schemas, or set the option time_unit to 'ms', 'us' or 'ns'")
             }
@@ -159,7 +159,7 @@ final class DebeziumValues {
         while end > 0, text[end - 1] == UInt8(ascii: "=") { end -= 1 }
         self.decoded.count = 0
         for index in 0..<end {
-            // JSON may escape a slash.
+            // A slash may be escaped in JSON.
             if text[index] == UInt8(ascii: "\\"), index + 1 < end, text[index + 1] == UInt8(ascii: "/") { continue }
             guard let digit = TextCursor.base64Value(text[index]) else { return false }
             (bits, count) = ((bits << 6 | Int(digit)) & 0xFFFF, count + 6)

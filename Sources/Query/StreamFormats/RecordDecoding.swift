@@ -31,7 +31,7 @@ struct RecordDecoding {
 
     let values: TextRecordDecoder
     private let keys: TextRecordDecoder?
-    /// The JSON text that precedes the key of a message, if that key is the text of one column.
+    /// The prefix `{"name":` that turns a raw message key into a JSON object, or nil if keys are not raw.
     private let rawKeyStart: Buffer?
     private let envelopes: DebeziumEnvelopes?
     private let table: StreamInputTable
@@ -119,7 +119,7 @@ struct RecordDecoding {
         keys.append(scratch.bytes)
     }
 
-    /// Reads the primary key from the key of the message if the value lacks it, and rejects records that have neither.
+    /// Takes the primary key from the message key if the value lacks it, and rejects a record if both lack it.
     private func completeKeys(from batch: RecordBatch, in result: inout Result) throws(QueryError) {
         let positions = self.table.streaming.primaryKey.compactMap(self.storedFields.firstIndex)
         guard let keys, positions.count == self.table.streaming.primaryKey.count else { return }
@@ -253,7 +253,7 @@ struct DebeziumEnvelopes {
             for (row, record) in numbers.enumerated() {
                 inner.append(isWrapped(row) ? payloads.texts.bytes(at: row) : records[record])
             }
-            // Decoding the payloads reuses the buffers of the decoder.
+            // Copy the schemas first, because decoding the payloads reuses the decoder's buffers.
             var outer = BatchBuilder([.bytes])
             outer.append(envelopes.rows.selecting(columns: [4]))
             envelopes = try self.decoder.decode(inner)

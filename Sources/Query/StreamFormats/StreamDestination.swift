@@ -41,10 +41,10 @@ package struct StreamDestination: Sendable {
     let valueColumns: [Int]
     /// The positions of the timestamps that are written with a space between the date and the time.
     let spacedColumns: [Int]
-    /// Creates an encoder of the given fields, in the table's format or else in JSON.
+    /// Creates an encoder for the given fields, which uses the table's format or, by default, JSON.
     let makeRecordEncoder: @Sendable (_ fields: [Field], _ isOfValues: Bool) throws(QueryError) -> TextRecordEncoder
 
-    /// Returns the sink that was created from ``sinkSettings``, with the encoder of a binary format if there is one.
+    /// Adds an encoder to a sink that was created from ``sinkSettings``, if the format is binary.
     package func adapted(_ sink: any StreamSink) throws(ConnectorError) -> any StreamSink {
         guard case .parquet(let parts) = self.encoding else { return sink }
         guard let files = sink as? any FileStreamSink else { throw self.sinkSettings.error("it cannot write Parquet") }
@@ -103,7 +103,7 @@ extension StreamFormats {
         }
         if case .debezium = encoding { accepts = .changes(primaryKey.isEmpty ? nil : primaryKey) }
         let settings = options.call(name, without: ["from", "group", "pattern", "recursive"], adding: added)
-        // Creating a sink validates its options, and does not open it.
+        // Creating a sink validates its options without opening it.
         do { _ = try self.connectors.makeStreamSink(settings) } catch { throw QueryError(error) }
         return StreamDestination(
             sinkSettings: settings,

@@ -20,7 +20,7 @@ package struct StreamFormats: Sendable {
         return options.connector == .kafka || options.follows || options.isDebezium
     }
 
-    /// Returns whether only a stream can write a table.
+    /// Returns whether a table can be written only by a streaming query.
     package static func needsStreamToWrite(_ reference: TableReference) throws(QueryError) -> Bool {
         let options = try StreamOptions(reference)
         return options.connector == .kafka || options.connector == .discard || options.isDebezium

@@ -12,7 +12,7 @@ package final class StreamInputTable: StreamTable {
     /// The name and options of the connector that provides the records.
     package let sourceSettings: ConnectorSettings
     package let onError: MalformedPolicy
-    /// The time in milliseconds after which an idle split no longer holds back the watermark, if it is set.
+    /// The time in milliseconds after which an idle split no longer holds back the watermark, or nil for no timeout.
     package let idleAfter: Int64?
     /// The same input as a table for batch queries, or nil if only a stream can read it.
     package let stored: (any Table)?
@@ -51,7 +51,7 @@ package final class StreamInputTable: StreamTable {
         ChangeDecoder(self.batchInput == nil ? try RecordDecoding(self, fields: fields) : nil, of: self, fields: fields)
     }
 
-    /// Creates the source whose blocks a decoder of the same fields takes.
+    /// Creates the source that supplies blocks to a decoder for the same fields.
     package func makeSource(
         _ call: ConnectorSettings,
         fields: [Int],
@@ -61,9 +61,9 @@ package final class StreamInputTable: StreamTable {
         do { return try TableBatchSource(table, fields: fields) } catch { throw ConnectorError(error) }
     }
 
-    /// The table whose batches are the input, if it consists of files that cannot be decoded line by line.
+    /// The batch table to read from if the files cannot be decoded line by line, or nil otherwise.
     ///
-    /// Its readers cannot report the records that they skip.
+    /// It is used only if malformed records are errors, because its readers cannot report the records that they skip.
     private var batchInput: (any Table)? {
         guard let stored = self.stored, self.sourceSettings.name == "distributed-files", self.onError == .fail else {
             return nil
@@ -117,7 +117,7 @@ struct RecordLayout: Sendable {
     /// A table with the Debezium envelope's fields, if the records use that format.
     var envelope: (any Table)?
     var hasRawKey = false
-    /// The number of nanoseconds in one unit of Debezium's times, if it is declared.
+    /// The declared unit of Debezium time values in nanoseconds, if any.
     var timeUnit: Int64?
     /// Whether each CSV message starts with a header line.
     var hasHeader = false

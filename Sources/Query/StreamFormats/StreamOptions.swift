@@ -7,7 +7,7 @@ internal import TableFormats
 package enum MalformedPolicy: Hashable, Sendable {
     case fail
     case skip
-    /// The record is skipped, and written to this sink with the reason.
+    /// The record is skipped and written to this sink, together with the reason for rejecting it.
     case deadLetter(ConnectorSettings)
 }
 
@@ -36,7 +36,7 @@ struct StreamOptions {
     private(set) var hasRawKey = false
     /// Whether the key columns are only in the key of a message, and not in its value.
     private(set) var omitsKey = false
-    /// The number of nanoseconds in one unit of Debezium's times, if it is declared.
+    /// The declared unit of Debezium time values in nanoseconds, if any.
     private(set) var timeUnit: Int64?
     /// Whether a JSON sink writes a space between the date and the time.
     private(set) var writesSQLTimestamps = false
@@ -55,7 +55,7 @@ struct StreamOptions {
 
     static let timestampStandard = "json.timestamp-format.standard"
 
-    /// The options of a Kafka table, other than those of its format and Flink's names.
+    /// The option names of a Kafka table, excluding format options and Flink's option names.
     private static let kafkaNames = [
         "topic", "topic_pattern", "brokers", "group", "from", "exactly_once", "headers", "format", "key_format",
         "on_error", "dead_letter_path", "idle_after", "properties",

@@ -5,7 +5,7 @@ internal import TableFormats
 
 /// A source that reads the files of a batch table, such as Parquet files, and delivers each batch as one block.
 ///
-/// A split is a file, and a position is the number of a row in it. A block has the encoding of `BatchCodec`.
+/// Each split is one file, and positions are row numbers within it. Blocks are encoded with `BatchCodec`.
 struct TableBatchSource: DecodingSource {
     private let table: any Table
     private let request: ScanRequest
@@ -27,7 +27,7 @@ struct TableBatchSource: DecodingSource {
     func enumerateSplits(framing: Framing, targetBytes: Int64) -> [Split] {
         self.files.enumerated().map { index, file in
             let weight = self.pieces[file, default: []].reduce(0) { $0 + $1.weightBytes }
-            // A split with an end can be opened at any position.
+            // Specify an end, because only a split that has one can be opened at any position.
             return Split(id: SplitID(rawValue: index), resource: file, start: 0, end: .max, weightBytes: weight)
         }
     }
@@ -75,7 +75,7 @@ struct TableBatchSource: DecodingSource {
             self.firstRow = firstRow
         }
 
-        /// Returns the next batch, and skips the rows before the first one without decoding them.
+        /// Returns the next batch, skipping any rows before the start position without decoding them.
         func next() throws(QueryError) -> ColumnBatch? {
             while true {
                 let count = self.isOpen ? try self.reader.advance() : 0

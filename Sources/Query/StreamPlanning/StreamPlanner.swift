@@ -14,7 +14,7 @@ package struct StreamRoot: Sendable {
         case changes(keys: [Int]?)
         /// Any result, whether append-only or updating.
         ///
-        /// A terminal is such a destination.
+        /// The terminal, for example, accepts both.
         case anything
     }
 
@@ -31,12 +31,12 @@ package struct StreamRoot: Sendable {
     }
 }
 
-/// What the planner knows about the result of a ``StreamRoot``.
+/// The properties that the planner has inferred for the result of a ``StreamRoot``.
 package struct RootProperties: Sendable {
-    /// The columns that the watermark of the result bounds, each with whether an outer join can make it NULL.
+    /// The event-time columns of the result, each with a flag that is set if an outer join can make it NULL.
     package let times: [(time: EventTime, isNullable: Bool)]
 
-    /// The operator that makes the result update and the way to avoid it, or nil if the result only appends.
+    /// The operator that causes updates and advice on avoiding them, or nil if the result is append-only.
     package let updates: (cause: String, help: String)?
 
     fileprivate init(_ node: Node) {

@@ -100,7 +100,8 @@ package struct StreamQuery: Sendable {
         ///
         /// State is restored only from a stage with the same name and signature.
         package var shape = ""
-        /// A hash of the filters and constants that compute the stored rows, which may change without changing the shape.
+        /// A hash of the filters and constants that produce the stored rows, which can change without affecting
+        /// `shape`.
         package var fingerprint: UInt64?
         /// A description of the operator, with column names, for plans and status.
         package var label = ""

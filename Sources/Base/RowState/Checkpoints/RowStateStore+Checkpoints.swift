@@ -129,7 +129,7 @@ extension RowStateStore {
         return unsafe FrozenPages(slots, sections: sections, isWhole: isWhole, file: self.pool.log?.file)
     }
 
-    /// Releases the pieces of a checkpoint, which must no longer be read.
+    /// Releases the pieces of a checkpoint once they are no longer being read.
     package func settle(_ checkpoint: Int64, isStored: Bool) {
         guard let open = self.progress.open, open.checkpoint == checkpoint else { return }
         self.pool.endSnapshot()

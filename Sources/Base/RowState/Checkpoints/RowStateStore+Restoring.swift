@@ -60,7 +60,7 @@ extension RowStateStore {
         while true {
             try self.makeRoom()
             guard var spot = try tree.firstOfAnyKey(from: next) else { break }
-            // Only the timers of other writers are skipped, because entries are ordered by key group.
+            // Skip the timers of other key groups. Entries need no skipping, because they are ordered by key group.
             var isInRange = upper.map { spot.position.compare($0) < 0 } ?? true
             while isInRange, tree !== self.entries, !groups.contains(self.group(of: spot.position, in: tree)),
                 spot.decoded.end < spot.page.end(ofRun: spot.run)

@@ -1,6 +1,5 @@
 extension PageTree {
-    /// The maximum number of entries and bytes up to which a key's data stays in one page, so that a single read loads
-    /// all of it.
+    /// The entry and byte limits up to which a key's data stays in one page, so that a single read loads all of it.
     private static var undividedEntryLimit: Int { 32 }
     private static var undividedByteLimit: Int { 8192 }
 
@@ -161,7 +160,7 @@ extension PageTree {
     /// that boundary.
     private func splitRun(_ page: Page, near target: Int, _ slot: inout Slot) -> Int? {
         let first = page.firstEntry(ofRun: 0)
-        // Each part repeats the key, and the index stores it again in the part's lower bound.
+        // A long key raises the split threshold, because each part stores the key in its page and in its lower bound.
         guard unsafe page.count - first > self.pool.splitBytes + 4 * min(first - Page.runHeaderBytes, 1 << 20) else {
             return nil
         }

@@ -1,7 +1,7 @@
 /// A temporary file to which a ``RowStateStore`` spills.
 ///
 /// It need not be durable, and should disappear when it is released. One thread writes, and another may read other
-/// parts at the same time. Only bytes that were written are read.
+/// parts at the same time. The store never reads bytes that it has not written.
 package protocol ScratchFile: AnyObject, Sendable {
     /// Fills all of `bytes` from the file, or throws.
     func read(into bytes: UnsafeMutableRawBufferPointer, at offset: Int64) throws

@@ -73,7 +73,8 @@ package enum JSONLeaf {
         return Int128(exactly: Double(whole)) == whole
     }
 
-    /// Whether a string has at most microsecond precision, and has a time zone if and only if one is expected.
+    /// Whether a timestamp string has at most microsecond precision, and has a time zone if and only if one is
+    /// expected.
     private static func isTimestamp(_ string: Bytes, hasZone: Bool) -> Bool {
         var cursor = TextCursor(string[1..<string.count - 1])
         while !cursor.isAtEnd, !cursor.take(":") { cursor.offset &+= 1 }

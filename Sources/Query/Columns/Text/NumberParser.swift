@@ -5,7 +5,7 @@ enum NumberParser {
     /// Parses up to `limit` leading ASCII digits from a 64-bit word, and returns their value and count.
     @inline(__always) static func digits(_ word: UInt64, limit: Int) -> (value: UInt64, count: Int) {
         let values = word ^ 0x3030_3030_3030_3030
-        // A carry can only come from a non-digit byte, so it cannot hide the first non-digit.
+        // Only a non-digit byte can cause a carry, so a carry cannot hide the first non-digit.
         let others = ((values &+ 0x7676_7676_7676_7676) | values) & 0x8080_8080_8080_8080
         let count = min(others.trailingZeroBitCount &>> 3, limit)
         let half = UInt64(truncatingIfNeeded: 32 &- 4 &* count)

@@ -80,7 +80,7 @@ package struct TextCursor {
         return (value &+ 5) / 10
     }
 
-    /// Returns the value of a hexadecimal digit.
+    /// Returns the value of a base64 digit.
     @inlinable package static func base64Value(_ byte: UInt8) -> UInt8? {
         switch Unicode.Scalar(byte) {
         case "A"..."Z": byte - 65

@@ -32,7 +32,7 @@ package struct AggregateState: Hashable, Sendable {
         case pieces(isJSON: Bool)
     }
 
-    /// The rule that decides whether a later row replaces the row chosen so far.
+    /// The rule that determines whether a later row replaces the row chosen so far.
     package enum Rule: Hashable, Sendable {
         case less
         case greater

@@ -13,7 +13,8 @@ enum ListFunctions {
 
     /// Calls `body` with each element of an argument, and returns nil if the list is missing or is not an array.
     ///
-    /// JSON's null is a missing list, as in `json_array_length`. Any other value that is not an array is an error.
+    /// JSON `null` is treated as a missing list, as in `json_array_length`. Any other value that is not an array is an
+    /// error.
     private static func forEachElement(_ row: Row, _ argument: Int = 0, _ body: (Bytes) -> Void) -> Bool? {
         let list = TextCursor(trimming: row.text(argument)).rest
         guard list.count > 0, !list.equals(Bytes("null")) else { return nil }
@@ -24,7 +25,7 @@ enum ListFunctions {
         return isArray ? true : row.fail("the value is not an array")
     }
 
-    /// Looks for the second argument among the elements, which are read with its type.
+    /// Searches a list for the second argument, converting each element to that argument's type.
     private static func search(_ call: FunctionCall) -> Column {
         var (views, ends) = ([TextView](), [Int](repeating: 0, count: call.count))
         let lists = call.run(

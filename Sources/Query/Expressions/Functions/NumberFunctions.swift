@@ -89,7 +89,7 @@ enum NumberFunctions {
 
     /// Returns the result type for rounding a decimal, with one extra integer digit in case rounding carries.
     ///
-    /// The type has the requested scale if that scale is constant and less than the argument's.
+    /// The type has the requested scale if that scale is a constant and is less than the scale of the argument.
     private static func roundedType(_ arguments: [Expression]) -> SQLType {
         let type = arguments[0].type
         var scale = arguments.count == 1 ? 0 : type.scale

@@ -8,8 +8,7 @@ package enum ScalarFunctions {
         Array(Self.functions.keys) + Array(Self.aliases.keys) + Array(FunctionRewrite.all.keys)
     ).filter { $0.first?.isLetter == true }.sorted()
 
-    /// The built-in functions that a user-defined function of the same name overrides, because existing programs may
-    /// define one.
+    /// The built-in functions that a user-defined function may override, because existing programs may use their names.
     package static let replaceableNames: Set<String> = Set(ListFunctions.all.map(\.name)).union([
         "date_format", "split_index", "timestampadd", "timestampdiff", "to_timestamp_ltz", "from_unixtime",
         "unix_timestamp",

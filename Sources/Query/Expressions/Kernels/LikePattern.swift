@@ -3,8 +3,8 @@ internal import Columns
 /// A compiled `LIKE` pattern.
 ///
 /// The pattern is split into segments at each `%`. The first and last segments are anchored, and every other segment
-/// takes its leftmost match. Matching never backtracks, so its time is at most proportional to the length of the
-/// pattern times the length of the text.
+/// takes its leftmost match. Matching never backtracks, so its running time is at most proportional to the length of
+/// the pattern times the length of the text.
 final class LikePattern {
     /// A run of `_` wildcards followed by literal bytes.
     private struct Piece: BitwiseCopyable {

@@ -28,7 +28,8 @@ extension Expression {
 
     /// Returns an implicit cast.
     ///
-    /// Numbers convert to each other, as do dates and timestamps. A text literal converts to any type.
+    /// Any numeric type converts to any other, and dates and timestamps convert to each other. A text literal converts
+    /// to any type.
     package static func makeImplicitCast(
         _ value: Expression,
         to type: SQLType,

@@ -117,7 +117,7 @@ extension Leaf {
         default:
             guard self.physicalType == .int96 else { return }
             for index in 0..<count {
-                // Spark's day calculation wraps around for extreme years, so undo that here.
+                // Undo the wraparound that Spark's day calculation produces for extreme years.
                 let bytes = views.bytes(at: index)
                 let days = Int64(bytes.load(Int32.self, at: 8)) - Self.epochJulianDay
                 let time = Self.microseconds(roundingDown: bytes.load(Int64.self, at: 0))

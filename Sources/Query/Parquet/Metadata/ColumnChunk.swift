@@ -109,7 +109,7 @@ struct ColumnChunk {
             default: reader.skip()
             }
         }
-        // Some writers store 0 for an absent dictionary.
+        // Some writers store a dictionary offset of 0 if there is no dictionary.
         if dictionaryOffset > 0, dictionaryOffset < self.offset { self.offset = dictionaryOffset }
     }
 

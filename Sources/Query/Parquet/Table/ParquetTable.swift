@@ -10,7 +10,7 @@ package final class ParquetTable: Table {
     /// A footer that does not fit is parsed again whenever it is needed.
     private static let footerCacheBytes = 16 << 20
 
-    /// The maximum number of rows for which consecutive row groups are combined into one split.
+    /// The number of rows up to which consecutive row groups are combined into one split.
     private static let splitRowCount = 65_536
     private static let splitBytes: Int64 = 4 << 20
 

@@ -7,7 +7,7 @@ package protocol Accumulator: AnyObject {
 
     /// Merges each row of states into its group, or into group 0 if `groups` is nil.
     ///
-    /// The number of groups grows to `groupCount`, and each new group must occur in at least one row.
+    /// The accumulator grows to `groupCount` groups. Each new group must occur in at least one row.
     func merge(_ states: [Column], into groups: Selection?, groupCount: Int) throws(QueryError)
 
     /// Returns the final states for a range of groups.

@@ -107,7 +107,7 @@ extension Column {
         return union != 0
     }
 
-    /// The column with its null mask removed if it contains no NULLs, which allows faster loops.
+    /// The column without its null mask if no row is NULL, so that loops over it are faster.
     package var droppingUnusedNulls: Column {
         guard let nulls = self.nulls, !Column(.byte, count: self.count, values: nulls).isAnyTrue else { return self }
         var copy = self

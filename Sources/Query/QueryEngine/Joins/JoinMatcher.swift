@@ -166,8 +166,8 @@ final class JoinMatcher {
         }
     }
 
-    /// Returns whether matched rows should be unlinked from their chains, which applies if rows with the same key can
-    /// match independently.
+    /// Returns whether to unlink matched rows from their chains, as is done if rows with the same key can match
+    /// independently.
     func removesLinks(of table: JoinTable) -> Bool { self.residual != nil && table.next != nil }
 
     private static func follow(

@@ -40,7 +40,7 @@ package final class JoinProbe {
         }
     }
 
-    /// Emits the build rows whose output is known only after all probe rows have been seen, and releases the table.
+    /// Emits the build rows that can be output only after all probe rows have been seen, and releases the table.
     package func end() throws(QueryError) {
         if let matched = self.matchedBuildRows {
             let count = self.table.rows.count

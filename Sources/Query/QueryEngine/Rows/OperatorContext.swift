@@ -6,7 +6,7 @@ package struct OperatorContext: Sendable {
     package let memory: MemoryBudget
     package let spill: any BatchSpillStore
 
-    /// A cancellation check, which long-running loops poll before throwing `QueryError.cancelled`.
+    /// A cancellation check that long-running loops poll, throwing `QueryError.cancelled` if it returns true.
     package let isCancelled: @Sendable () -> Bool
 
     package init(

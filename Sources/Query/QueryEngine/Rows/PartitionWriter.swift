@@ -59,7 +59,7 @@ package final class PartitionWriter {
 
     /// Returns the rows of each partition, and resets the writer for reuse.
     package func finish() throws(QueryError) -> [HeldRows] {
-        // Once a partition is finished, it can no longer be spilled to free memory for a smaller one.
+        // Close all batches first, because a finished partition cannot be spilled to free memory for a smaller one.
         for writer in self.writers { try writer?.endBatch() }
         let empty = HeldRows(self.storages)
         var partitions: [HeldRows] = []

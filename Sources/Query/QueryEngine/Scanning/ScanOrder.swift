@@ -72,7 +72,7 @@ final class ScanCondition {
 /// An adaptive evaluation order for a scan's conditions, based on their pass rates.
 ///
 /// The query's own filters keep their relative order, because an earlier one may guard a later one against errors. Join
-/// key filters are placed where they are cheapest, and are skipped while they reject few rows.
+/// key filters are placed where they are cheapest, and are skipped for as long as they reject few rows.
 struct ScanOrder {
     /// The pass rate above which a key filter costs more than it saves.
     private static let passRateLimit = 0.7

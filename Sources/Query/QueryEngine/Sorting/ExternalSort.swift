@@ -61,7 +61,7 @@ package final class ExternalSort {
         let rowBytes = self.buffer.contentBytes / self.buffer.count + 1
         self.recordRowLimit = min(max(recordBytes / rowBytes, 1), ColumnBatch.rowLimit)
         self.runs.append((try self.writeBuffer(), 0))
-        // Merging runs of equal size early keeps the number of files logarithmic.
+        // Merging runs of equal size early keeps the number of files logarithmic in the size of the input.
         while self.runs.count > self.fanIn,
             self.runs[self.runs.count - self.fanIn].level == self.runs[self.runs.count - 1].level
         {

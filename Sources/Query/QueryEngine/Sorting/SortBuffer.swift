@@ -27,7 +27,7 @@ struct SortBuffer {
     /// The number of rows at which the buffer is full, regardless of its memory limit.
     private static let rowLimit = 1 << 30
 
-    /// The minimum number of rows beyond the limit at which it is worth sorting the buffer to discard them.
+    /// The minimum number of surplus rows for which it is worth sorting the buffer in order to discard them.
     private static let surplusMinimum = 256
 
     private let schema: SortSchema

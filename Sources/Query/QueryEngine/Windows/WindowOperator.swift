@@ -4,8 +4,8 @@ package import Expressions
 /// The operator that appends the results of window functions to the rows of one input partition.
 ///
 /// It sorts the rows and reads them twice. The first pass stores the ends of the partitions and peer groups and each
-/// call's input, all of which can spill. In the second pass, each function reads those with its own cursors, which may
-/// run ahead of the output or behind it, so that no partition has to fit in memory.
+/// call's input, all of which can spill. In the second pass, each function reads that data with its own cursors, which
+/// may lead or lag the output, so that no partition has to fit in memory.
 package final class WindowOperator {
     private let specification: WindowSpecification
     private let types: [SQLType]

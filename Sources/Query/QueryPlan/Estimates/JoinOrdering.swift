@@ -1,7 +1,7 @@
 internal import Columns
 internal import Expressions
 
-/// The last pass of the optimiser, which orders inner joins and records an estimate in every operator.
+/// The last pass of the optimiser, which orders inner joins and records a row count estimate in every operator.
 ///
 /// It repeatedly joins the two connected inputs with the smallest estimated result. A cross product is used only if no
 /// condition connects any two inputs.

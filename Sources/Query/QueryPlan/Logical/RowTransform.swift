@@ -2,7 +2,7 @@ package import Columns
 
 /// An operator that is implemented outside the query engine, and turns each row into any number of rows.
 ///
-/// The optimiser moves nothing across it, so it sees exactly the rows that the plan describes.
+/// The optimiser moves no operator across it, so it receives exactly the rows that the plan describes.
 package protocol RowTransform: AnyObject, Sendable {
     /// The description of the operator in plans.
     var label: String { get }

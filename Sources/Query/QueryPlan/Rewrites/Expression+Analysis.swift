@@ -33,7 +33,7 @@ extension Expression {
         "round",
     ]
 
-    /// Whether the expression is unsafe to evaluate on rows that the original query would not evaluate it on.
+    /// Whether the expression must be evaluated only for the same rows as in the original query.
     ///
     /// This is true if it is volatile or can fail on ordinary values, as a division or a cast from text can. Arithmetic
     /// that can fail only by overflowing is treated as safe, because it could otherwise never be used in a join key.
@@ -42,8 +42,8 @@ extension Expression {
             || self.contains { node in
                 switch node.kind {
                 case .call(let name) where Self.tolerantFunctions.contains(name): return false
-                // A value that does not match its nested type is invalid input, so it may fail the scan even if its row
-                // would be filtered out.
+                // A value that does not match its nested type is invalid input, so it may cause the scan to fail even
+                // if its row would be filtered out.
                 case .call where node.isNestedRead: return false
                 case .external: return true
                 case .cast, .call, .arithmetic(.divide), .arithmetic(.remainder):

@@ -86,7 +86,7 @@ struct FilterPushdown {
         var (below, above) = ([Expression](), [Expression]())
         for condition in conditions {
             // Decorrelation cannot pull a condition up past an expression that may fail, and its fallback would turn
-            // this into an updating stream.
+            // the query into an updating stream.
             let isHeld =
                 self.isStream && !condition.readsOnly(plan.columnIDs) && plan.expressions.contains(where: \.needsGuard)
             let moved = isHeld || condition.readsAny(blocked) ? nil : condition.replacing(values)

@@ -11,7 +11,7 @@ struct Normaliser {
     private let isStream: Bool
     private var referenceCounts: [Int: Int] = [:]
 
-    /// The original column of each renamed column.
+    /// A map from each renamed column to the original column.
     private var aliases: [Int: PlanColumn] = [:]
 
     init(_ roots: [LogicalPlan], shared: SharedPlans, isStream: Bool = false) {

@@ -27,7 +27,7 @@ struct Fragment {
     /// Whether a single subtask produces all rows.
     var isSingle: Bool { self.stages.count == 1 && self.stages[0].parallelism == 1 }
 
-    /// Whether the rows come straight from one scan, with at most filters and computed columns.
+    /// Whether the rows come from one scan, followed by nothing but filters and computed columns.
     var isPlainScan: Bool {
         guard self.stages.count == 1, case .scan = self.stages[0].source else { return false }
         return self.stages[0].broadcastInputs.isEmpty
@@ -66,7 +66,7 @@ extension [QueryStage] {
     /// Whether lost output can be recomputed without invalidating subtasks that have already consumed the original.
     ///
     /// A non-deterministic stage is safe only if a single subtask reads its output, and the same rule then applies to
-    /// that subtask.
+    /// that subtask's stage.
     var areRepeatable: Bool {
         var consumers = self.map { _ in [Int]() }
         for (index, stage) in self.enumerated() {

@@ -4,7 +4,7 @@ extension QueryGraph {
     /// The graph without the join key filters that are not worthwhile in a multi-process job.
     ///
     /// A filter is free if the scan's stage already receives the build rows for a broadcast join. Otherwise they must
-    /// be sent to every subtask, which must cost less than the filter saves.
+    /// be sent to every subtask, so the filter is kept only if it saves more than that costs.
     package var keepingKeyFiltersForWorkers: QueryGraph {
         var graph = self
         // For each stage, whether it produces the same rows if it or any upstream stage is recomputed.

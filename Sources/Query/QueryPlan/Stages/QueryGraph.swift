@@ -150,7 +150,7 @@ package struct ScanStep: Sendable {
 
 /// A runtime join filter, which lets a scan drop rows that match no join key in an earlier stage's output.
 ///
-/// The scan may ignore it, and does so if that output is too large to send or the filter rejects few rows.
+/// The filter is optional: the scan ignores it if that output is too large to send or if it rejects few rows.
 package struct KeyFilterStep: Hashable, Sendable {
     /// The filtered column, as an index into the scan request.
     ///

@@ -59,7 +59,7 @@ final class StagePlanner {
 
     func rows(of plan: LogicalPlan) -> Double { plan.estimatedRows * self.options.estimateScale }
 
-    /// Returns enough partitions for each one to fit in an operator's memory.
+    /// Returns a partition count that is high enough for each partition to fit in an operator's memory.
     func partitionCount(rows: Double, layout: [PlanColumn]) -> Int {
         guard rows >= Self.smallRowLimit else { return 1 }
         let bytes = rows * self.estimator.byteCount(ofRow: layout)

@@ -121,7 +121,7 @@ extension Binder {
         return BoundQuery(plan.selecting(Array(outputs.prefix(names.count))), names: names)
     }
 
-    /// Expresses a sort key of `SELECT DISTINCT` in terms of the selected values.
+    /// Rewrites a sort key of `SELECT DISTINCT` in terms of the selected values.
     private func distinctKey(
         _ key: Expression,
         _ values: [Expression],

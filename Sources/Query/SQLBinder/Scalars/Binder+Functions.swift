@@ -77,7 +77,7 @@ extension Binder {
         var converted: [Expression] = []
         for (argument, parameter) in zip(arguments, parameters) {
             do throws(QueryError) {
-                // An implicit conversion would round the value.
+                // Reject a fractional type for an integer parameter, because an implicit conversion would round it.
                 if parameter.type.isInteger, argument.type == .double || argument.type.scale > 0 {
                     throw QueryError(
                         "type-mismatch",

@@ -40,7 +40,7 @@ extension Binder {
         guard !conditions.isEmpty, case .subquery(.single(let range), var plan, let old) = scope.attachments[id],
             !plan.hasAtMostOneRow, old.fits(nodes: Self.guardLimit * Self.guardNodeLimit, levels: Self.guardNodeLimit)
         else { return }
-        // Even rows that skip the subquery are compared with all of its rows, so limit it to two rows.
+        // Even rows that skip the subquery are compared with all its rows, and two suffice to detect the error.
         if old == .always, plan.outerColumnIDs.isEmpty { plan = plan.limited(count: 2) }
         // Do not split the conditions into conjuncts, because a whole condition may be a GROUP BY key.
         let all = ((old == .always ? [] : [old]) + conditions)

@@ -15,7 +15,7 @@ extension Binder {
         }
     )
 
-    /// Records that a value is a list of the given element, which is converted to JSON.
+    /// Records that a value is a list whose elements are the given expression converted to JSON.
     func setNestedType(of list: Expression, toListOf element: Expression?) {
         var type = element.flatMap(self.nestedType) ?? .unknown
         if let leaf = element?.type,
@@ -64,7 +64,7 @@ extension Binder {
             return try self.part(arguments[1], of: arguments[0], at: range, scope)
         case "list_contains", "list_position": return try self.search(function, name, arguments, at: range)
         case "array_length":
-            // PostgreSQL requires the dimension.
+            // A dimension argument is accepted because PostgreSQL requires one.
             guard arguments.count == 1 || arguments.count == 2 && arguments[1].literalValue == .int64(1) else {
                 throw Self.mismatch(name, "a list, and optionally the dimension 1", at: range)
             }

@@ -137,7 +137,7 @@ extension Binder {
         if let query = syntax.query {
             let rows = self.withUniqueNames(try self.renamed(self.result(query), to: syntax.queryColumns))
             var fields = rows.fields
-            // A later INSERT may add any JSON value.
+            // Mark the nested types as unverified, because a later INSERT may add any JSON value.
             for position in fields.indices { fields[position].nested = fields[position].nested?.unverified }
             return .createTable(TableDefinition(name: name.text, fields: fields), contents: rows)
         }

@@ -5,7 +5,7 @@ extension SQLParser {
 
     /// Throws if the text has a Flink hint that would change the result of a stream.
     ///
-    /// In a batch query, a hint is a comment.
+    /// In a batch query, hints are ignored like any other comment.
     package static func refuseHints(in bytes: [UInt8]) throws(QueryError) {
         let alternatives = [
             ("options", "declare a second table with these options"), ("state_ttl", "use SET state_ttl"),

@@ -2,7 +2,7 @@ package import Columns
 
 /// The recursive-descent parser of SQL text.
 ///
-/// It never backtracks, so its time is linear in the length of the text.
+/// It never backtracks, so its running time is linear in the length of the text.
 package final class SQLParser {
     let bytes: [UInt8]
     let tokens: [Token]

@@ -81,7 +81,7 @@ package final class EdgeOperator {
         self.input.begin(ColumnBatch([weights] + batch.rows.columns, count: batch.count))
     }
 
-    /// Makes available all buffered rows that must be sent before the given watermark.
+    /// Releases for sending all buffered rows that must precede the given watermark.
     package func advance(to watermark: Int64) throws(QueryError) {
         self.aggregator?.advance(to: watermark)
         self.isDraining = true

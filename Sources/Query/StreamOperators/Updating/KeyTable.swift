@@ -56,7 +56,7 @@ struct KeyTable {
         self.prefetched = sum
     }
 
-    /// Removes all strings, and shrinks the capacity to what they used.
+    /// Removes all strings, and shrinks the capacity to the amount that they occupied.
     mutating func removeAll() {
         guard 16 * self.count >= self.slots.count else { return self = KeyTable(suffixBytes: self.suffixBytes) }
         for position in self.slots.indices { self.slots[position] = 0 }

@@ -220,7 +220,7 @@ private struct NetChanges {
         self.toleratesDuplicates = stage.timeToLive != nil
     }
 
-    /// Whether the batch may not have room for the rows of two more keys.
+    /// Whether the rows of two more keys might not fit in the batch.
     var isFull: Bool {
         self.weights.count > ColumnBatch.rowLimit - 4 || self.rows.contentBytes > PendingChanges.stepBytesLimit
     }

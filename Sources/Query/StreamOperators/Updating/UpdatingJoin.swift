@@ -5,9 +5,10 @@ internal import StreamQuery
 
 /// A symmetric hash join that keeps the rows of both inputs and updates its result.
 ///
-/// Both sides are stored under one key, so they expire together. An entry key is a byte for the side followed by the
-/// row, and its value is the row's multiplicity. The entry with the empty key holds each side's row count, which
-/// determines whether a row has a match. With a residual condition, each row stores its number of matches instead.
+/// Both sides are stored under one key, so they expire together. Each entry key consists of a byte that identifies the
+/// side, followed by the row. The entry's value is the row's multiplicity. The entry with the empty key holds each
+/// side's row count, which determines whether a row has a match. With a residual condition, each row stores its number
+/// of matches instead.
 final class UpdatingJoin: ExpiringOperator {
     let state: OperatorState
     private let step: StreamJoinStep

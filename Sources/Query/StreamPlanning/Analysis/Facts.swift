@@ -58,7 +58,7 @@ struct Facts {
     /// NULL is considered equal to NULL.
     var keys: [Set<Int>] = []
 
-    /// The hidden column that stands for each expression that merges the keys of the two sides of a full join.
+    /// The hidden column for each `COALESCE` of a full join's left and right key.
     var mergedKeys: [Expression: Int] = [:]
 
     /// The functional dependencies, which may involve columns that are no longer visible.

@@ -143,7 +143,7 @@ final class Lineage {
             for (column, value) in zip(plan.columns.suffix(values.count), values) { self.record(column, as: [value]) }
         case .expand(let rows):
             for (index, column) in plan.columns.enumerated() {
-                // The pattern of NULLs identifies which number belongs to which grouping set.
+                // Describe every row, because the pattern of NULLs shows which number belongs to which grouping set.
                 self.set(
                     column,
                     rows.allSatisfy { $0[index] == rows[0][index] }

@@ -17,7 +17,7 @@ struct Flow {
         /// (`shape`).
         var history: [String] = []
 
-        /// The same description of the steps over append-only rows, which becomes part of a stage's fingerprint.
+        /// The equivalent of `history` for steps over append-only rows, which is included in the stage's fingerprint.
         var appendHistory: [String] = []
     }
 

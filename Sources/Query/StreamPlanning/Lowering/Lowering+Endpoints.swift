@@ -105,7 +105,7 @@ extension Lowering {
             }
         let sink = Node(node.plan, [], Place(scope: root.name, range: node.place.range), .plain, node.facts)
         var outline = Outline("sink", .sink(index, mode), label: label)
-        // The destination holds rows that later changes must be able to replace or retract, so they are like state.
+        // Treat the written rows as state, because later changes must be able to replace or retract them.
         if node.facts.updates { outline.shape = "written rows " + self.describe(flow, keys: []) }
         _ = self.addStage(outline, [(flow, keys)], layout: columns, sink)
         if let error { throw error }
@@ -162,8 +162,7 @@ extension Lowering {
 
     // MARK: Completion
 
-    /// Finishes the plan, adding a projection to each source edge that selects the fields it needs from those the
-    /// source decodes.
+    /// Finishes the plan, and adds a projection to each source edge so that it receives only the fields that it needs.
     func finish() throws(QueryError) -> StreamQuery {
         guard !self.sources.isEmpty else {
             let help = "read a table that is declared WITH (connector = '…'), or run the query as a batch job"
@@ -222,7 +221,7 @@ extension Lowering {
 }
 
 extension LogicalPlan {
-    /// Whether the plan is a `UNION ALL`, apart from its projections.
+    /// Whether the plan is a `UNION ALL`, ignoring any projections above it.
     fileprivate var isUnion: Bool {
         switch self.operation {
         case .project, .extend: self.input.isUnion

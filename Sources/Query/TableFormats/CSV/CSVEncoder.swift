@@ -67,7 +67,7 @@ final class CSVEncoder: TableEncoder {
 
     /// Returns whether a cell can be written without quotes.
     ///
-    /// A leading space needs quotes, because readers drop it if every separator is followed by one.
+    /// A leading space needs quotes, because readers drop it if every separator is followed by a space.
     @inline(__always) private static func isPlain(_ cell: Columns.Bytes, _ separator: UInt8) -> Bool {
         var offset = 0
         while offset < cell.count {

@@ -150,7 +150,7 @@ struct CSVFile {
         self.firstRecord = line.range.upperBound
     }
 
-    /// Returns the first records that are not empty, and reads more input until one is complete.
+    /// Returns the first non-empty records, reading more input until at least one is complete.
     private func lines(in window: TextWindow) throws(QueryError) -> [Line] {
         var parser = CSVRecordParser(self.layout.syntax, empty: window.bytes)
         var (lines, start) = ([Line](), self.layout.start)

@@ -46,7 +46,7 @@ package struct FormatCatalog: TableResolver, Sendable {
 
     /// Opens a table by listing and sampling its files.
     ///
-    /// - Returns: The table, and a description from which ``reopen(_:from:)`` creates an equal one in another process.
+    /// - Returns: The table, and a description from which ``reopen(_:from:)`` recreates it in another process.
     /// - Throws: An error if an option is invalid, or if the input is missing or unreadable.
     package func open(_ reference: TableReference) throws(QueryError) -> (table: any Table, description: [UInt8]) {
         let formatName = try self.formatName(of: reference)

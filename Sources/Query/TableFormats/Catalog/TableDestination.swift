@@ -15,7 +15,7 @@ package struct TableDestination: Sendable {
     /// Creates the encoder of one part, unless the output is partitioned.
     package let makeEncoder: @Sendable () throws(QueryError) -> any TableEncoder
 
-    /// The division of the parts among folders, which provides their encoders.
+    /// The partitioning of the output into folders, which provides the encoders for partitioned output.
     package let partitioning: Partitioning?
 }
 
@@ -39,7 +39,7 @@ extension FormatCatalog {
 
     /// Returns the destination of rows with the given fields, without opening or modifying it.
     ///
-    /// A path with the extension of a format is one file, `-` is standard output, and any other path is a directory.
+    /// A path that ends in a format's extension denotes one file, `-` standard output, and any other path a directory.
     /// Partitioned output is always a directory.
     package func destination(_ reference: TableReference, fields: [Field]) throws(QueryError) -> TableDestination {
         var reference = reference

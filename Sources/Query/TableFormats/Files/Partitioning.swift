@@ -2,7 +2,7 @@ package import Columns
 internal import ConnectorKit
 package import QueryEngine
 
-/// The division of rows among folders such as `day=2024-03-05/country=de`, whose columns the files omit.
+/// The partitioning of rows into folders such as `day=2024-03-05/country=de`, whose files omit the partition columns.
 package struct Partitioning: Sendable {
     fileprivate let fields: [Field]
     fileprivate let keys: [Int]
@@ -38,12 +38,12 @@ package struct Partitioning: Sendable {
         self.makeFileEncoder = try encoders(self.stored.map { fields[$0] })
     }
 
-    /// Creates the encoder of one part of a partitioned sink.
+    /// Creates the encoder for one part of a partitioned sink.
     package func makeEncoder(_ context: OperatorContext) -> any TableEncoder { PartitionedEncoder(self, context) }
 
-    /// Returns text as part of a folder's name, in which other bytes than letters, digits and `-._~` are escaped.
+    /// Returns text for use in a folder name, with all bytes escaped except letters, digits and `-._~`.
     ///
-    /// The first byte is also escaped if readers would otherwise skip the folder or take its value for NULL.
+    /// The first byte is also escaped if readers would otherwise skip the folder or read its value as NULL.
     static func escaped(_ text: [UInt8], isKey: Bool) -> String {
         let plain = String(decoding: text, as: UTF8.self)
         let isSpecial =
@@ -62,14 +62,14 @@ package struct Partitioning: Sendable {
     fileprivate static let null = "__HIVE_DEFAULT_PARTITION__"
 }
 
-/// An encoder that sorts rows by their folders, and then writes one file after another as ``FolderFrame``s.
+/// An encoder that sorts rows by folder, and then writes the files one at a time as ``FolderFrame``s.
 ///
-/// All folders therefore share the memory of one sort, which spills to disk, and each gets a single file.
+/// All folders therefore share the memory of one sort, which can spill to disk, and each folder gets a single file.
 private final class PartitionedEncoder: TableEncoder {
     private let partitioning: Partitioning
     private let context: OperatorContext
 
-    /// The rows, which start with the text of each key.
+    /// The sorter for the rows, each of which is prefixed with its partition keys as text.
     private let sort: ExternalSort
 
     init(_ partitioning: Partitioning, _ context: OperatorContext) {
@@ -124,7 +124,7 @@ private final class PartitionedEncoder: TableEncoder {
         try current?.encoder.finish(to: content)
     }
 
-    /// Returns the first row after `start` that has other keys.
+    /// Returns the first row after `start` whose keys are different.
     private static func endOfRun(_ keys: [Column], from start: Int) -> Int {
         var end = keys[0].count
         for key in keys {

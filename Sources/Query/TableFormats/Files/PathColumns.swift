@@ -74,7 +74,7 @@ struct PathColumns {
             var (integers, times) = (TypeCandidates.integers, TypeCandidates.times)
             try integers.add(texts, options: CellOptions())
             try times.add(texts, options: CellOptions())
-            // The candidates accept more forms than a cast does, such as `1.0` for an integer.
+            // Check the type with a cast, because inference accepts more forms, such as `1.0` for an integer.
             let type = [integers.best, times.best].compactMap { $0 }.first {
                 (try? TextConversion.parse(texts, as: $0, isLenient: false)) != nil
             }
@@ -89,7 +89,8 @@ extension Source {
     func folders(of resource: String) -> [(key: String, value: String?)] {
         let split = Split(id: SplitID(rawValue: 0), resource: resource, start: 0, end: nil, weightBytes: 1)
         guard let place = self.place(of: split) else { return [] }
-        // Older versions of DuckDB write `NULL` for a missing value, so Weir writes that text with an escape.
+        // Older versions of DuckDB write `NULL` for a missing value, so Weir escapes the string `NULL` when it writes
+        // one.
         let isNull = { (field: SplitPlace.Field) in
             field.value == "NULL" && "/\(resource)".contains("/\(field.name)=NULL/")
         }

@@ -67,7 +67,7 @@ final class TableInput: Sendable {
                 let splits = try self.source.enumerateSplits(framing: self.framing, targetBytes: self.splitBytes) {
                     self.warnings.report($0.inSQLTerms, about: $0)
                 }
-                // A small compressed file may decompress to more than its listed size.
+                // Read a single-split file to its end, because a compressed file may expand beyond its listed size.
                 let whole = splits.indices.map { index in
                     let isLast = index + 1 == splits.count || splits[index + 1].start == 0
                     return self.isFiles && splits[index].start == 0 && isLast ? splits[index].unlimited : splits[index]

@@ -3,9 +3,9 @@ internal import Environment
 internal import Platform
 internal import QueryEngine
 
-/// A spill store for a sink, which has no access to that of its job.
+/// A separate spill store for a sink, which cannot access its job's spill store.
 ///
-/// Each run is a file without a name in the output directory, so it disappears even if the process is killed.
+/// Each run is an unnamed file in the output directory, so it disappears even if the process is killed.
 struct TemporaryRuns: BatchSpillStore {
     let directory: String
 

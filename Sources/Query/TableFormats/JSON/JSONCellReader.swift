@@ -50,7 +50,7 @@ final class JSONCellReader: CellReader {
     /// The requested columns that the template does not contain.
     private var absentColumns: Set<Int> = []
 
-    /// The number of batches to parse before a new template is created, which is not zero after a mismatch.
+    /// The number of batches that remain to be parsed after a mismatch before a new template is created.
     private var templateDelay = 0
     private static let mismatchDelay = 8
     private var rowCount = 0
@@ -314,7 +314,7 @@ extension JSONCellReader: RecordCellReader {
         }
         while next < ends.count, ends[next] <= end { next += 1 }
         guard next < ends.count else { return records }
-        // A record that starts with a byte order mark, or after the row limit, is read by the next call.
+        // The next call reads any record that starts with a byte order mark or is beyond the row limit.
         let isUnread =
             end == text.start(of: next) && window.bytes.word(at: end) & 0xFF_FFFF == 0xBF_BBEF
         if next == first || invalidLineEnd != nil && !isUnread {

@@ -1,7 +1,7 @@
 internal import Columns
 internal import Engine
 
-/// The position of a JSON value in a text, which starts at zero if the record has no such value.
+/// The byte range of a JSON value, whose `start` is zero if the record has no such value.
 struct JSONValueRange {
     var start: Int32
     var end: Int32
@@ -9,8 +9,8 @@ struct JSONValueRange {
 
 /// A scanner for records that differ from an example record only in their values.
 ///
-/// Most producers write the same keys in the same order, so a record can be validated by comparing the text between
-/// its values with that of the example. This is several times as fast as parsing and looking up each key.
+/// Most producers write the same keys in the same order, so a record can be validated by comparing the text between its
+/// values with the corresponding text of the example. This is several times as fast as parsing and looking up each key.
 struct JSONTemplate {
     /// The text that precedes a value or ends the record.
     private struct Separator {

@@ -83,7 +83,7 @@ struct ParquetFormat: TableFormat {
         return { () throws(QueryError) in try ParquetEncoder(fields: fields, options: settings) }
     }
 
-    /// Returns the settings of an encoder, and reports invalid fields and levels before the query runs.
+    /// Returns the settings of an encoder, and reports invalid fields and compression levels before the query runs.
     static func settings(_ options: FormatOptions, for fields: [Field]) throws(QueryError) -> ParquetEncoder.Options {
         var chosen = ParquetEncoder.Options(compressionLevel: options.integer("compression_level"))
         if let name = options.text("compression") { chosen.compression = .init(rawValue: name) ?? .none }

@@ -3,17 +3,18 @@ package import ConnectorKit
 internal import Parquet
 package import SQLBinder
 
-/// The encoding of a stream's part files as Parquet.
+/// The Parquet encoding for a streaming job's part files.
 package struct ParquetParts: PartEncoding {
     private let fields: [Field]
     private let options: ParquetEncoder.Options
 
-    /// The sink's name in errors if the records are the JSON lines of a Lisp program, or nil if they are batches.
+    /// The sink's name for error messages if the records are JSON lines from a FluentAI job, or nil if they are
+    /// batches.
     private let recordSink: String?
 
     package var suffix: String { ".parquet" }
 
-    /// Creates the encoding of the records that ``append(_:to:)`` produces.
+    /// Creates an encoding for the records that ``append(_:to:)`` produces.
     package init(fields: [Field], options: [String: TableOption]) throws(QueryError) {
         let checked = try FormatOptions(options, known: ParquetFormat().writeOptions, for: "writing parquet")
         self.fields = fields
@@ -27,7 +28,8 @@ package struct ParquetParts: PartEncoding {
         self.recordSink = summary
     }
 
-    /// Appends a batch with its length as one record, and an empty record for each further row, so that rows are counted.
+    /// Appends a length-prefixed batch as one record, followed by empty records so that the record count equals the row
+    /// count.
     package static func append(_ batch: ColumnBatch, to block: OutputBlock) {
         let encoded = BatchCodec.encode(batch)
         let record = Buffer(byteCount: 8 + encoded.byteCount)
@@ -52,7 +54,7 @@ package struct ParquetParts: PartEncoding {
 
     package func merge(_ paths: [String], of source: any FileSource, to file: any SinkWriter) throws(ConnectorError) {
         do throws(QueryError) {
-            // The files of an earlier run may have other columns than this one.
+            // Take the columns from the files, because an earlier run may have written different columns.
             let table = try ParquetTable(files: paths, summary: paths[0], open: ParquetFormat.opener(source))
             let request = ScanRequest(columns: Array(table.fields.indices))
             let reader = try table.makeReader(for: request)

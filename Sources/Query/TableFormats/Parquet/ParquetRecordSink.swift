@@ -4,7 +4,7 @@ internal import Engine
 internal import Parquet
 internal import QueryEngine
 
-/// The columns and options with which a Lisp program writes Parquet files.
+/// The columns and options with which a FluentAI job writes Parquet files.
 struct ParquetRecordLayout: Sendable {
     let fields: [Field]
     let options: ParquetEncoder.Options
@@ -34,7 +34,7 @@ struct ParquetRecordLayout: Sendable {
     }
 }
 
-/// A sink that takes the JSON lines of a Lisp job, and writes each part as a Parquet file or as one for each folder.
+/// A sink that writes each part of a FluentAI job's JSON lines as one Parquet file, or as one file per folder.
 struct ParquetRecordSink: Sink {
     /// The memory in which one writer of partitioned output sorts its rows.
     private static let sortBytes = 16 << 20
@@ -100,7 +100,7 @@ final class ParquetRecordWriter: SinkWriter {
     private let encoder: any TableEncoder
     private let writer: any SinkWriter
 
-    /// The size at which lines are converted, because a stream may write them one at a time.
+    /// The number of bytes to buffer before lines are converted, because a stream may write one line at a time.
     private static let batchBytes = 32 << 10
     private var waiting: [UInt8] = []
     private var lines = JSONMemberIndex()
@@ -195,7 +195,8 @@ final class ParquetRecordWriter: SinkWriter {
 
     /// Returns whether the members of a line are the key and the value of a result, rather than the fields of a record.
     ///
-    /// A record may also start with fields of these names, so they are fields if each member fits a column of its name.
+    /// A record may also start with fields named `key` and `value`. The line is treated as a record if every member
+    /// fits the column of the same name.
     private func isPair(_ members: ArraySlice<JSONMemberIndex.Member>, in text: Columns.Bytes) -> Bool {
         let first = members.startIndex
         guard members.count >= 2, members[first].key(in: text).equals(Columns.Bytes("key")),

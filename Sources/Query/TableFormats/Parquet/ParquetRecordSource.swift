@@ -10,7 +10,8 @@ internal import Synchronization
 /// A split is a range of bytes, so that a node can list it without reading the footer. It owns a proportional share of
 /// the file's row groups. The position of a block is the number of its first row, shifted by ``rowShift``.
 ///
-/// A stream reads a file like a compressed one instead: it is one split, whose positions are offsets in its lines.
+/// A streaming job instead reads each file as a single split, as it does a compressed file. Positions are then byte
+/// offsets in the generated JSON lines.
 struct ParquetRecordSource: DecodingSource {
     /// A cache of the most recently opened file, shared by the splits of a large file.
     private final class Cache: Sendable {
@@ -155,13 +156,14 @@ private final class ParquetRecordReader: SourceReader {
     private var rowsLeft: Int64 = 0
     private var weightLeft: Int64
 
-    /// The offset of the next block in the lines of the file, if the positions are such offsets.
+    /// The byte offset of the next block in the file's JSON lines, or nil if positions are row numbers.
     private var nextOffset: Int64?
 
     /// The first row of the last block.
     private(set) var blockRow: Int64 = 0
 
-    /// Creates a reader for the runs that `isOwned` accepts, given their index, the number of runs and their rows.
+    /// Creates a reader for the runs of row groups that `isOwned` accepts, given a run's index, the run count and the
+    /// run's rows.
     init(
         _ source: ParquetRecordSource,
         _ table: ParquetTable,

@@ -15,7 +15,7 @@ package enum ParquetRecords {
         return try ParquetRecordSink(files, call: call)
     }
 
-    /// Returns the stream sink of a call, with a Parquet encoder if the call has that format.
+    /// Wraps a stream sink in a Parquet encoder if its settings specify the Parquet format.
     package static func wrapping(
         stream sink: any StreamSink,
         of call: ConnectorSettings
@@ -77,7 +77,7 @@ struct RecordRules: Sendable {
         let day = Int128(Interval.dayMicroseconds / (isExact ? 1 : 1_000))
         for row in 0..<column.count {
             let value = from[row]
-            // Round milliseconds down, even for times before 1970.
+            // Round down to whole milliseconds, even for times before 1970.
             let milliseconds = value / 1_000 - (value % 1_000 < 0 ? 1 : 0)
             to[row] = isDate ? Int128(value) * day : Int128(isExact ? value : milliseconds)
         }

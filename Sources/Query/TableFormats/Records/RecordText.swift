@@ -37,9 +37,9 @@ package struct RecordText {
         self.ends.append(end)
     }
 
-    /// Creates a list of the first lines of a text, which it copies in one piece.
+    /// Creates a list from the first lines of the given text, using a single copy.
     ///
-    /// It takes at most `limit` lines, and no further line once it has `bytesLimit` bytes.
+    /// It stops after `limit` lines, or after the line that reaches `bytesLimit` bytes.
     package init(linesOf text: Bytes, limit: Int, bytesLimit: Int) {
         var (ends, end) = ([Int](), 0)
         while end < min(text.count, bytesLimit), ends.count < limit {
@@ -65,7 +65,7 @@ package struct RecordText {
         }
     }
 
-    /// Returns the offset of each record, if the first is at `base`.
+    /// Returns the offset of each record, given that the first one starts at `base`.
     package func offsets(from base: Int) -> Selection {
         var offsets = Selection(capacity: self.count)
         let rows = offsets.rows

@@ -21,7 +21,7 @@ package final class TextRecordDecoder {
     private let cells: any RecordCellReader
     private var converters: [CellConverter] = []
 
-    /// Creates a decoder for the given fields, or returns nil unless all columns of the table come from JSON or CSV
+    /// Creates a decoder for the given fields, or returns nil if any column of the table does not come from JSON or CSV
     /// text.
     ///
     /// With `checksAllFields`, the set of malformed records does not depend on the fields that a query reads. With

@@ -193,7 +193,7 @@ struct CellConverter {
         return !self.isInferred || self.hasInferredShape(text) ? .value(TextView(padded: text)) : .invalid
     }
 
-    /// Rewrites a number so that it has a decimal point and no thousands separators.
+    /// Rewrites a number so that its decimal separator is a point and it has no thousands separators.
     private func cleanNumber(_ text: Columns.Bytes, in arena: inout TextArena) -> Cleaned {
         let type = self.field.type
         var number = text

@@ -38,7 +38,7 @@ enum EpochTimes {
         return text[0] == UInt8(ascii: "0") ? nil : self.microseconds(number, digitCount: text.count)
     }
 
-    /// Returns the number that eight ASCII digits spell, or nil if a byte is not a digit.
+    /// Parses eight ASCII digits as a number, or returns nil if a byte is not a digit.
     private static func eightDigits(_ word: UInt64) -> UInt64? {
         let digits = word &- 0x3030_3030_3030_3030
         guard (digits | (word &+ 0x4646_4646_4646_4646)) & 0x8080_8080_8080_8080 == 0 else { return nil }

@@ -3,7 +3,8 @@ internal import ConnectorKit
 internal import Engine
 internal import WireFormat
 
-/// The columns and statistics of a text table, which are either derived from a sample or read from a description.
+/// The columns and statistics of a text table, which are either derived from a sample or read from a serialised
+/// description.
 struct TextSchema: Sendable {
     var columns: [TextColumn]
     var statistics: TableStatistics

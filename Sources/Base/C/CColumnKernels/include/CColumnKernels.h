@@ -11,7 +11,7 @@
 /* Loops over columns that need vector instructions beyond the baseline of the target. A flag is a byte that is 0 or 1.
    Every input and output is followed by at least 16 bytes of padding, which these functions may read and write. */
 
-/* Each of these sets a flag for each row to its test, or to the opposite if `invert` is 1. */
+/* Each of these sets the flag of each row to the result of its test, or to the negated result if `invert` is 1. */
 void weir_column_between(
     const int64_t *values, long count, int64_t lower, int64_t upper, uint8_t invert, uint8_t *flags
 );

@@ -41,7 +41,8 @@ final class TimedRows {
     /// The row count at which splitting starts a new bucket, or gives a single timestamp its own bucket.
     private static let splitRowCount = ColumnBatch.rowLimit / 2
 
-    /// The factor by which a bucket must grow before it is combined again, which limits repeated work to one third.
+    /// The factor by which a bucket must grow before it is combined again, which limits repeated work to a third of the
+    /// total.
     private static let combineFactor = 4
 
     let types: [SQLType]

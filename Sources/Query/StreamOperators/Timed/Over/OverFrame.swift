@@ -12,7 +12,7 @@ internal import RowState
 /// of the last frame. Each result merges one state from each side of the pivot. When a frame starts after the pivot,
 /// the pivot moves to that frame's end.
 ///
-/// The states that a batch needs are laid out in one sequence, the *tape*, which the batch engine scans for all keys.
+/// The states that a batch needs are laid out in one sequence, the *tape*, so that one scan covers all keys.
 final class OverFrame {
     /// The maximum number of frames, limited by the size of the tag in a state entry's key.
     static let countLimit = 250

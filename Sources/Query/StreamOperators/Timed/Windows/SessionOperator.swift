@@ -120,7 +120,7 @@ final class SessionOperator: TimedOperator {
             ? .empty(self.types) : ChangeBatch(try self.codec.decode(self.encoded).adding([starts, ends]))
     }
 
-    /// Returns whether a timer is being processed, after taking the next due timer if none was.
+    /// Takes the next due timer unless one is already being processed, and returns whether there is a timer to process.
     private func isFiring(_ passed: Int64) throws(QueryError) -> Bool {
         if self.firing == nil { self.firing = try self.store.popTimer(through: passed).map { ($0, nil) } }
         return self.firing != nil

@@ -135,7 +135,7 @@ final class WindowAggregateOperator: TimedOperator {
             let candidate = min(last.clampedSum(Int64(clamping: 3 * Int128(last - first + 1))), open - 1)
             let limit = Self.jointRowLimit / Int(min(candidate.clampedSum(-first).clampedSum(1), self.grid.overlap))
             guard try self.slices.count(in: self.span(first...candidate), limit: limit) <= limit else { break }
-            // A longer range would overflow, and the next firing skips the gap anyway.
+            // A longer range would overflow. Stopping here is harmless, because the next firing skips empty windows.
             guard candidate.clampedSum(-first) < 1 << 61 else { break }
             last = candidate
         }

@@ -7,8 +7,8 @@ internal import QueryPlan
 ///
 /// The columns are the keys, the distinct columns, the states of the non-`DISTINCT` calls, and the slice number. The
 /// distinct columns exist only if a call uses `DISTINCT`. They consist of a number that identifies a set of such calls,
-/// followed by the arguments of every set. A row with set number 0 holds only states, and any other row holds only its
-/// set's arguments.
+/// followed by the arguments of every set. A row with set number 0 holds only states, and any other row holds only the
+/// arguments of its set.
 struct WindowLayout {
     /// The arguments and filter shared by a set of `DISTINCT` aggregate calls.
     struct DistinctSet: Equatable {

@@ -23,7 +23,7 @@ final class UpdatingAggregate: ExpiringOperator {
     private let isAppending: Bool
     private let bufferBytes: Int
 
-    /// The placeholder for the stored row of a group that does not exist yet.
+    /// A placeholder that is used as the stored row of a new group.
     private let absent: ByteRows
 
     /// Whether this subtask has yet to create the single result row of a global aggregate.
