@@ -109,7 +109,7 @@ package final class BlockDecompressor {
             let space = unsafe UnsafeMutableRawBufferPointer(rebasing: output[produced...])
             let step = unsafe try machine.step(rest, into: space, isAtBoundary: isAtBoundary, offset: Int64(consumed))
             guard step.progress.consumedCount + step.progress.producedCount > 0 else {
-                throw space.count == 0 ? .tooLarge(reason: "the stream continues") : .truncated(offset: Int64(consumed))
+                throw space.count == 0 ? .tooLarge(reason: "more data remains") : .truncated(offset: Int64(consumed))
             }
             consumed += step.progress.consumedCount
             produced += step.progress.producedCount

@@ -7,7 +7,7 @@ package struct ZstdStreamCompressor: ~Copyable {
 
     /// Creates a compressor with a level from 1 (fastest) to 19.
     package init(level: Int = 1) throws(CompressionError) {
-        precondition((1...19).contains(level), "zstd has levels from 1 to 19")
+        precondition((1...19).contains(level), "the zstd level must be from 1 to 19")
         guard let context = unsafe ZSTD_createCCtx() else { throw .outOfMemory }
         unsafe ZSTD_CCtx_setParameter(context, ZSTD_c_compressionLevel, Int32(level))
         unsafe ZSTD_CCtx_setParameter(context, ZSTD_c_checksumFlag, 1)

@@ -109,7 +109,7 @@ final class DebeziumValues {
             guard let text = (variable == nil ? value : value.member("value"))?.unquoted else { return false }
             guard let scale = variable ?? column.scale else {
                 guard text.count > 0, text[text.count - 1] == UInt8(ascii: "=") else { return false }
-                throw invalid("is base64 of an unknown scale; enable schemas, or set decimal.handling.mode=string")
+                throw invalid("is base64 with an unknown scale; enable schemas, or set decimal.handling.mode=string")
             }
             guard self.appendDecimal(base64: text, scale: scale) else { throw invalid("is not a valid decimal") }
         } else {

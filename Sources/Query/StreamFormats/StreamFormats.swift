@@ -63,7 +63,7 @@ package struct StreamFormats: Sendable {
         try Self.checkMetadata(of: reference, isKafka: options.connector == .kafka)
         let format = options.format ?? Self.format(ofPath: options.follows ? options.paths.first : nil)
         guard format != "parquet" else {
-            let message = "cannot read '\(options.paths.first ?? "")' as an endless stream of Parquet"
+            let message = "cannot read '\(options.paths.first ?? "")' as an unbounded Parquet stream"
             throw QueryError("unsupported", message, help: "Parquet can be read only from files that are not followed")
         }
         let formatOptions = try options.takeOptions(ofFormat: format)

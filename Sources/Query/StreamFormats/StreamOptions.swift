@@ -122,7 +122,7 @@ struct StreamOptions {
 
     private func checkUpserts(isDeclared: Bool, hasKey: Bool) throws(QueryError) {
         if isDeclared, !hasKey, !self.isDebezium {
-            let help = "declare a PRIMARY KEY, or use connector = 'kafka' for a topic whose messages are only appended"
+            let help = "declare a PRIMARY KEY, or use connector = 'kafka' for an append-only topic"
             throw QueryError(
                 "missing-option",
                 "a table with connector = 'upsert-kafka' needs a primary key",
@@ -148,7 +148,7 @@ struct StreamOptions {
                 !Self.kafkaNames.contains(name.replacing("-", with: "_"))
             else { continue }
             let nearest = NearestName.of(name, among: Self.kafkaNames).map { "did you mean \($0)? " } ?? ""
-            let help = nearest + "the options are \(Self.kafkaNames.joined(separator: ", ")), and those of the format"
+            let help = nearest + "the options are \(Self.kafkaNames.joined(separator: ", ")), plus the format's options"
             throw QueryError("unknown-option", "a Kafka table has no option '\(name)'", help: help, at: option.range)
         }
     }

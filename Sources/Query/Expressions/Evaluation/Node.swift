@@ -156,7 +156,7 @@ struct NodeCompiler {
             return .compare(comparison)
         case .inList:
             let values = expression.arguments.dropFirst().compactMap(\.literalValue)
-            precondition(values.count == expression.arguments.count - 1, "the items of a list are literals")
+            precondition(values.count == expression.arguments.count - 1, "the items of an IN list must be literals")
             return .inList(ValueSet(values, types[0], isNegated: false))
         case .arithmetic(let operation):
             return .arithmetic(

@@ -13,7 +13,7 @@ extension SQLParser {
         }
         guard self.accept("returns") else { throw self.incompleteFunction("RETURNS") }
         guard !self.isAt("table"), !self.isAt("setof") else {
-            throw self.unsupported("a function that returns rows", "use a flat-map step of define-dataflow")
+            throw self.unsupported("a function that returns rows", "use a flat-map step in define-dataflow")
         }
         let type = try self.type()
         var (hasLanguage, body): (Bool, Token?) = (false, nil)

@@ -12,7 +12,7 @@ extension SQLParser {
             "Weir's SQL has no transactions; each statement takes effect on its own"
         ),
         (Keywords.set("pivot unpivot"), "use aggregates with FILTER (WHERE …), or UNION ALL"),
-        (Keywords.set("reset pragma"), "use SET, or an option of the command"),
+        (Keywords.set("reset pragma"), "use SET, or a command-line option"),
         (Keywords.set("prepare execute deallocate"), "use $name parameters"),
         (Keywords.set("use attach detach install load"), "read files with FROM 'path'"),
         (Keywords.set("summarize"), "use DESCRIBE, and aggregates such as min, max and count"),
@@ -109,7 +109,7 @@ extension SQLParser {
             guard self.accept(")") else { throw self.unexpected("',' or ')'") }
         }
         self.skipComment()
-        try self.refuse("partitioned", "PARTITIONED BY", "set the option partition_by of a table of files")
+        try self.refuse("partitioned", "PARTITIONED BY", "set the option partition_by on a file-based table")
         try self.refuse("like", "CREATE TABLE … LIKE", Self.likeHelp)
         if self.accept("with") {
             table.options = try self.parenthesised(self.option)

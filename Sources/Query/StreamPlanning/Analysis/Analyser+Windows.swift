@@ -45,7 +45,7 @@ extension Analyser {
         )
         if let cause = facts.cause {
             reason = "has no watermark after \(cause.subject)"
-            help = "\(cause.help); for windows that update, group by time_bucket(size, \(name))"
+            help = "\(cause.help); for updating windows, group by time_bucket(size, \(name))"
         } else if let loss = facts.timeLoss {
             reason = "has no watermark after \(loss)"
             help = "use window_time after a window, and bound each join by the event times of both sides"

@@ -139,7 +139,7 @@ final class Analyser {
         facts.isLive = facts.isUnbounded || properties.watermark != nil
         self.lineage.record(plan)
         if properties.changes != .appends {
-            let help = "read the table in a format that only appends, such as json"
+            let help = "read the table in an append-only format, such as json"
             facts.cause = Facts.Cause(
                 subject: "the changes of the table '\(properties.name)'",
                 help: help,

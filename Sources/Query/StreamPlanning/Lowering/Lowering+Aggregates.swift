@@ -349,9 +349,9 @@ extension Lowering {
         case .updating:
             outline = Outline("rank", .rank(step), label: label)
             if node.input.facts.updates {
-                outline.growth = "it keeps all rows, because any of the best can be retracted"
+                outline.growth = "it keeps all rows, because any top-ranked row can be retracted"
             } else if !keys.isEmpty || method.function != .rowNumber {
-                outline.growth = "it keeps the best rows\(keys.isEmpty ? " and all their ties" : each)"
+                outline.growth = "it keeps the top-ranked rows\(keys.isEmpty ? " and all their ties" : each)"
             }
         }
         outline.keys = method.partition.filter { node.input.facts.time(of: $0)?.grid == nil }

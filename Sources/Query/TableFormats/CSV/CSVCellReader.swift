@@ -117,7 +117,7 @@ final class CSVCellReader: CellReader {
         }
         for column in self.request.columns where places[column] == nil {
             self.warn(about: "missing \(column)") {
-                "'\(file.resource)' has no column '\(self.keys[column])', so its rows have NULL there"
+                "'\(file.resource)' has no column '\(self.keys[column])', so its rows have NULL in that column"
             }
         }
         let used = Set(places)

@@ -23,7 +23,7 @@ package struct Partitioning: Sendable {
             guard let key = all.places(of: [name])[0] else { throw all.unknownColumn(name, in: "the partitioning") }
             guard !keys.contains(key), all.count(where: { $0.lowercased() == name.lowercased() }) == 1 else {
                 let message = "cannot partition by '\(name)': the name occurs more than once"
-                throw QueryError("duplicate-column", message, help: "list it once, and give it to only one column")
+                throw QueryError("duplicate-column", message, help: "list it once, and give each column a unique name")
             }
             keys.append(key)
         }

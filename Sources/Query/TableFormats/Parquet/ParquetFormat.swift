@@ -65,7 +65,7 @@ struct ParquetFormat: TableFormat {
 
     static func opener(_ source: any Source) throws(QueryError) -> ByteRangeOpener {
         guard let files = source as? any FileSource else {
-            throw QueryError("unsupported", "cannot read '\(source.summary)' as Parquet: it does not consist of files")
+            throw QueryError("unsupported", "cannot read '\(source.summary)' as Parquet: it is not a file source")
         }
         return { path throws(QueryError) in
             do throws(ConnectorError) { return ConnectorFile(name: path, file: try files.openFile(path)) } catch {
