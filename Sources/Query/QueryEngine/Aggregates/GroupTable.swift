@@ -102,8 +102,7 @@ private final class HashGroupTable: GroupTable {
         defer { extendLifetime(hashes) }
         let values = hashes.values
         for (index, key) in keys.columns.enumerated() {
-            // NULL has the same hash as zero, and grouping sets produce many keys that differ only in which columns are
-            // NULL.
+            // NULL and zero hash alike, and grouping sets produce many keys that differ only in their NULL columns.
             guard let nulls = key.nullFlags else { continue }
             let salt = RowHashes.mix(GroupSlots.seed, UInt64(index))
             for row in 0..<keys.count { values[row] &+= UInt64(nulls[row]) &* salt }

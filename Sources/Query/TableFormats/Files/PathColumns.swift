@@ -89,8 +89,7 @@ extension Source {
     func folders(of resource: String) -> [(key: String, value: String?)] {
         let split = Split(id: SplitID(rawValue: 0), resource: resource, start: 0, end: nil, weightBytes: 1)
         guard let place = self.place(of: split) else { return [] }
-        // Older versions of DuckDB write `NULL` for a missing value, so Weir escapes the string `NULL` when it writes
-        // one.
+        // Older versions of DuckDB write `NULL` for a missing value, so Weir escapes the literal string `NULL`.
         let isNull = { (field: SplitPlace.Field) in
             field.value == "NULL" && "/\(resource)".contains("/\(field.name)=NULL/")
         }
