@@ -10,9 +10,9 @@ public struct ConnectorError: Error, Sendable, CustomStringConvertible {
         case user
         /// A failure that the operator of the external system must fix, such as a full disk or an unavailable broker.
         case external
-        /// No action is needed, because the consumer of the output has closed it and wants no more data.
+        /// A failure that needs no action, because the consumer has closed the output and wants no more data.
         case reader
-        /// The failure is a bug in Weir, which its developers must fix.
+        /// A bug in Weir, which its developers must fix.
         case `internal`
     }
 

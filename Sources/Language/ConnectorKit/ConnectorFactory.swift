@@ -1,7 +1,6 @@
 public import CoreTypes
 
-/// A factory that registers a connector in the catalogue, declaring its constructor names and creating its sources and
-/// sinks.
+/// A connector's entry in the catalogue, which declares its constructor names and creates its sources and sinks.
 public protocol ConnectorFactory: Sendable {
     /// The FluentAI constructors that the connector provides, such as `distributed-files`, with their parameters.
     var declarations: [ConnectorDeclaration] { get }

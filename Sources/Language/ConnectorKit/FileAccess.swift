@@ -30,15 +30,15 @@ package protocol FileSink: Sink {
     /// Returns a sink for the same directory that adds the given extension, such as `.parquet`, to its part files.
     func namingParts(suffix: String) -> any Sink
 
-    /// Returns a sink like ``namingParts(suffix:)`` whose writers take ``FolderFrame``s, and divide each part among
+    /// Returns a sink like ``namingParts(suffix:)`` whose writers accept ``FolderFrame``s and divide each part among
     /// folders such as `day=2024-03-05`.
     func partitioned(suffix: String) -> any Sink
 }
 
-/// The encoding of a part that consists of one file in each of several folders.
+/// The framing of an output part that is partitioned into several folders, with one file in each.
 ///
 /// The part is still one sequence of bytes, so a worker can relay it to the job's manager. A frame is a header of 8
-/// bytes, followed by the path of the next file's folder or by some content of the current file.
+/// bytes, followed by either the folder path of the next file or a chunk of the current file.
 package enum FolderFrame {
     package static let headerBytes = 8
 
@@ -58,21 +58,21 @@ package enum FolderFrame {
     }
 }
 
-/// A stream sink for a path, whose files can have a binary format.
+/// A stream sink that writes files under a path and supports binary file formats.
 package protocol FileStreamSink: StreamSink {
-    /// Returns a sink for the same directory that passes the records of each file through an encoding.
+    /// Returns a sink for the same directory that writes its files in the given format.
     func encoding(with encoding: any PartEncoding) -> any StreamSink
 }
 
-/// A binary format for the files of a stream, which cannot be extended once they are finished.
+/// A binary format for a stream's output files, in which a finished file cannot be appended to.
 package protocol PartEncoding: Sendable {
     /// The extension of the files, such as `.parquet`.
     var suffix: String { get }
 
-    /// Returns a writer that takes records, and writes one file.
+    /// Returns a writer that encodes records into a single file.
     func makeWriter(to file: any SinkWriter) throws(ConnectorError) -> any SinkWriter
 
-    /// Writes the rows of finished files, in order, as one file, and leaves it to the caller to finish that writer.
+    /// Merges the rows of finished files, in order, into `file`, which the caller must then finish.
     func merge(_ paths: [String], of source: any FileSource, to file: any SinkWriter) throws(ConnectorError)
 }
 
@@ -86,6 +86,6 @@ package protocol DecodingSource: Source {
     /// Returns the record at the given position in this source's decoded output, together with its 1-based row number.
     func record(at position: Int64, in resource: String) throws(ConnectorError) -> (row: Int64, text: [UInt8])?
 
-    /// The same records as the input of a stream, which stores its positions in checkpoints.
+    /// A variant of this source for streaming jobs, whose read positions are stored in checkpoints.
     var streamed: any Source { get }
 }

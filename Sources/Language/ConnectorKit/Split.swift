@@ -29,7 +29,7 @@ public struct Split: Hashable, Sendable {
 public enum Framing: Hashable, Sendable {
     /// Blocks contain whole lines, so each block ends after a `\n` or at the end of the resource.
     ///
-    /// A split owns the lines that start in it, so every line is delivered exactly once regardless of the split
+    /// A line belongs to the split in which it starts, so every line is delivered exactly once regardless of the split
     /// boundaries.
     case lines(lengthLimit: Int)
     /// Blocks may end anywhere, and each split covers a whole resource.

@@ -38,8 +38,7 @@ public protocol StreamSource: Source {
     /// The reader calls `wake`, from any thread and any number of times, when there may be new data to poll.
     func makeStreamReader(wake: @escaping @Sendable () -> Void) throws(ConnectorError) -> any StreamReader
 
-    /// Creates a checker that detects whether the records that a running job has already read have been replaced in the
-    /// source.
+    /// Creates a checker that detects whether previously read records have been replaced in the source.
     ///
     /// The result is nil if positions always remain valid.
     func makeWitness() -> (any StreamWitness)?
@@ -89,7 +88,7 @@ public struct StreamSplit: Hashable, Sendable {
     }
 }
 
-/// A checker that verifies that previously read records are still at the same positions in the source.
+/// A checker for verifying that previously read records are still at the same positions in the source.
 ///
 /// All calls come from one thread, one at a time, and `close` is called last.
 public protocol StreamWitness: AnyObject {

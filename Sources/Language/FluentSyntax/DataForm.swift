@@ -15,7 +15,7 @@ package enum DataForm: String, CaseIterable, Sendable {
     /// The default maximum number of delivery attempts for a queue item.
     package static let attempts: Int64 = 5
 
-    /// The maximum `:replication`, which is the maximum number of nodes in a cluster.
+    /// The upper limit of `:replication`, which equals the maximum number of nodes in a cluster.
     package static let replicationLimit = 4_096
 
     /// An error in an argument or option, with a hint on fixing it.

@@ -92,7 +92,7 @@ package struct DataflowForm: Sendable {
     package static let countOption = "count"
     package static let queryOption = "query"
 
-    /// The type in a `columns` step of the column that holds the event time of each record.
+    /// The column type that marks the event-time column in a `columns` step.
     package static let eventTimeType = "event-time"
     package static let functionOption = ProcessorForm.stageOption(0, ProcessorForm.Join.functionOption)
 

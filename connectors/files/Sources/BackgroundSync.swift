@@ -1,11 +1,11 @@
 private import Glibc
 
-/// A sync of a file's content that runs while the file is still being written, so that the final sync has little to do.
+/// An asynchronous fsync that runs while a file is still being written, so that the final sync is short.
 ///
-/// It must be waited for before the file is closed.
+/// The caller must wait for it before closing the file.
 @safe
 struct BackgroundSync: ~Copyable {
-    /// The running request, whose address the C library keeps until it has completed.
+    /// The request in progress, whose address the C library retains until the request completes.
     private var request: UnsafeMutablePointer<aiocb>?
 
     /// Starts a sync, unless the previous one is still running.
@@ -18,7 +18,7 @@ struct BackgroundSync: ~Copyable {
         unsafe request.initialize(to: aiocb())
         unsafe request.pointee.aio_fildes = descriptor
         unsafe request.pointee.aio_sigevent.sigev_notify = Int32(SIGEV_NONE)
-        // If the request cannot be queued, the final sync does its work.
+        // If the request cannot be queued, the final sync writes the data instead.
         guard unsafe aio_fsync(O_DSYNC, request) == 0 else { return unsafe request.deallocate() }
         unsafe self.request = request
     }

@@ -133,7 +133,7 @@ struct FileFinder {
             // Files in the same directory are adjacent in the list.
             guard directory != checked else { continue }
             checked = directory
-            // The partitioned output that a file belongs to may start at any of its partition folders.
+            // The root of a partitioned output may be at any level of the file's partition folders.
             for path in OutputDirectory.possibleRoots(of: directory) where roots.insert(path).inserted {
                 try OutputDirectory(path: path).checkIsNoOpenCommit()
             }

@@ -62,7 +62,7 @@ public struct FilesSource: Source {
     }
 
     public func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
-        // A node that did not know the encoding may have split the file, but conversion needs the whole file.
+        // A node that was unaware of the encoding may have split the file, but conversion needs the whole file.
         let isCut = split.end != nil && split.start > 0
         if isCut, let encoding = self.encoding, !encoding.isPlain {
             return EmptyReader(bytes: split.weightBytes)

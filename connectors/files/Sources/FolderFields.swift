@@ -15,7 +15,7 @@ enum FolderFields {
             let name = Self.unescaped(folder[..<sign])
             let value = folder[folder.index(after: sign)...]
             fields.removeAll { $0.name == name }
-            // A text that equals the placeholder is written with an escape.
+            // Compare before unescaping, because a real value that equals the placeholder is written escaped.
             fields.append((name, value.elementsEqual(Self.nothing.utf8) ? nil : Self.unescaped(value)))
         }
         var place = SplitPlace(file: path, fields: fields.compactMap { name, value in value.map { .init(name, $0) } })

@@ -7,8 +7,7 @@ final class OldLineEnds: TextConverter {
     private static let carriageReturn = UInt8(ascii: "\r")
     private static let newline = UInt8(ascii: "\n")
 
-    /// The number of leading bytes that must contain no newline for a file to be treated as having classic Mac line
-    /// endings.
+    /// The number of leading bytes that are searched for a newline when detecting classic Mac line endings.
     private static let sampleBytes = 64 << 10
 
     func convert(

@@ -23,8 +23,8 @@ struct OutputCommit {
 
     /// Runs the commit.
     ///
-    /// Returns the name of the staging directory for the caller to remove and the names that were published, or nil if
-    /// the directory has already been removed.
+    /// Returns the published names and the name of the staging directory, which the caller must remove. Returns nil if
+    /// that directory has already been removed.
     func run() throws(ConnectorError) -> (stageName: String, names: [String])? {
         guard let stageName = self.parts.first?.token.split(separator: "/").first.map(String.init) else { return nil }
         let stage = self.directory.file(stageName)
@@ -110,8 +110,8 @@ struct OutputCommit {
         return files
     }
 
-    /// Moves the files of partitioned output into their folders in the staging directory, and returns the outermost
-    /// folders, each of which is then published by one rename.
+    /// Moves the files of partitioned output into their folders in the staging directory, and returns the top-level
+    /// folders, each of which is then published by a single rename.
     private func assemble(_ files: [File], in stage: String) throws(ConnectorError) -> [CommitList.Entry] {
         let (staging, prefix) = (OutputDirectory(path: stage), "new.")
         var folders: Set<String> = []
@@ -185,7 +185,7 @@ enum CommitList {
         let draft: String?
     }
 
-    /// The maximum size of a commit manifest, which lists one file per partition or each outermost folder.
+    /// The maximum size of a commit manifest, which has one line per part file or top-level partition folder.
     static let bytesLimit = 64 * 1_024 * 1_024
 
     static func text(_ entries: [Entry]) throws(ConnectorError) -> String {

@@ -11,7 +11,7 @@ final class PartWriter: SinkWriter {
 
     /// The number of bytes after which a durable file is synced in the background.
     ///
-    /// Otherwise, the disk would be idle until the final sync, and the processor during it.
+    /// Without background syncs, the disk would be idle until the final sync, and the CPU would be idle during it.
     private static let syncBytes: Int64 = 4 << 20
 
     private let file: OpenFile

@@ -2,12 +2,12 @@ internal import ConnectorKit
 private import Glibc
 internal import PathCalls
 
-/// A writer that divides the ``FolderFrame``s of one part into files, of which one is open at a time.
+/// A writer that splits the ``FolderFrame``s of one part into files, keeping only one file open at a time.
 ///
-/// The files are numbered, and the part's own file is an index with the folder and the size of each. The commit moves
-/// them into their folders.
+/// The files are numbered. The part's own file is an index that lists the folder and size of each file. The commit
+/// moves the files into their folders.
 final class PartitionedPartWriter: SinkWriter {
-    /// The maximum number of folders of one part.
+    /// The maximum number of folders per part.
     private static let folderLimit = 100_000
 
     static let tooManyFolders = ConnectorError(
@@ -25,7 +25,7 @@ final class PartitionedPartWriter: SinkWriter {
     private var indexBytes = 0
     private var bytes: Int64 = 0
 
-    /// The bytes of the current frame's header and folder that have arrived.
+    /// The bytes received so far of the current frame's header and folder path.
     private var head: [UInt8] = []
     private var contentLeft = 0
 
@@ -35,7 +35,7 @@ final class PartitionedPartWriter: SinkWriter {
         self.options = options
     }
 
-    /// Returns the files that an index lists, which get the same name in each folder.
+    /// Returns the files listed in an index, each of which is called `name` in its own folder.
     static func files(listedAt path: String, named name: String) throws(ConnectorError) -> [OutputCommit.File] {
         try CommitList.lines(of: path, size: OutputDirectory.status(path)?.size ?? 1).enumerated().map {
             number,
@@ -127,7 +127,7 @@ extension OutputDirectory {
         name.utf8.dropFirst().contains(UInt8(ascii: "=")) && !name.hasPrefix(".") && !name.hasPrefix("_")
     }
 
-    /// Returns a directory and the parent of each partition folder at the end of its path, innermost first.
+    /// Returns a directory followed by the parent of each trailing `key=value` folder in its path, innermost first.
     static func possibleRoots(of path: String) -> [String] {
         Array(
             sequence(first: path) { path in
@@ -136,14 +136,14 @@ extension OutputDirectory {
         )
     }
 
-    /// Returns the partition folders that contain only part files and further such folders.
+    /// Returns the partition folders that contain only part files and nested partition folders.
     func partitionFolders() throws(ConnectorError) -> [String] {
         var folders: [String] = []
         for name in try self.names() where try self.partCount(inFolder: name) != nil { folders.append(name) }
         return folders
     }
 
-    /// Returns the number of part files in a partition folder, or nil if it is none or contains anything else.
+    /// Counts the part files in a partition folder, or returns nil if it is not such a folder or has other files.
     func partCount(inFolder name: String, depth: Int = 1) throws(ConnectorError) -> Int? {
         guard Self.isPartitionFolder(name), depth <= FolderFrame.depthLimit,
             try Self.status(self.file(name), followsLinks: false)?.kind == .directory

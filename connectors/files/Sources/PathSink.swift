@@ -24,10 +24,10 @@ struct PathSinkOptions: Sendable {
     /// The scheme for partitioning a stream's output into directories by event time, or nil if it is not partitioned.
     var directories: DatedDirectories?
 
-    /// The binary format of a stream's files, or nil if they contain the records as they are.
+    /// The binary format of a stream's files, or nil if records are written unchanged.
     var encoding: (any PartEncoding)?
 
-    /// The time for which a stream collects the output of its checkpoints in one file, or nil if each has its own.
+    /// How long a stream accumulates output for one file, or nil if each checkpoint produces its own files.
     var rollAfter: Duration?
 }
 
@@ -147,7 +147,7 @@ public final class PathSink: Sink {
                 throw error
             }
             if state.lock == nil {
-                // The other run needs the directories.
+                // Keep the created directories, because another run is using them.
                 state.createdDirectories = []
                 let isOurs = isOurs || OutputClaims.hasOthers(state.claim)
                 Self.release(&state)

@@ -78,7 +78,7 @@ public final class PathStreamSink: StreamSink {
                 try output.remove(output.file(OutputDirectory.successName))
                 // Publish the part files covered by the checkpoint before removing that run's other files.
                 try self.commitEpoch(tokens)
-                // The new run may have other columns or options, so its parts are not merged with these.
+                // Merge the earlier run's pending parts now, because this run may have different columns or options.
                 try self.pending.roll()
                 try output.removeLeftovers()
                 return try output.makeStage(self.stageName, isDurable: true)
@@ -186,7 +186,7 @@ extension PathSinkOptions {
 }
 
 extension OutputDirectory {
-    /// Renames the staged files of a stream, given by their relative paths, unless that has already been done.
+    /// Renames the staged files at the given relative paths, skipping those that were already renamed.
     func publish(_ paths: [String]) throws(ConnectorError) {
         guard !paths.isEmpty else { return }
         var changed: Set<String> = []

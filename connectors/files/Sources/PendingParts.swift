@@ -5,36 +5,37 @@ private import Synchronization
 
 /// The committed part files of a stream with `:roll-after`, which are hidden until they are merged into larger files.
 ///
-/// A checkpoint commits a part by moving it to `.weir-pending/`. Rolling merges the parts of each subtask and dated
-/// directory into a file with the name of the last of them. It needs no checkpoint, because it is atomic:
+/// A checkpoint commits a part by moving it to `.weir-pending/`. Rolling groups the parts by subtask and dated
+/// directory, and merges each group into one file named after its last part. Rolling is atomic, so it needs no
+/// checkpoint:
 ///
 /// | name in `.weir-pending/` | purpose                                                                    |
 /// | ------------------------ | -------------------------------------------------------------------------- |
 /// | `part-S-E`               | a committed part                                                           |
-/// | `merged/draft`           | a file that is being written, which has no effect                          |
+/// | `merged/draft`           | an incomplete merged file, which is ignored after a crash                  |
 /// | `merged/part-S-E`        | a complete file, which replaces all parts of its group and is then renamed |
 ///
 /// Isolation: ``isDue`` may be read from any thread. The other methods are called by one thread at a time.
 final class PendingParts: Sendable {
-    /// The extension of a staged part that is committed here, so that a resumed run need not have the same options.
+    /// The extension that marks a staged part as pending, so that a run resumed with other options can still commit it.
     static let suffix = ".pending"
 
-    /// The token that causes a commit for a checkpoint without output.
+    /// The token that triggers a commit even if a checkpoint has no output.
     static let dueToken = "roll"
 
     private static let folder = ".weir-pending"
     private static let mergedFolder = "\(PendingParts.folder)/merged"
 
-    /// The total size at which parts are merged early, which limits the time for which checkpoints are delayed.
+    /// The total size at which parts are merged early, which limits how long a merge can delay checkpoints.
     private static let bytesLimit: Int64 = 64 << 20
 
-    /// The number of parts at which they are merged early.
+    /// The number of pending parts that triggers an early merge.
     private static let countLimit = 10_000
 
     private let output: OutputDirectory
     private let options: PathSinkOptions
 
-    /// The parts that this run has added since it last rolled.
+    /// The start time, number and total size of the parts that this run has added since the last merge.
     private let added = Mutex<(since: ContinuousClock.Instant, count: Int, bytes: Int64)?>(nil)
 
     init(output: OutputDirectory, options: PathSinkOptions) {
@@ -65,7 +66,7 @@ final class PendingParts: Sendable {
             || added.count >= Self.countLimit
     }
 
-    /// Commits staged parts, unless that has already been done.
+    /// Commits staged parts, skipping those that were already committed.
     ///
     /// `newestEpoch` returns the newest checkpoint that has committed output.
     func add(_ tokens: [String], newestEpoch: () throws(ConnectorError) -> Int64?) throws(ConnectorError) {
@@ -78,7 +79,7 @@ final class PendingParts: Sendable {
                 throw SystemFailure(code: ENOENT).error("commit '\(self.output.file(token))'")
             }
             if moved == 0 {
-                // An interrupted merge would otherwise replace the new parts too.
+                // Finish any interrupted merge first, because it would otherwise remove the new parts too.
                 try self.publishMerged()
                 _ = try self.parts.create(isDurable: true)
             }
@@ -94,7 +95,7 @@ final class PendingParts: Sendable {
         try self.publishMerged()
         for (_, group) in Dictionary(grouping: try self.partNames(), by: Self.group).sorted(by: { $0.key < $1.key }) {
             let names = group.sorted { (Self.epoch(of: $0), $0.count, $0) < (Self.epoch(of: $1), $1.count, $1) }
-            // The parts of an earlier run with another format are published as they are.
+            // Parts that an earlier run wrote in a different format are published without merging.
             guard names.count > 1, let last = names.last,
                 names.allSatisfy({ Self.format(of: $0) == self.options.streamSuffix })
             else {
@@ -163,7 +164,7 @@ final class PendingParts: Sendable {
         OutputDirectory.place(of: name).flatMap { OutputDirectory.streamPartEpoch($0.name) } ?? .max
     }
 
-    /// Returns the start of a part's name, which consists of its dated directory and its subtask.
+    /// Returns the prefix of a part's name that identifies its dated directory and subtask.
     private static func group(of name: String) -> Substring { name[..<(name.lastIndex(of: "-") ?? name.endIndex)] }
 
     /// Returns the extension of a part, without the number that distinguishes several parts of one epoch.
@@ -172,7 +173,7 @@ final class PendingParts: Sendable {
     }
 }
 
-/// A writer that requests a commit when pending parts are due, so that they appear even if no more records arrive.
+/// A writer that requests a commit when a merge is due, so that pending parts are published even on an idle stream.
 final class RollingWriter: StreamWriter {
     private let writer: any StreamWriter
     private let pending: PendingParts

@@ -84,7 +84,7 @@ struct GeneratedRecords: Hashable, Sendable {
             line.append(vowels[rest / consonants.count % vowels.count])
             rest /= syllableCount
             if rest == 0 { return }
-            // Without this, "ba" would represent 0 and never appear at the end of a longer word.
+            // Without the decrement, "ba" would act as a leading zero and never end a longer word.
             rest -= 1
         }
     }

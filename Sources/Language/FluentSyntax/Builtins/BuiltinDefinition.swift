@@ -12,7 +12,7 @@ package struct BuiltinDefinition: Sendable {
         case mapLookup
         case output
         case environment
-        /// The operator that is processing the current record or window.
+        /// The call is evaluated by the operator that is processing the current record or window.
         case `operator`
         case jobs
         case cluster

@@ -1,4 +1,4 @@
-/// The checks that require the call graph, such as detecting `emit` outside a job or values that cannot be sent to
+/// The checks that require the call graph, such as those for `emit` outside a job and for values that cannot be sent to
 /// workers.
 ///
 /// They run on lowered forms. A function belongs to a job if `:map` or `:reduce` refers to it, directly or indirectly.

@@ -20,7 +20,7 @@ struct GlobalTable {
     private(set) var globals: [String: Global] = [:]
     /// The names in order of definition.
     private(set) var names: [String] = []
-    /// The duplicate definitions of names that were already defined.
+    /// The definitions that repeat an earlier name.
     private(set) var redefinitions: [(name: String, range: SourceRange)] = []
     private(set) var actors = ActorTable()
     private(set) var healthChecks: Set<String> = []

@@ -1,4 +1,4 @@
-/// A kind of function that is the only place in which certain builtins may be called.
+/// A kind of function to which certain builtins are restricted.
 package enum LimitedPlace: CaseIterable, Sendable {
     case window
     case state

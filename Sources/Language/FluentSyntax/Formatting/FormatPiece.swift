@@ -50,7 +50,7 @@ struct FormatPieceBuilder {
             self.takeComments(before: node.range.start, &position, into: &entries)
             let gap = self.gap(from: position, to: node.range.start)
             let piece = self.piece(node)
-            // A comment between a quote and its form cannot stay there, so it moves before the quote.
+            // A comment between a quote and its form is moved before the quote, because it cannot be printed there.
             let hoisted = self.takeHoisted(within: node)
             for comment in hoisted { entries.append(.comment(comment, before: .newLine)) }
             entries.append(.piece(piece, before: hoisted.isEmpty ? gap : .newLine))

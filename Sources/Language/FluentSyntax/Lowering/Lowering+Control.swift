@@ -161,7 +161,7 @@ extension Lowering {
         }
         var value = items[1]
         for (index, step) in items.dropFirst(2).enumerated() {
-            // Check the depth before building the nested tree, because traversing too deep a tree would overflow the
+            // Check the depth before building the nested tree, because traversing a very deep tree would overflow the
             // stack.
             guard self.canNest(index + 1) else { return self.failNesting(in: range) }
             let whole = SourceRange(start: items[1].range.start, end: step.range.end)

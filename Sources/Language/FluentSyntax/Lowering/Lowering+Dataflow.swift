@@ -167,7 +167,7 @@ extension Lowering {
         }
         for source in draft.form.sources {
             guard let value = draft.value("source", of: source.part) else { continue }
-            // Files without an event time are a lookup table, which is read as in a batch job.
+            // A file source without an event time is treated as a lookup table and read in batch mode.
             let isLookup =
                 joins && draft.value("time", of: source.part) == nil && !self.isEndless(value)
                 && self.connectorCalls.parts(of: value).map(\.name) == [ConnectorName.distributedFiles.rawValue]

@@ -68,7 +68,7 @@ extension Lowering {
             if self.globals.actors.takes(name, asks ? 1 : 0) {
                 return asks || self.globals[name] == nil ? .message(name) : .either(name)
             }
-            // A function cannot be sent.
+            // A builtin cannot be sent as a value, so its name is treated as a message name.
             let isFunction = self.globals[name] == nil && Builtin(name: name) != nil
             return isFunction ? .message(name) : .value
         }

@@ -265,7 +265,7 @@ extension Lowering {
             )
         }
         let acquire = Expression(.builtin(builtin, arguments: [self.lower(items[1])]), range: range)
-        // A function without parameters is called, as in `distributed-transaction`.
+        // If the body is a function without parameters, call it, as `distributed-transaction` does.
         let isFunction = items.count == 3 && self.parameterCount(of: items[2]) == 0
         let forms = isFunction ? [SyntaxNode(.list([items[2]]), range: items[2].range)] : items[2...]
         let body = self.lowerBody(forms, of: builtin.name, range: range)

@@ -1,6 +1,6 @@
 package import FluentSyntax
 
-/// A field or a function of a record, whose value a query operator of a dataflow needs.
+/// A record field, or a function of a record, that is an input to a dataflow's query operator.
 package struct RecordValue: Sendable {
     let function: RecordFunction
 
@@ -18,7 +18,7 @@ package struct RecordValue: Sendable {
 
     /// Returns a value that represents the whole record.
     package static func whole(at range: SourceRange) -> RecordValue {
-        // Closures are identified by their source range, and no function of the program has an empty range.
+        // Closures are identified by source range. An empty range cannot collide with a function of the program.
         let place = SourceRange(start: range.start, end: range.start)
         let record = Variable(id: 0, name: "record")
         let body = Expression(.variable(record), range: place)

@@ -50,7 +50,7 @@ package struct DataflowDefinition: Sendable {
         /// The function that combines a left and a right record, or nil if the two are simply merged.
         package let function: Closure?
 
-        /// The milliseconds by which a right record may follow a left one, or nil if the join has no `:to`.
+        /// The allowed time in milliseconds from a left record to a matching right record, or nil without `:to`.
         package internal(set) var interval: ClosedRange<Int64>?
         package let range: SourceRange
     }

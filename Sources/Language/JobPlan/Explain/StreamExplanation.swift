@@ -6,7 +6,7 @@ package import WireFormat
 ///
 /// Secrets are omitted, and locations appear as `line:column`.
 package struct StreamExplanation: Sendable {
-    /// The descriptions of external stages and of the edges into them, by the position of the stage.
+    /// The descriptions of external stages and their incoming edges, keyed by stage index.
     package typealias Labels = [Int: (operation: String, edges: [String])]
 
     let plan: StreamPlan

@@ -66,7 +66,7 @@ package struct ProjectedField: Hashable, Sendable {
     }
 }
 
-/// The choice of whether the input is split into lines before it is passed to the map function.
+/// Whether the input is split into lines before it is passed to the map function.
 package enum LineCutting: Hashable, Sendable {
     /// Each line is one record.
     case perLine

@@ -4,7 +4,7 @@ import FluentSyntax
 /// aggregates.
 ///
 /// An aggregate that could fail qualifies only if it is evaluated unconditionally. Otherwise, precomputing it could
-/// fail for keys for which the reduce function never evaluates it.
+/// raise an error for a key that never needs it.
 struct AggregateRecognition {
     /// Rewrites the reduce function to take the results of its aggregates, or returns the first reason why that is not
     /// possible.

@@ -26,7 +26,7 @@ struct Inliner {
         case closure(Closure)
     }
 
-    /// The facts about a function that are implied by its role in the job.
+    /// The properties of a function that follow from its role in the job.
     struct Context {
         /// The parameters that are known to be sequences.
         var sequences: Set<Variable> = []
@@ -78,7 +78,7 @@ struct Inliner {
     /// - Parameters:
     ///   - closure: The function to rewrite.
     ///   - role: The name of the function in rewrite descriptions, such as `map`.
-    ///   - context: The facts about how the function is used.
+    ///   - context: Information about how the function is used.
     /// - Returns: The function with only the captures and globals that it still needs, and the rewrites.
     static func inlined(_ closure: Closure, role: String, in context: Context) -> Result {
         var inliner = Inliner(closure, context)

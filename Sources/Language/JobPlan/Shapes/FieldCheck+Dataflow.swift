@@ -9,7 +9,7 @@ extension FieldCheck {
         /// The input files or other resources that were sampled to infer the shape.
         var resources: [String] = []
 
-        /// Returns a merged description that covers records with fields from either input or from both.
+        /// Returns a description of records that may have the fields of either input or of both.
         func merged(with other: Records) -> Records {
             guard case .fields = self.shape, case .fields = other.shape else {
                 return Records(shape: .common([self.shape, other.shape]))

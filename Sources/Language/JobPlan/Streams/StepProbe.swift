@@ -1,6 +1,6 @@
 package import FluentSyntax
 
-/// A sequence of processor steps, prepared for determining which step drops a record.
+/// A sequence of processor steps, with a function for finding the step that drops a record.
 struct StepTrace: Sendable {
     let steps: [StepProbe.Step]
 

@@ -114,8 +114,7 @@ package struct StreamDefinition: Sendable {
         /// The maximum event-time drift in milliseconds between a split and the slowest split, or nil for no limit.
         package var driftLimit: Int64?
 
-        /// The maximum number of milliseconds that a record's time may be ahead of the wall clock and still advance
-        /// event time.
+        /// How far a record's time may be ahead of the wall clock and still advance event time, in milliseconds.
         package var futureLimit: Int64 = 86_400_000
 
         /// The allowed lateness in milliseconds.

@@ -1,7 +1,7 @@
 import FluentSyntax
 
 extension Expression {
-    /// The direct subexpressions that are evaluated unconditionally, unless an earlier one fails.
+    /// The direct subexpressions that are always evaluated, provided that no earlier one fails.
     ///
     /// An `attempt` has none, because moving an expression out of it would change whether a failure is caught.
     var certainChildren: [Expression] {

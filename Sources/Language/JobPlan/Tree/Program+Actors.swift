@@ -41,7 +41,7 @@ extension Program {
         }
     }
 
-    /// The globals that the program uses as values rather than calling them.
+    /// The globals that the program passes as values instead of calling them.
     ///
     /// Any such function may be sent in a message.
     package var passedGlobalNames: Set<String> {

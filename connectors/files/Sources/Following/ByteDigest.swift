@@ -3,8 +3,7 @@ struct ByteDigest: Hashable, Sendable {
     /// The maximum number of leading bytes that are hashed to fingerprint a file.
     static let headLimit = 4_096
 
-    /// The maximum length of an anchor, which is the range of bytes just before a position that is hashed to verify
-    /// that position.
+    /// The maximum length of an anchor: the bytes just before a position, which are hashed to verify that position.
     static let anchorLimit = 256
 
     let offset: Int64

@@ -31,7 +31,7 @@ struct FileRecord: Hashable, Sendable {
     /// The hashed range grows with the file, up to a limit.
     var head: ByteDigest
 
-    /// The digest of a later byte range, which the content must match in addition to the digest of its first bytes.
+    /// The digest of a later byte range, which the content must match in addition to ``head``.
     ///
     /// A digest of length 0 requires only that the content extends to its offset.
     var anchor: ByteDigest?

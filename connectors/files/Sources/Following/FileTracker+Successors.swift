@@ -27,13 +27,13 @@ extension FileTracker {
     /// The maximum number of subdirectories of a log's directory to search for logrotate's `olddir`.
     private static let subdirectoryLimit = 64
 
-    /// The maximum number of files that match no pattern but whose first bytes are read in one scan, newest first.
+    /// The maximum number of unmatched files whose first bytes are read in one scan, newest first.
     private static let nearbyLimit = 1_024
 
     /// The tolerance for file systems and compressors that round modification times.
     private static let timeToleranceNanoseconds: Int64 = 2_000_000_000
 
-    /// The minimum number of fingerprinted leading bytes that is enough on its own to identify a file's content.
+    /// The number of leading bytes that a fingerprint must cover to identify a file without further evidence.
     static let distinctiveLength = 1_024
 
     mutating func findSuccessors(_ scan: Scan, _ disk: some FileInspector) {

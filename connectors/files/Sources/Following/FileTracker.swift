@@ -6,7 +6,7 @@ internal import ConnectorKit
 /// the time as input. A scan has three phases.
 ///
 /// 1. Each known file is looked up by device and inode, and its fingerprint is verified if it has changed.
-/// 2. If content is no longer in its file, all untracked files nearby are searched, regardless of their names.
+/// 2. If a file no longer holds its content, all untracked files nearby are searched, regardless of their names.
 /// 3. The remaining untracked files become splits, unless they are copies of known files.
 ///
 /// The fingerprint covers the end of the file as of the last scan, so the decisions do not depend on the progress
@@ -123,7 +123,7 @@ struct FileTracker: Sendable {
         case .drained(let name, let version, let anchor):
             guard let index = self.indexByName[name] else { break }
             self.files[index].drainedVersion = version
-            // Only a reader, not a scan, reads a compressed or converted file to its end.
+            // Take the reader's anchor, because a scan does not read a compressed or converted file to its end.
             guard self.files[index].record.kind != .plain, let anchor else { break }
             self.files[index].record.anchor = anchor
         case .scan(let scan):
@@ -214,7 +214,7 @@ struct FileTracker: Sendable {
         guard record.isSameInode(as: file, sample) || file.stamp == record.stamp && file.path == record.location else {
             return
         }
-        // Verifying the anchor of an unchanged compressed file is not worth decompressing the whole file.
+        // It is not worth decompressing a whole unchanged file just to verify its anchor.
         let match = record.match(file, on: disk, holeEnd: sample.start, checksAnchor: file.stamp != record.stamp)
         guard match == .full else { return }
         self.bind(index, to: Candidate(file: file, isMatched: isMatched), sample, scan, disk)
@@ -230,7 +230,7 @@ struct FileTracker: Sendable {
         let found = matched[previous.id].map { (file: $0, isUnlinked: false) } ?? self.find(index, previous.id, disk)
         guard let (file, isUnlinked) = found else { return self.lose(index, scan) }
         if file.stamp != previous.stamp {
-            // The sample is taken before the verification, so that a truncation between the two can't go unnoticed.
+            // The sample is taken before the verification, so that a truncation between the two cannot go unnoticed.
             switch disk.inspect(file) {
             case .content(let sample):
                 guard self.files[index].record.isSameInode(as: file, sample) else { return self.lose(index, scan) }
@@ -313,7 +313,7 @@ struct FileTracker: Sendable {
         if hasGrown, old.record.isCopy, !candidate.isMatched,
             !old.record.isOrigin(of: RotatedName(PathParts(file.path).name))
         {
-            // A real copy doesn't grow. This file only resembles one, and may be the output of this stream.
+            // A real copy does not grow. This file only resembles one, and may be the output of this stream.
             new.readableLength = old.record.length
         } else {
             if hasGrown { new.record.isCopy = false }
@@ -386,7 +386,7 @@ struct FileTracker: Sendable {
     private func filesToHold() -> [DiskFile] {
         var indices = self.files.indices.filter { self.files[$0].isReadable && !self.files[$0].record.isSkipped }
         if indices.count > self.configuration.heldLimit {
-            // A removed file can't be opened again.
+            // Deleted files have priority, because they cannot be reopened.
             let priorities = self.files.map { $0.state == .unlinked ? Int64.max : $0.record.stamp.modified }
             indices.sort { (priorities[$0], $0) > (priorities[$1], $1) }
         }

@@ -63,7 +63,7 @@ final class FollowedFiles: Sendable {
     /// The minimum ratio of the scan interval to the scan duration, which limits the overhead if there are many files.
     private static let scanSpacing: Int64 = 20
 
-    /// The divisor applied to the process's file descriptor limit to obtain the open file limit for one source.
+    /// The number by which the process's file descriptor limit is divided to get the limit for one source.
     private static let descriptorDivisor: rlim_t = 8
 
     /// The maximum number of warnings in a batch that are logged individually.

@@ -1,7 +1,7 @@
 internal import ConnectorKit
 internal import CoreTypes
 
-/// A reader that reads followed (tailed) files one at a time, oldest first.
+/// A reader for followed (tailed) files, which processes them one at a time, oldest first.
 ///
 /// Each file is read up to the length found by the last scan.
 final class FollowingReader: FileStreamReader {

@@ -62,7 +62,7 @@ struct TrackedFile: Sendable {
 
     var isReadable: Bool { self.state == .present || self.state == .unlinked }
 
-    /// Whether the content can't grow, so that a last line without a newline is complete.
+    /// Whether the content cannot grow, so that a last line without a newline is complete.
     var isFinal: Bool { self.record.kind == .compressed || self.record.isCopy || self.isAbandoned }
 
     var version: Version {

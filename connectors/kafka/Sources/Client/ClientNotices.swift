@@ -40,7 +40,7 @@ final class ClientNotices: Sendable {
         self.state.withLock { $0.disturbanceCount }
     }
 
-    /// The first record that couldn't be delivered.
+    /// The first record that could not be delivered.
     var undelivered: UndeliveredRecord? {
         self.state.withLock { $0.undelivered }
     }
@@ -77,7 +77,7 @@ final class ClientNotices: Sendable {
         self.state.withLock { $0.failure = $0.failure ?? failure }
     }
 
-    /// Records the delivery report of a record that Kafka acknowledged or that could not be delivered.
+    /// Stores the delivery report for an acknowledged or undeliverable record.
     func report(_ undelivered: UndeliveredRecord?, returned: ReturnedRecord? = nil) {
         self.state.withLock { state in
             state.reportCount += 1

@@ -46,7 +46,7 @@ enum ConsumerProperties {
     static func witness(group: String?) -> [String: String] {
         var properties = self.reader(group: group)
         properties["queued.min.messages"] = "1"
-        // Brokers still send a whole batch.
+        // Brokers send a whole batch even if it exceeds this limit.
         properties["fetch.message.max.bytes"] = "1"
         properties["fetch.wait.max.ms"] = "100"
         return properties

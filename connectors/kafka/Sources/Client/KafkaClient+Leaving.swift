@@ -39,7 +39,7 @@ extension KafkaClient {
         var list = TopicPartitionList(capacity: partitions.count)
         for partition in partitions { list.append(partition, offset: Int64(RD_KAFKA_OFFSET_INVALID)) }
         let error = unsafe list.withPointer { unsafe rd_kafka_incremental_unassign(self.handle, $0) }
-        // If a partition cannot be unassigned, there is no need to unassign it, so the error is ignored.
+        // The error is ignored, because the call fails only for partitions that do not need to be unassigned.
         _ = unsafe KafkaFailure(consuming: error)
     }
 }

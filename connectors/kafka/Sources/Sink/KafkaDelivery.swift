@@ -75,8 +75,8 @@ final class KafkaDelivery: StreamDelivery {
         if let marker = self.session?.marker {
             return try self.commit(marker) { () throws(ConnectorError) -> OutputBlock? in nil }
         }
-        // An aborted transaction keeps the transactional ID from expiring. A new session would do so too, but it would
-        // fence any newer run.
+        // Begin and abort a transaction to keep the transactional ID from expiring. Opening a new session would also
+        // work, but would fence any newer run.
         do {
             try self.session?.begin()
             try self.session?.mark(0)

@@ -7,7 +7,7 @@ internal import CoreTypes
 /// Messages point into librdkafka's memory and are not copied.
 @safe
 final class KafkaReader: StreamReader {
-    /// A partition as librdkafka messages identify it, by topic handle and partition number.
+    /// The topic handle and partition number that identify a partition in librdkafka messages.
     private struct Place: Hashable {
         /// The address of the library's topic object, which is stable while any of its partitions is being read.
         let topic: UInt
@@ -33,7 +33,7 @@ final class KafkaReader: StreamReader {
     /// The splits that were repositioned after the current batch was received; the rest of that batch is ignored for them.
     private var staleSplits: Set<Int> = []
 
-    /// The client's broker and topic outage count when the partition logs were last marked for verification.
+    /// The number of broker and topic outages at the time when the logs were last marked for verification.
     private var disturbanceCount = 0
 
     /// The deadline for a partition's end offset to catch up after it was found to be below the current read position.

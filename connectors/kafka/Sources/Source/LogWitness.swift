@@ -1,7 +1,7 @@
 internal import CRdkafka
 internal import ConnectorKit
 
-/// A verifier that checks, independently of the reader, that Kafka logs still contain the last record read from them.
+/// A check, independent of the reader, that Kafka logs still contain the last record read from them.
 ///
 /// Without it, a reader could unknowingly continue reading a topic that was deleted, recreated and refilled. Offsets,
 /// log ends and epochs can look the same in the new topic, but the record before the read position differs. A topic is

@@ -142,7 +142,7 @@ struct PartitionProgress {
 
     /// Handles the first available offset of a log that no longer contains the last record read.
     private mutating func begin(at position: Int64) -> Outcome {
-        // The log starts before the position already read, so it must also end before that position.
+        // A log that starts before the read position but lacks the last record read must have been replaced.
         guard position >= self.next else { return .foreign }
         self.proof = .none
         return .restart

@@ -1,7 +1,7 @@
 import FluentSyntax
 
 extension DataflowLowering {
-    /// The records that a query reads, which are nil for a lookup.
+    /// A named input of a query, whose `branches` is nil if the input is a lookup table.
     typealias QueryInput = (name: String, branches: [Branch]?)
 
     /// Returns the inputs of a join or a query.
@@ -52,7 +52,7 @@ extension DataflowLowering {
         }
         var output = self.add(.join(join), of: flow.name, reading: inputs, at: join.range)
         guard !output.isEmpty else { return [] }
-        // A pair has the later time of its sides, which can belong to different windows.
+        // A joined pair takes the later event time of its two records, which may belong to different windows.
         if output[0].timeLoss != nil || (join.interval ?? 0...0) != 0...0 { output[0].hasWindowTime = false }
         if join.kind != .semi, join.kind != .anti {
             output[0].steps = [.function(.flatMap, RecordFunction(.closure(join.combining), range: join.range))]
@@ -60,7 +60,7 @@ extension DataflowLowering {
         return output
     }
 
-    /// Adds the stages of a query, and returns its result, or nothing after an error.
+    /// Adds the stages of a query and returns its output branches, or an empty array after an error.
     mutating func add(
         _ operation: DataflowQuery.Operation,
         of flow: String,
@@ -76,7 +76,7 @@ extension DataflowLowering {
         }
         let branches = inputs.flatMap { $0.branches ?? [] }
         var result = Branch(stage: query.firstStage + plan.stages.count - 1, after: branches)
-        // The rows of a query depend on the functions that computed them, which the planner's shapes do not include.
+        // A query's state also depends on the functions that compute its rows, but the planner's layouts omit them.
         var values: [RecordFunction] = []
         for stage in plan.stages {
             switch stage.feed {
@@ -142,10 +142,10 @@ extension DataflowLowering {
 }
 
 extension DataflowDefinition.Join {
-    /// A function that takes a list of the left and the right record, and returns a list of the joined record, if any.
+    /// A function that takes `[left right]` and returns `[joined]`, or an empty list if the joined record is nil.
     fileprivate var combining: Closure {
         let function = self.function ?? self.merging
-        // Closures are identified by their range, and the default function has that of the join.
+        // Closures are identified by source range, and the default join function already uses the join's range.
         let place = SourceRange(start: self.range.start, end: self.range.start + 1)
         let first = function.largestVariableID + 1
         let (callee, pair) = (Variable(id: first, name: "combine"), Variable(id: first + 1, name: "pair"))

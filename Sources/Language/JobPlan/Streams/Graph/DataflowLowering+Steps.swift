@@ -89,7 +89,7 @@ extension DataflowLowering {
     /// Adds a `top` step.
     ///
     /// All results of one window have the same event time, so a one-millisecond window collects exactly those results.
-    /// Any other ranking is a query whose result updates.
+    /// Any other ranking runs as a query with an updating result.
     private mutating func add(
         _ top: DataflowDefinition.Top,
         of flow: String,

@@ -4,9 +4,9 @@ extension StreamDefinition {
     /// Lowers a `define-dataflow` to a stream definition, turning its sources into a union and its sinks into side
     /// outputs.
     ///
-    /// `planner` provides the external stages for joins, queries and the other steps that query operators compute.
+    /// `planner` provides the external stages for joins, queries and other steps that run on query operators.
     ///
-    /// - Throws: An error that names each step that a stream does not support.
+    /// - Throws: An error that names each step that is not supported in a stream.
     package init(
         _ dataflow: DataflowDefinition,
         planner: @escaping (DataflowQuery) throws(JobDefinitionError) -> DataflowQuery.Plan
@@ -51,19 +51,19 @@ struct DataflowLowering {
         /// Whether the event time of each record is the last millisecond of its window.
         var hasWindowTime = false
 
-        /// Whether the producer emits the results of a window that no function has replaced.
+        /// Whether the producer emits window results that no function has transformed.
         var hasWindowFields = false
 
-        /// Whether `:window-end` is known to be one millisecond after the event time, also after the steps.
+        /// Whether `:window-end` is known to equal the event time plus 1 ms, even after the pending steps.
         var keepsWindowEnd: Bool { self.hasWindowTime && self.hasWindowFields && self.steps.transformations.isEmpty }
 
         /// Whether an upstream window can write several results for one key and window.
         var hasRevisions = false
 
-        /// The flow that has produced records without an event time, if there is one.
+        /// The name of the flow in which the records lost their event time, if any.
         var timeLoss: String?
 
-        /// The operator that makes the records update, in which case each sink of the flow has its own branch.
+        /// The reason why the result is updating, or nil; an updating result has one branch per sink.
         var updates: DataflowQuery.Updates?
     }
 
@@ -107,7 +107,7 @@ struct DataflowLowering {
             var (branches, format) = (self.branches(of: sink.input, at: sink.range), sink.format)
             if branches.first?.updates != nil {
                 branches = [branches[number - 1]]
-                // Text writes a record as JSON too, but a deletion as a tombstone instead of `null`.
+                // The text format also writes records as JSON, but writes a deletion as a tombstone, not `null`.
                 if sink.call.isKafkaTopic { format = .text }
             }
             let side = self.addSink(sink.input, number: number, sink.call, format)
@@ -216,7 +216,7 @@ struct DataflowLowering {
         return output
     }
 
-    /// Adds a stage whose incoming edges have been added, and numbers it if another stage has its name.
+    /// Adds a stage whose incoming edges have been added, appending a number to its name if that is already taken.
     mutating func append(_ kind: StreamGraph.Stage.Kind, named name: String, at range: SourceRange) -> StreamGraph.Stage
     {
         let twinCount = self.graph.stages.count { $0.name == name || $0.name.hasPrefix("\(name)/") }

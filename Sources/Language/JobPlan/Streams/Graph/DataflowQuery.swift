@@ -1,6 +1,6 @@
 package import FluentSyntax
 
-/// A join, query or step of a stream dataflow that the operators of streaming SQL compute.
+/// A join, query or step of a streaming dataflow that runs on the streaming SQL operators.
 package struct DataflowQuery {
     package enum Operation {
         case join(DataflowDefinition.Join)
@@ -14,7 +14,7 @@ package struct DataflowQuery {
     package struct Input {
         package let name: String
 
-        /// Whether the records are one of the ``DataflowDefinition/lookups``.
+        /// Whether this input is one of the ``DataflowDefinition/lookups``.
         package let isLookup: Bool
         package let hasTime: Bool
         package let isBounded: Bool
@@ -23,7 +23,7 @@ package struct DataflowQuery {
     /// An external stage, which reads either records or the rows of other external stages.
     package struct Stage {
         package enum Feed {
-            /// The given values of the records of an input: one value directly, and several as a list.
+            /// The given values from each record of an input, packed into a list if there are several.
             case records(input: Int, values: [RecordValue])
             /// One edge from each of the stages at these positions in the graph.
             case rows([Int])
@@ -40,17 +40,17 @@ package struct DataflowQuery {
         }
     }
 
-    /// The reason why a result updates, and the way to get one that only appends.
+    /// The reason why a result is updating rather than append-only, and advice on making it append-only.
     package typealias Updates = (cause: String, help: String)
 
-    /// The stages of a query, of which the last emits the records of a result that only appends.
+    /// The stages that compute a query.
     ///
-    /// If the result updates, the last stages are one for each of ``DataflowQuery/sinks``, and at least one. A join
-    /// that has a function emits lists of the left and the right record.
+    /// The last stage emits an append-only result. An updating result instead has one final stage for each of
+    /// ``DataflowQuery/sinks``, or a single one if there are no sinks. A join with a function emits `[left right]`.
     package struct Plan {
         package var stages: [Stage] = []
 
-        /// Whether the results have an event time that the watermark bounds.
+        /// Whether the results have an event time that is bounded by the watermark.
         package var hasTime = true
         package var updates: Updates?
 
@@ -64,15 +64,15 @@ package struct DataflowQuery {
     /// The sinks that directly read the result.
     package let sinks: [DataflowDefinition.Sink]
 
-    /// The position in the graph that the first stage will have.
+    /// The index that the query's first stage will have in the graph.
     package let firstStage: Int
     package let range: SourceRange
 }
 
 extension DataflowDefinition {
-    /// The sources and flows of a stream that a batch job computes before it starts.
+    /// The sources and flows that are computed by a batch job before the stream starts.
     ///
-    /// They are the files without `:time` that are not followed, and the flows that read nothing else.
+    /// These are the file sources with neither `:time` nor `:follow`, and the flows that depend only on such sources.
     package var lookups: Set<String> {
         let sources = self.sources.filter {
             $0.call.name == "distributed-files" && $0.call.option("follow") != .boolean(true) && $0.settings.time == nil
