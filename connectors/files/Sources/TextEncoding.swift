@@ -75,7 +75,7 @@ enum TextEncoding: Hashable, Sendable {
     static func problem(withName name: String) -> String? {
         guard TextEncoding(name: name) == nil else { return nil }
         let nearest = NearestName.of(name.lowercased(), among: self.usualNames).map { "did you mean \"\($0)\"? " } ?? ""
-        return "is not a known encoding: \"\(name)\"; \(nearest)Common encodings are \"windows-1252\", "
+        return "is not a known encoding: \"\(name)\"; \(nearest)common encodings are \"windows-1252\", "
             + "\"iso-8859-15\", \"utf-16le\", \"shift_jis\", \"gb18030\""
     }
 

@@ -111,7 +111,7 @@ struct SinkConfiguration: Sendable {
 
     private static func timeRule(atLeast minimum: Int64) -> SettingRule {
         .either([
-            .integer(minimum...self.millisecondsLimit, noun: "milliseconds from \(minimum)"),
+            .integer(minimum...self.millisecondsLimit, noun: "a number of milliseconds (at least \(minimum))"),
             .meaningful("a duration of at most 30 days, such as \"5 s\"") { text in
                 let time = TimeSpan.milliseconds(ofText: text) ?? -1
                 let isValid = (minimum...Self.millisecondsLimit).contains(time)

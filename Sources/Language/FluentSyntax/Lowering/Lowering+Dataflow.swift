@@ -222,7 +222,7 @@ extension Lowering {
             "this dataflow has no source or flow named \(name)",
             help: (NearestName.find(name, among: known).map { "did you mean \($0)? " } ?? "")
                 + (known.isEmpty
-                    ? "write \(Self.sourceUsage)" : "the names so far are \(known.joined(separator: " "))"),
+                    ? "write \(Self.sourceUsage)" : "the names defined so far are \(known.joined(separator: " "))"),
             at: node.range
         )
         return nil

@@ -74,7 +74,7 @@ extension Lowering {
                 // In Clojure these keywords are destructuring options. Treating them as fields would silently bind nil.
                 self.diagnostics.error(
                     "malformed-form",
-                    "a pattern has no option \(key.description)",
+                    "patterns do not support the option \(key.description)",
                     help: "bind the map to a name and use (get map key default); to match a field with this name, "
                         + "write the key as a string",
                     at: key.range

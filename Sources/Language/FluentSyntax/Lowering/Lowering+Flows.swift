@@ -223,7 +223,7 @@ extension Lowering {
         guard let constant = value.constant, !self.diagnostics.hasError(in: value.range) else { return }
         if case .integer(0...) = constant { return }
         let message = "\(form) needs a number of records, found \(constant.foundText)"
-        self.diagnostics.error("option-value", message, help: "use an integer that is not negative", at: value.range)
+        self.diagnostics.error("option-value", message, help: "use a non-negative integer", at: value.range)
     }
 
     /// Lowers sort keys, and returns a flag for each that indicates descending order.

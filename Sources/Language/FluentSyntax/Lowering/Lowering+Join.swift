@@ -102,7 +102,7 @@ extension Lowering {
             let nearest = NearestName.find(side.name, among: names)
             self.diagnostics.error(
                 "unknown-name",
-                "the source of this processor has no part :\(side.name)",
+                "the source of this processor has no member named :\(side.name)",
                 help: (nearest.map { "did you mean :\($0)? " } ?? "")
                     + "name both sides: (union :\(left.name) SOURCE :\(right.name) SOURCE)",
                 at: side.range

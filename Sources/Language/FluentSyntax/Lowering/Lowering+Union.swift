@@ -14,7 +14,7 @@ extension Lowering {
             )
         }
         for value in arguments + options.map(\.value) {
-            self.checkConnector(value, isAllowed: \.isSource, role: "a part of union", as: .streamSource)
+            self.checkConnector(value, isAllowed: \.isSource, role: "a member of a union", as: .streamSource)
         }
         return Expression(
             .connector(name: ConnectorName.union.rawValue, arguments: arguments, options: options),

@@ -236,7 +236,7 @@ package struct Reader {
         } else if others > 0 {
             help += "; the outermost open \(self.frames[1].opening.text) is at \(self.place(self.frames[1].start))"
         }
-        let around = others == 0 ? "is" : "and \(others) more enclosing it are"
+        let around = others == 0 ? "is" : "and \(others) more around it are"
         self.diagnostics.error(
             "unclosed-bracket",
             "this \(innermost.opening.text) \(around) never closed",

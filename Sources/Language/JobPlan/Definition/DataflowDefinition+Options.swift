@@ -121,7 +121,7 @@ extension JobOptionReader {
             return TimeSpan.offsetMilliseconds(of: value)
         }
         if self.values["from"] != nil, self.values["to"] == nil {
-            let help = "add :to \"0 s\", or the longest time by which a right record may follow a left one"
+            let help = "add :to with the maximum time from a left record to a matching right one, such as \"0 s\""
             self.report("missing-option", "a join with :from also needs :to", help: help, option: "from")
         }
         guard let to = bounds[1] else { return nil }
@@ -206,7 +206,7 @@ extension JobOptionReader {
         self.report(
             "option-value",
             "\(label) needs a number of records, got \(value.sourceText)",
-            help: "use an integer that is not negative",
+            help: "use a non-negative integer",
             option: DataflowForm.countOption
         )
         return 0

@@ -77,7 +77,7 @@ extension JobOptionReader {
             self.reportMessageOption(
                 "cannot keep the message key or headers: the result of a \(joins ? "join" : "window") does not come "
                     + "from a single source message",
-                help: "remove :keep-key and :keep-headers; :headers writes constants and fields of the result",
+                help: "remove :keep-key and :keep-headers; use :headers to set headers from constants or result fields",
                 at: sink
             )
         }

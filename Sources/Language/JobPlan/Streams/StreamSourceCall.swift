@@ -71,7 +71,7 @@ extension JobOptionReader {
     private mutating func checkUnion(_ union: ConnectorCall) {
         for value in union.arguments + union.options.map(\.value) {
             guard let call = value.call else {
-                self.reportUnion("each part of a union must be a source, got \(value.typeName)", union)
+                self.reportUnion("each member of a union must be a source, got \(value.typeName)", union)
                 continue
             }
             if call.name == StreamSourceCall.union { self.checkUnion(call) }

@@ -63,7 +63,7 @@ final class FollowingReader: FileStreamReader {
         let now = self.files.clock.now()
         let waiting = self.unterminated.values.filter { now - $0.since >= FileTracker.settleMilliseconds }
         guard let first = waiting.min(by: { $0.path < $1.path }) else { return nil }
-        let others = waiting.count > 1 ? ", and of \(waiting.count - 1) more," : ""
+        let others = waiting.count > 1 ? " (and of \(waiting.count - 1) more)" : ""
         return
             "the last line of '\(first.path)'\(others) is unterminated and will be read when it is complete; end it "
             + "with a newline"

@@ -123,7 +123,7 @@ struct KafkaConfiguration: Sendable {
             return "\(called) is not a librdkafka property\(nearest)"
         case .invalid(let reason):
             // The library may quote the value.
-            return "\(called): \(KafkaProperty.isSecret(name) ? "its value is refused" : reason)"
+            return "\(called): \(KafkaProperty.isSecret(name) ? "its value is invalid" : reason)"
         }
     }
 }

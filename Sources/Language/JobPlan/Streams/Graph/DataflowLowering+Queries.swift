@@ -28,7 +28,7 @@ extension DataflowLowering {
         self.refuse(
             "\(subject) needs an event time, but the records of \(flow) have none",
             help:
-                "give a join :to; in a query, select window_end or a column of the type \(DataflowForm.eventTimeType) "
+                "in a join, add :to; in a query, select window_end or an \(DataflowForm.eventTimeType) column "
                 + "that still has its watermark",
             at: range
         )

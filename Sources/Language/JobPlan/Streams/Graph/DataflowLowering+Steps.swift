@@ -19,7 +19,7 @@ extension DataflowLowering {
         case .sort, .limit:
             let name = if case .sort = step.operation { "sort" } else { "limit" }
             return self.refuse(
-                "\(name) is not supported in a dataflow that is a stream",
+                "\(name) is not supported in a streaming dataflow",
                 help: "write (top N :by KEY), with :per :window-end after a window",
                 at: step.range
             )
@@ -73,7 +73,7 @@ extension DataflowLowering {
     private mutating func add(_ stage: StreamProcessing.Stage, of flow: String, reading branches: [Branch]) -> Branch {
         if stage.sides != nil {
             let help = "use the join clause of a define-stream-processor"
-            self.refuse("join is not supported in a dataflow that is a stream", help: help, at: stage.range)
+            self.refuse("join is not supported in a streaming dataflow", help: help, at: stage.range)
         }
         let keyed = StreamGraph.Keyed(
             operation: stage.operation,

@@ -119,8 +119,8 @@ struct DataflowLowering {
     mutating func branches(of name: String, at range: SourceRange) -> [Branch] {
         if self.lookups.contains(name) {
             self.refuse(
-                "\(name) is a lookup, because it reads no source with an event time, so it can only be joined with a "
-                    + "stream, and without :to",
+                "\(name) is a lookup table, because it reads no source with an event time; it can be used only in a "
+                    + "join with a stream, without :to",
                 help: "to read files as a stream, add :time :field to their source",
                 at: range
             )
@@ -261,7 +261,7 @@ struct DataflowLowering {
             self.refuse("emit-to cannot be used in a dataflow", help: help, at: range)
         } else if !branch.isSource, map.uses({ $0.isAboutRecord && $0 != .lookup }, []) {
             self.refuse(
-                "a step asks for the message, file or source of its record, which is not known after "
+                "a step accesses the message, file or source of its record, which is no longer available after "
                     + self.graph.name(of: branch.producer),
                 help: "copy the value into the record with a map step, in a flow that is the only reader of the source",
                 at: range
@@ -283,7 +283,7 @@ struct DataflowLowering {
     mutating func refuseSize(at range: SourceRange) {
         self.refuse(
             "the stream has more than \(StreamGraph.stageLimit) stages or \(StreamGraph.edgeLimit) connections",
-            help: "divide it into several dataflows",
+            help: "split it into several dataflows",
             at: range
         )
     }
@@ -297,11 +297,11 @@ struct DataflowLowering {
         let unique = number == 1 ? name : "\(name).\(number)"
         if !SideOutput.isName(name) {
             let message = "\(name) cannot be used as the name of a sink in checkpoints"
-            self.refuse(message, help: "name the flow with at most 100 letters, digits, - and _", at: call.range)
+            self.refuse(message, help: "use a flow name of at most 100 letters, digits, - and _", at: call.range)
         } else if self.sinks.contains(where: { $0.name == unique }) {
             self.refuse("two sinks are named \(unique)", help: "rename the flow or the side output", at: call.range)
         } else if MessageOptions(call, isRekeyed: true).usesSource {
-            let help = "remove the option; :headers writes constants and fields of the record"
+            let help = "remove the option; use :headers to set headers from constants or record fields"
             self.refuse("the sinks of a dataflow do not take :keep-key or :keep-headers", help: help, at: call.range)
         }
         self.sinks.append(SideOutput(name: unique, sink: call, format: format))
