@@ -46,7 +46,8 @@ package struct DataflowQuery {
     /// The stages that compute a query.
     ///
     /// The last stage emits an append-only result. An updating result instead has one final stage for each of
-    /// ``DataflowQuery/sinks``, or a single one if there are no sinks. A join with a function emits `[left right]`.
+    /// ``DataflowQuery/sinks``, or a single one if there are no sinks. A join emits `[left right]`, unless it is a
+    /// semi-join or an anti-join.
     package struct Plan {
         package var stages: [Stage] = []
 
