@@ -34,7 +34,7 @@ package final class HostedServices: Sendable {
 
     /// Every service of a node.
     ///
-    /// They start in this order and stop in the reverse order.
+    /// The services start in this order and stop in the reverse order.
     private static let entries: [Entry] = [
         Entry(kind: .raftKV) { _, _ in nil },
         Entry(kind: .data) { host, _ in host.data },

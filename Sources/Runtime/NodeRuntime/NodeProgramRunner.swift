@@ -95,8 +95,8 @@ struct NodeProgramRunner: ProgramRunner {
     private func actors(of attempt: ProgramAttempt) -> ClusterActors {
         let node = self.node
         let replace: @Sendable (UInt64) -> Void = { job in
-            // The job catalog ends the replaced job once this job has started. Until then, the replaced job must be
-            // able to resume.
+            // Do not cancel the job that this one replaces, because it must be able to resume until this job has
+            // started. The job catalog ends it at that point.
             if job != attempt.submission.predecessor { CatalogClient(node: node, job: job).cancel() }
         }
         var actors = ClusterActors(

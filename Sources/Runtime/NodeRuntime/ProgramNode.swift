@@ -167,7 +167,7 @@ final class ProgramNode: ClusterMembership {
                     + "wildcard; set :host to one of this machine's addresses"
             )
         }
-        // The node reports invalid credentials when it starts.
+        // Errors are ignored here, because the node reports invalid credentials when it starts.
         let credentials = try? CredentialsStore(dataDirectory: configuration.directory)
             .load(at: configuration.clock.millisecondsSince1970)
         guard listen.isLoopback || joinParameters.isInsecure || joinParameters.token != nil || credentials != nil else {

@@ -98,7 +98,7 @@ extension RuntimeConfiguration {
         limits.timeZones = ProgramTimeZones.load(for: program, parameters: options.parameters)
         var shapes: StateShapes = [:]
         for case .stream(let plan, _) in (try? plans.get()) ?? [] {
-            // Shapes depend on neither parallelism nor memory.
+            // State layouts depend on neither parallelism nor memory.
             let stream = try? CompiledStream(
                 plan,
                 parallelism: 1,

@@ -44,7 +44,7 @@ package final class LocalProgram: RunnableProgram {
             self.context.membership.end()
         }
         let hasFailed = if case .finished = outcome { false } else { true }
-        // Commit what the program sent before it failed. A flush error is ignored, because the original failure is more
+        // Commit the writes that preceded the failure. A flush error is ignored, because the original failure is more
         // informative.
         if hasFailed { try? self.context.flushData() }
         if let reason = outcome.ending(of: self.context.source).failure, !self.context.wasCancelled {
@@ -58,7 +58,7 @@ package final class LocalProgram: RunnableProgram {
         // A stream that took a final checkpoint when it was stopped has lost nothing, so it is treated as finished.
         if self.context.wasCancelled, failed != nil || !self.context.hasSubmitted { return .cancelled }
         if case .finished = outcome, failed == nil {
-            // Actors and jobs may have written since the last form.
+            // Actors and jobs may have written data since the last form was evaluated.
             do { try self.context.flushEventual() } catch { return .failed(error.message) }
         }
         guard case .finished = outcome, let failed else { return outcome }

@@ -69,7 +69,7 @@ final class ProgramContext: Sendable {
         }
     }
 
-    /// Whether the program is simulated, so that it must have no external effects.
+    /// Whether the program is simulated, in which case it must have no external effects.
     var isSimulated: Bool {
         if case .simulated = self.options.actors { true } else { false }
     }
@@ -266,8 +266,8 @@ final class ProgramContext: Sendable {
         let input = self.locatedInput(of: definition, endpoints, compiled, after: earlier)
         if let input { settings.places = input.places }
         if self.options.cluster != nil { description.spaceMilliseconds = Self.spaceMilliseconds }
-        // A later job may read an earlier job's output, which can differ when the program runs again, so it must not
-        // reuse stored outputs.
+        // A later job may read an earlier job's output, which can differ when the program runs again, so the later job
+        // must not reuse stored outputs.
         if !earlier.isEmpty { description.outputKey = self.uuid() }
         return DistributedJob(
             id: id,

@@ -14,7 +14,7 @@ struct ProgramEvaluation: ~Copyable {
 
     /// A flag for each form that indicates whether the actors must be running before it is evaluated.
     ///
-    /// The flag is false for forms that only define things that actors use.
+    /// The flag is false for forms that only define functions or values for actors to use.
     private let needActors: [Bool]
     private var machine: Machine<ProgramHost>
     private(set) var definitions: [ProgramDefinition] = []
@@ -221,7 +221,7 @@ struct ProgramEvaluation: ~Copyable {
     mutating func serve() throws(ProgramProblem) {
         guard !self.machine.host.cluster.forms.hooks.isEmpty || !self.machine.host.data.watches.isEmpty else { return }
         while !self.context.wasCancelled {
-            // Check this first, so that the actors' last changes are among the events handled below.
+            // Check for completion first, so that the actors' last changes are among the events handled below.
             let isOver =
                 self.machine.host.cluster.forms.hooks.isEmpty && !self.context.hasRunningJobs
                 && self.context.actors.leaveDataAlone(self.context)

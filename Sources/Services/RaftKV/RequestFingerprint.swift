@@ -3,7 +3,7 @@ internal import WireFormat
 
 /// An HTTP request's idempotency key and a digest of its content.
 ///
-/// A retry must have the same digest.
+/// A retried request must have the same digest as the original.
 package struct RequestFingerprint: Hashable, Sendable {
     let key: IdempotencyKey
     let digest: [UInt8]

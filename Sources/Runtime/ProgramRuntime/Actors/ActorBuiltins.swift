@@ -80,7 +80,7 @@ struct ActorBuiltins {
             try self.withClient(at: range) { client, calls throws(EvaluationError.Code) in
                 try client.leave(names, by: calls)
             }
-        // Rebalancing is automatic.
+        // `rebalance-actors` is a no-op, because rebalancing is automatic.
         case .rebalanceActors, .migrateActorsFrom, .distributeState, .stateOf: break
         default: throw builtin.unavailableAtTopLevel(at: range)
         }

@@ -31,7 +31,7 @@ final class ActorClient: DataFollower {
     let writer: JournalWriter
     private let program: String
 
-    /// Whether only the program and its actors write to the log.
+    /// Whether the program and its actors are the only writers to the log.
     private let isAlone: Bool
     private let services: ProgramServing
     private let state = Mutex(State())

@@ -167,7 +167,7 @@ struct ActorPublication {
         let pause = Wakeup()
         while true {
             let status = try self.status(of: id, access)
-            // Another process with the same source may have submitted it first.
+            // Another process with the same source may have submitted the job first.
             if let now = try self.running(access), now.includes(program), now.job != before?.job {
                 return JobName.text(of: now.job)
             }

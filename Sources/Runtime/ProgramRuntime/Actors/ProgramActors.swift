@@ -165,7 +165,7 @@ final class ProgramActors: Sendable {
 
     /// The step limit for processing one message in a simulation.
     ///
-    /// It is low because a simulation runs the program a thousand times. A handler that exceeds it is assumed to loop
+    /// It is low because a simulation runs the program a thousand times. A clause that exceeds it is assumed to loop
     /// forever.
     private static let simulatedSteps = 10_000_000
 
@@ -186,7 +186,7 @@ final class ProgramActors: Sendable {
         return system
     }
 
-    /// Returns whether only the program's top-level code can still change its data.
+    /// Returns whether nothing except the program's top-level code can still change its data.
     ///
     /// Simulated actors are first run to completion.
     func leaveDataAlone(_ context: ProgramContext) -> Bool {

@@ -17,7 +17,7 @@ struct ClusterForms {
         var isMade = false
     }
 
-    /// A callback that a program registers for nodes joining or leaving the cluster.
+    /// A program's callback that runs when a node joins or leaves the cluster.
     struct Hook {
         let function: Int
         let isForJoins: Bool

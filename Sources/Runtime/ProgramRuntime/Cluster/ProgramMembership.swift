@@ -31,7 +31,7 @@ final class ProgramMembership: Sendable {
     private let given: (any ClusterAccess)?
     private let joined = Mutex<(any ClusterMembership)?>(nil)
 
-    /// The local Raft groups of a program without a cluster, or nil until one is first used.
+    /// The local Raft groups of a program without a cluster, or nil until a group is first used.
     private let own = Mutex<(any GroupAccess)?>(nil)
 
     init(_ given: (any ClusterAccess)?) { self.given = given }

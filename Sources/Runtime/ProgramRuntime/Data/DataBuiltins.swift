@@ -26,7 +26,7 @@ struct DataBuiltins {
 
     /// Whether a transaction is open.
     ///
-    /// The flag is stored because every builtin call reads it, and a comparison with nil copies the transaction.
+    /// The flag is stored because every builtin call reads it, and comparing the transaction with nil would copy it.
     private(set) var isInTransaction = false
 
     /// Performs a builtin as part of the open transaction, or else in a transaction of its own.

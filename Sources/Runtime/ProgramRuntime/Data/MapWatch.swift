@@ -91,7 +91,7 @@ struct MapWatch {
         // The previous run may have seen keys that this run does not know about.
         if isResuming { self.keys.markIncomplete() }
         let rows = try self.calls.rows(in: space)
-        // Give the removals the old version, so that the saved position does not advance until the values have been
+        // Tag the removals with the old version, so that the saved position does not advance until the values have been
         // delivered.
         return self.removals(leaving: rows.map(\.key), version: seen)
             + rows.filter { $0.row.version > seen && $0.row.version <= reply.through }

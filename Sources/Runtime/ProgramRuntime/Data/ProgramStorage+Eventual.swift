@@ -41,7 +41,7 @@ final class StandaloneEventualStore: Sendable {
                 }
             }
             let store = try LocalEventualStore(LocalEventualStore.Configuration(directory: directory, warn: warn))
-            // If the server fails to start, calls from workers report their own errors.
+            // If the server fails to start, workers get an error when they try to call it.
             open = Open(store: store, lock: lock, server: hasWorkers ? try? WorkerEventualServer(store) : nil)
             return store
         }

@@ -98,7 +98,7 @@ final class ProgramStorage: Sendable {
 }
 
 extension ProgramContext {
-    /// Whether only this program can access its transactional store.
+    /// Whether the transactional store is private to this program.
     var hasOwnData: Bool { self.options.data == nil && self.membership.data == nil }
 
     /// Returns the writer for the transactional store of the program's cluster, or for its own store if it has no

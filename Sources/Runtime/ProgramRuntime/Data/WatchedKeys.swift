@@ -2,7 +2,7 @@ internal import DataCore
 
 /// A watcher's record of the keys in a map, used to work out which removals it has missed.
 ///
-/// Isolation: the thread of the program. It is a class so that copies of a watch do not copy the keys.
+/// Isolation: the thread of the program. This type is a class so that copies of a watch do not copy the keys.
 final class WatchedKeys {
     private var keys: Set<DataKey> = []
     private var byteCount = 0

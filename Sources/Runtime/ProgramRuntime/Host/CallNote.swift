@@ -6,7 +6,8 @@ internal import WireFormat
 struct CallNote {
     enum Outcome {
         case value([UInt8])
-        /// The result is the call's last argument (the default value passed to `get`), which cannot be serialised.
+        /// The result is the call's last argument (the default value passed to `get`), and that argument cannot be
+        /// serialised.
         case lastArgument
         indirect case failure(EvaluationError.Code)
 

@@ -20,7 +20,7 @@ final class ProgramHandles {
 
     /// The handles that have been created for maps, queues and locks.
     ///
-    /// A program may name the same one many times, but it always gets the same handle.
+    /// A program that refers to the same map, queue or lock repeatedly always gets the same handle.
     private var dataHandles: [DataReference: Value] = [:]
 
     func add(_ handle: ProgramHandle) -> Value {

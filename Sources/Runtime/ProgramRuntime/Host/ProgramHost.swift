@@ -65,7 +65,7 @@ struct ProgramHost: ~Copyable, MachineHost {
         at range: SourceRange,
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
-        // `await` waits for a job or for the reply of an actor.
+        // `await` waits for either a job or an actor's reply.
         if builtin == .await, let request = ActorRequest(arguments[0]) {
             return try self.actors.reply(to: request, at: range, in: &arena)
         }

@@ -44,7 +44,7 @@ final class ClusterJob: JobDriver {
                 failureCount = 0
                 if status.hasEnded { return self.summary(state, status.result, failure: nil) }
             } catch {
-                // The job keeps running, so keep polling for its result.
+                // A failed poll does not stop the job, so keep polling for its result.
                 failureCount += 1
                 guard failureCount < Self.failuresLimit else {
                     let failure = "cannot get the status of \(self.id.rawValue), which may still be running: \(error)"
@@ -60,7 +60,7 @@ final class ClusterJob: JobDriver {
     }
 
     func cancel() {
-        // If no node is reachable, the job keeps running, and the caller can see that in its state.
+        // If no node is reachable, the job keeps running, which the caller can tell from the job's state.
         try? self.access.cancel(self.id.rawValue)
     }
 

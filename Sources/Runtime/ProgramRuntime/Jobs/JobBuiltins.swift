@@ -59,7 +59,7 @@ struct JobBuiltins {
                 at: range
             )
         }
-        // The job may read what the program has written.
+        // Flush first, because the job may read data that the program has written.
         try EvaluationError.locating(at: range) { () throws(EvaluationError.Code) in try self.context.flushData() }
         return try self.context.start(definition, at: range)
     }

@@ -10,7 +10,7 @@ package import WorkerService
 /// A job that a program defines.
 package enum ProgramDefinition: Sendable {
     case job(JobDefinition)
-    /// A stream, with its queries if it is a `define-dataflow` that has any.
+    /// A stream, together with its queries if it is a `define-dataflow` form that contains queries.
     case stream(StreamDefinition, DataflowQueries? = nil)
     /// A `define-dataflow` that is a batch job.
     case dataflow(DataflowDefinition)

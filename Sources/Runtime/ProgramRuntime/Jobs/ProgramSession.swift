@@ -223,7 +223,7 @@ package final class ProgramSession: Sendable {
         guard self.clock.now - self.state.withLock({ $0.lastContact }) < Self.silenceLimit else {
             return self.onEnd("the job's manager has stopped responding")
         }
-        // Report a failure to the manager before the final checkpoints that it triggers.
+        // The manager must learn of a failure before it receives the final checkpoints that the failure triggers.
         let hasFailure = self.report.hasFailure
         self.link.withLock { $0 }?.send(.progress(self.report.streams + self.report.failures))
         // The other streams stop after a final checkpoint, and all streams later resume from their checkpoints.

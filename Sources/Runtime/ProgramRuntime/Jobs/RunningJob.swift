@@ -54,7 +54,7 @@ final class RunningJob: Sendable {
 
     var isBatch: Bool { if case .stream = self.definition { false } else { true } }
 
-    /// The output directories of the job if it is a batch job.
+    /// The output directories of a batch job, or an empty array for a stream.
     var batchDirectories: [String] { self.isBatch ? self.definition.outputDirectories : [] }
 
     var id: String { self.job.id.rawValue }

@@ -6,8 +6,8 @@ extension StreamAssembly {
     /// Chooses the time-ordering assumption for a bounded input that has no lateness setting.
     ///
     /// The results for such an input must include all records, regardless of their order. `allowsRestart` specifies
-    /// whether the stream can be restarted if a record is out of order, which requires that nothing has been delivered
-    /// or stored by then.
+    /// whether the stream can be restarted if a record is out of order, which is possible only if nothing has been
+    /// delivered or stored by then.
     ///
     /// - Returns: Nil if records may be late or the results do not depend on event time.
     static func order(of plan: StreamPlan, _ sources: StreamSources, allowsRestart: Bool) -> TimeOrder? {

@@ -47,7 +47,7 @@ struct StreamAssembly {
     /// Returns the content of `JobDescription.plan` for a dataflow with queries.
     static func workerPlan(hasCheckpoints: Bool) -> [UInt8] { [hasCheckpoints ? 1 : 0] }
 
-    /// Loads the lookups of a dataflow's queries, and returns the factory of their operators in one process.
+    /// Loads the lookups of a dataflow's queries, and returns a factory that creates their operators in one process.
     func operators(
         of queries: DataflowQueries?,
         _ description: JobDescription,

@@ -75,7 +75,7 @@ extension ProgramContext {
         }
     }
 
-    /// Reports the state of a dataflow's queries that can grow without bound, and creates their operators.
+    /// Creates the operators for a dataflow's queries, and reports any query state that can grow without bound.
     private func operators(
         of queries: DataflowQueries?,
         in stream: StreamDefinition,

@@ -150,7 +150,7 @@ package struct WorkerProgram: Sendable {
             limits: limits
         )
         let tables = try assembly.tables(stream.tables)
-        // Workers that were killed earlier could not remove their files.
+        // Remove the files left by workers that were killed earlier.
         if stream.keepsKeys { LocalScratchSpace().removeLeftovers(in: description.spillDirectory) }
         return PreparedStream(
             stream: stream,

@@ -64,7 +64,7 @@ struct HTTPBuiltins {
             result.withLock { $0 = outcome }
             wakeup.signal()
         }
-        // The timeout of the request ends this loop.
+        // This loop is bounded by the request's timeout.
         while true {
             wakeup.wait(milliseconds: Self.pollMilliseconds)
             switch result.withLock({ $0 }) {

@@ -27,11 +27,11 @@ package struct ActorContext: Sendable {
     /// This process's replica of the eventually consistent data.
     package var eventual: (any EventualStore)?
 
-    /// Whether this node joined late, so that the actors may already be running on other nodes and some are about to
-    /// migrate here.
+    /// Whether this node joined late, in which case actors may already be running elsewhere and be about to migrate
+    /// here.
     package var isLate = false
 
-    /// The host that starts the program's tasks and performs external calls for message handlers and tasks.
+    /// The host that starts the program's tasks and performs external calls for actor clauses and tasks.
     package var environment: (any TaskHosting)?
 
     package init(notify: @escaping @Sendable (ActorStep.Line) -> Void) { self.notify = notify }
@@ -45,7 +45,7 @@ package struct ActorContext: Sendable {
 package struct ActorMetrics: Sendable {
     package internal(set) var messageCount = 0
 
-    /// The number of messages that failed or matched no handler clause.
+    /// The number of messages that failed or matched no `receive` clause.
     package internal(set) var refusalCount = 0
 
     /// The number of actor turns that were discarded because the data they read had changed.

@@ -69,7 +69,7 @@ package final class ActorNodeService: NodeService, DataFollower {
     private let thread: WorkThread
     private let outbox: FrameOutbox
 
-    /// Whether the last frame was small and caused a frame in return, as requests and replies do.
+    /// Whether the last incoming frame was small and triggered an outgoing one, as in a request-reply exchange.
     private let isConversing = Atomic(false)
     private static let conversationBytes = 1 << 10
 
@@ -139,7 +139,7 @@ package final class ActorNodeService: NodeService, DataFollower {
             return changes == nil || !keys.isEmpty || isNewIncarnation
         }
         guard hasChanges else { return }
-        // This must happen before the actor systems see the same change.
+        // Pass the expected program version to the actor systems before they see this change themselves.
         let versions = self.state.withLock { $0.programs.mapValues(\.version) }
         for (name, host) in self.hosts.withLock({ $0 }) {
             host.system?.expect(version: host.incarnation == places.incarnation ? versions[name] ?? 0 : .max)

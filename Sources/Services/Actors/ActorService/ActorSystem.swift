@@ -188,7 +188,7 @@ package final class ActorSystem: DataFollower {
         self.log.remove(self)
         self.state.withLock { $0.isClosed = true }
         for wakeup in self.wakeups { wakeup.signal() }
-        // Releasing the threads waits for them to exit.
+        // Releasing the thread handles blocks until the threads have exited.
         self.workers.withLock { $0 = nil }
         self.transients?.close()
         self.marks?.remove()
@@ -325,7 +325,7 @@ package final class ActorSystem: DataFollower {
         let record = turn.row.flatMap { try? ActorRecord($0.value) }
         let source = LogCopy(log: self.log, eventual: self.context.eventual)
         guard var actor = ActorTurn(turn.mailbox, record, types: types, reading: source) else {
-            // The messages wait for a version of the program that defines the actor.
+            // The messages stay queued until a version of the program that defines the actor runs.
             self.note(ActorTurn.obstacle(turn.mailbox, record, types: types), after: Self.timeout)
             self.pause { self.release(turn, nil) }
             return nil
@@ -366,7 +366,7 @@ package final class ActorSystem: DataFollower {
 
     /// Handles the outcome of a turn.
     ///
-    /// The log calls this just before it notifies its followers.
+    /// The log calls this just before it notifies its observers.
     private func ended(_ turn: TurnScheduler.Turn, _ actor: ActorTurn, since begin: Duration, _ outcome: DataOutcome?) {
         switch outcome {
         case .done:

@@ -13,7 +13,7 @@ final class FrameOutbox: Sendable {
     private struct State {
         var frames: [(frame: JobFrame, node: UInt32)] = []
 
-        /// Whether the event loop will send the waiting frames without another request.
+        /// Whether the event loop is already scheduled to send the waiting frames.
         var isScheduled = false
     }
 
@@ -24,7 +24,7 @@ final class FrameOutbox: Sendable {
 
     /// Queues a frame.
     ///
-    /// The windows of the links limit the size of the queue.
+    /// The size of the queue is bounded by the flow control windows of the links.
     func add(_ frame: JobFrame, to node: UInt32) {
         let isScheduled = self.state.withLock { state in
             state.frames.append((frame, node))
@@ -33,7 +33,7 @@ final class FrameOutbox: Sendable {
         if !isScheduled { self.node.post { self.send(self.take(), on: $0) } }
     }
 
-    /// Runs `body` on the event loop, and then sends the frames that it added without scheduling a task.
+    /// Runs `body` on the event loop, and then sends the frames that it added directly instead of scheduling a task.
     ///
     /// - Returns: Whether any frame was sent.
     func sending(after body: () -> Void) -> Bool {

@@ -46,8 +46,8 @@ final class ShardBoard: Sendable {
         self.state = Mutex(state)
     }
 
-    /// Modifies the state from outside the thread pool, and wakes a thread unless one is already running and will
-    /// notice the change.
+    /// Modifies the state from outside the thread pool, and wakes a thread unless a running thread will pick up the
+    /// change.
     func change<Result: Sendable>(_ body: (inout State) -> Result) -> Result {
         let (result, sleeper) = self.state.withLock { state in
             let result = body(&state)

@@ -25,7 +25,7 @@ struct StepMarks: Sendable {
 
     /// Returns the index of the given thread's slot in the file.
     ///
-    /// The slots follow the crash history.
+    /// The slots are stored after the crash history.
     private static func place(of thread: Int) -> Int { CrashHistory.messagesLimit + thread * self.wordsPerThread }
 
     /// Records the number of the message that a thread is handling, or 0 when the thread has finished it.

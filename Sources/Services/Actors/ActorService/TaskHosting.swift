@@ -19,7 +19,7 @@ package struct Deployment: Sendable {
     package let output: @Sendable (ActorStep.Line) -> Void
 }
 
-/// A host that starts the tasks of one program and performs external calls for its message handlers and tasks.
+/// A host that starts the tasks of one program and performs external calls for its actor clauses and tasks.
 package protocol TaskHosting: ServiceEnvironment {
     /// Called when the actors have started, and again whenever the program adds definitions.
     func deploy(_ deployment: Deployment)

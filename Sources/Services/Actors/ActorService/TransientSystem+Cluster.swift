@@ -95,7 +95,7 @@ extension TransientSystem {
             board.state.withLock { $0.failureNotices.inspect(at: store, now: now) }
         }
         guard let transactions, !transactions.isEmpty else { return }
-        // Transactions that fail are found again by the next scan.
+        // The next scan retries any transactions that fail.
         self.log.commit(transactions.map { DataRequest($0) { _ in } })
     }
 }

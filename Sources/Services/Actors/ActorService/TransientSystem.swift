@@ -23,7 +23,7 @@ package final class TransientSystem: Sendable {
 
         init(_ actors: CompiledActors, _ setting: ActorShard.Setting, seed: UInt64, source: LogCopy, board: ShardBoard)
         {
-            // A long-running message handler must not block other shards.
+            // A long-running clause must not block other shards.
             self.actors = Mutex(TransientActors(actors, setting, seed: seed) { board.summon() })
             self.actors.withLock { $0.read(from: source) }
         }
@@ -50,10 +50,10 @@ package final class TransientSystem: Sendable {
 
     /// The batch size in bytes at or above which a batch is queued for the thread pool.
     ///
-    /// Such a batch holds more than a few requests, and the thread that delivers it has other work to do.
+    /// Such a batch holds too many requests to run on the delivering thread, which has other work to do.
     static var briefBytes: Int { 4 << 10 }
 
-    /// The time for which a thread that has run out of work waits for messages from running shards before it sleeps.
+    /// How long an idle thread polls for messages from running shards before it sleeps.
     private static var pollNanoseconds: Int64 { 50_000 }
 
     /// Creates the system and starts its threads.
@@ -110,7 +110,7 @@ package final class TransientSystem: Sendable {
     func close() {
         self.board.state.withLock { $0.isClosed = true }
         for wakeup in self.board.wakeups + [self.board.timer] { wakeup.signal() }
-        // Releasing the threads waits for them to exit.
+        // Releasing the thread handles blocks until the threads have exited.
         self.threads.withLock { $0 = nil }
         for (number, shard) in self.shards.enumerated() {
             for effect in shard.actors.withLock({ $0.interruptTasks() }) { self.perform(effect, of: number) }
@@ -163,7 +163,7 @@ package final class TransientSystem: Sendable {
     package func send(_ message: MailboxMessage, to actor: TransientID, asking request: ActorRequest?) {
         let (row, shard) = (Signal.message(message).message(to: actor).row, actor.shard(of: self.shards.count))
         guard let request else { return self.board.change { $0.schedule.add(row, to: shard) } }
-        // A caller that sends a request usually waits next, so the handler can run on its thread.
+        // A caller that sends a request usually waits next, so the receiving clause can run on the caller's thread.
         self.runBriefly { state in
             state.replies.expect(request)
             state.schedule.add(row, to: shard)
@@ -207,7 +207,7 @@ package final class TransientSystem: Sendable {
             let sleeper = self.board.state.withLock { state in
                 _ = self.dispatch(.value(content), to: request, &state)
                 state.schedule.end(shard, messageCount: messageCount)
-                // Work that has arrived during the round has not woken any thread.
+                // No thread was woken for work that arrived during the round, so wake one now if necessary.
                 return state.takeSleeper()
             }
             if let sleeper { self.board.wakeups[sleeper].signal() }
@@ -249,8 +249,7 @@ package final class TransientSystem: Sendable {
 
     package func start(_ task: TaskRequest) { self.start([task]) }
 
-    /// Adds work and wakes a thread even if one is already running, because the running thread may be running a slow
-    /// message handler.
+    /// Adds work and wakes a thread even if one is already running, because that thread may be busy with a slow clause.
     private func summoning(_ add: (inout ShardBoard.State) -> Void) {
         self.board.state.withLock { add(&$0) }
         self.board.summon()
@@ -320,7 +319,7 @@ package final class TransientSystem: Sendable {
         return nil
     }
 
-    /// The conditions under which a round runs.
+    /// The parameters of a scheduling round.
     private struct Terms {
         let version: UInt64
         let isOverloaded: Bool
@@ -352,7 +351,8 @@ package final class TransientSystem: Sendable {
 
     /// Runs a round.
     ///
-    /// - Returns: This thread's next round, if any, and whether the round has sent a few messages to other shards.
+    /// - Returns: This thread's next round, if any, and whether the round sent a small number of messages to other
+    ///   shards.
     private func run(_ taken: Taken, mayContinue: Bool) -> (next: Taken?, feedsOtherShards: Bool) {
         let moment = TransientActors.Moment(now: self.now, version: taken.terms.version, self.world(taken.terms))
         let shard = taken.round.shard
@@ -374,14 +374,14 @@ package final class TransientSystem: Sendable {
         isBrief: Bool,
         mayContinue: Bool
     ) -> Taken? {
-        // The result of a task must not overtake the messages that the task has sent.
+        // A task's result must not be delivered before the messages that the task sent.
         let sendsFirst = effects.contains(where: \.isForTasks) && !effects.allSatisfy(\.isForTasks)
         var hasReplies = sendsFirst && self.board.state.withLock { self.dispatch(effects, &$0) }
         for effect in effects { self.perform(effect, of: shard) }
         let (next, sleeper, isSooner, hasPoller) = self.board.state.withLock { state in
             if !sendsFirst { hasReplies = self.dispatch(effects, &state) }
             state.schedule.end(shard, status)
-            // A shard stays in the cache of its processor if a polling thread can take the other shards.
+            // If a polling thread can take the other shards, prefer this shard, which is still in the CPU cache.
             let hasPoller = state.pollerCount > 0
             let next = mayContinue ? self.take(isBrief: isBrief, preferring: hasPoller ? shard : nil, &state) : nil
             let isSooner = status.deadline.map { $0 < state.alarm } ?? false
@@ -393,7 +393,7 @@ package final class TransientSystem: Sendable {
         if hasPoller { self.board.handoffCount.wrappingAdd(1, ordering: .relaxed) }
         if let sleeper { self.board.wakeups[sleeper].signal() }
         if isSooner { self.board.timer.signal() }
-        // No signal is needed after a brief round, which is run by the client itself or by a node without a client.
+        // A brief round needs no signal, because it runs inline on the client's thread or on a node without a client.
         if hasReplies, !isBrief { self.client.withLock { $0 }?.signal() }
         return next
     }
@@ -407,7 +407,7 @@ package final class TransientSystem: Sendable {
             let request = DataRequest(transaction) { [board = self.board] result in
                 var reason = "cannot decode the cluster's response: run the same version of weir on all nodes"
                 if case .failure(let error) = result { reason = error.description }
-                // The usual description recommends an Idempotency-Key, which only clients of the HTTP API have.
+                // The default error message recommends an Idempotency-Key, which only HTTP API clients can send.
                 if case .failure(.unknownOutcome) = result {
                     reason =
                         "the write may or may not have committed, because the leader was lost; check the data before "

@@ -87,7 +87,7 @@ package struct ActorStory: Sendable {
         "\(line.kind == .printed ? "prints" : "logs"): \(StoryText.shortened(String(decoding: line.text, as: UTF8.self)))"
     }
 
-    /// Returns the sender of a message, or nil for a delayed message, which the clock delivers.
+    /// Returns the sender of a message, or nil for a delayed message, which a timer delivers.
     func author(of message: QueueItem) -> String? { self.authors[message.version] }
 
     /// Describes the receipt of a signal, or returns nil for signals that actors do not see.

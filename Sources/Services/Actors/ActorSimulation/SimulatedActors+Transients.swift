@@ -15,7 +15,7 @@ extension SimulatedActors {
         _ = self.transients?.collect(called: author)
     }
 
-    /// Delivers a message or a commit outcome to an actor, which then runs until its handler returns or suspends.
+    /// Delivers a message or a commit outcome to an actor, which then runs until its clause returns or suspends.
     mutating func deliver(_ choice: Int) {
         guard let transients = self.transients, transients.choiceCount > 0 else { return }
         let place = choice % transients.choiceCount
@@ -35,7 +35,7 @@ extension SimulatedActors {
         let reads = self.story?.reads(in: commit.transaction, of: self.log.store) ?? []
         var (outcome, details) = self.commit(commit.transaction, of: name)
         if case .done = outcome { details = reads + details } else { details = ["has a transaction conflict"] }
-        // Invariants must also hold between the transactions of a single message handler.
+        // Invariants must also hold between the transactions of a single clause.
         self.changed()
         if self.failure == nil {
             details += self.round(of: commit.actor) { $0.take(.committed(ticket: commit.ticket, outcome, reason: "")) }

@@ -62,7 +62,7 @@ package struct SimulatedActors: ~Copyable {
 
     /// The maximum jump of the simulated clock while an actor has a timer.
     ///
-    /// `halfDay` applies otherwise.
+    /// If no actor has a timer, the limit is `halfDay`.
     private static let century: Int64 = 100 * 366 * 86_400_000
     private static let halfDay: Int64 = 43_200_000
 
@@ -198,7 +198,7 @@ package struct SimulatedActors: ~Copyable {
             self.moves.append(planned[place])
             return planned[place]
         }
-        // Only a fault-free move can establish that the simulation is idle.
+        // The simulation is idle if a fault-free schedule has no move left.
         guard let calm = self.calmMove(isProgramWaiting) else { return nil }
         let isForced = isProgramWaiting ? calm == .pass : calm == .program && !self.log.store.hasDeadlines
         let turnCounts = self.hosts.map { $0.isUp ? $0.turns.count : nil }
@@ -325,7 +325,7 @@ package struct SimulatedActors: ~Copyable {
                 host: host,
                 lines: endless == nil ? actor.lines : []
             )
-            // The trace omits a real host's handling of a step that never terminates.
+            // If a step never terminates, omit from the trace the operations that a real host would commit for it.
             let actions = endless == nil ? transaction : DataTransaction(operations: [])
             self.story?.add(told, actions, as: version, before: before)
         }

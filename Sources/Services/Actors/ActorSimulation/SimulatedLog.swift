@@ -13,7 +13,7 @@ package struct SimulatedLog: Sendable {
 
     package mutating func commit(_ command: DataCommand) -> DataOutcome {
         var command = command
-        // Priorities would exclude some schedules, but the simulation must explore all of them.
+        // Drop transaction priorities, because they would exclude schedules that the simulation must explore.
         if case .transact(var transaction) = command, transaction.priority.take() != nil {
             command = .transact(transaction)
         }

@@ -86,7 +86,7 @@ package struct SimulatedSchedule: Hashable, Sendable {
 
 /// A generator of random moves and faults for one seed.
 ///
-/// The fault rates are also drawn from the seed, because a fixed mix would test only one kind of environment.
+/// The fault rates are also drawn from the seed, because a fixed mix would test only one failure pattern.
 struct FaultGenerator {
     /// The percentage of moves that run the program's top-level code.
     ///

@@ -2,9 +2,9 @@ internal import ActorsCore
 internal import DataCore
 internal import Engine
 
-/// The transient actors of a simulation, which run in one real shard.
+/// The transient actors of a simulation, which all run in one shard of the production implementation.
 ///
-/// Messages arrive in any order that preserves per-sender FIFO order. Other actors continue while a handler waits for a
+/// Messages arrive in any order that preserves per-sender FIFO order. Other actors continue while a clause waits for a
 /// commit.
 final class SimulatedTransients {
     /// A message in flight.
@@ -21,7 +21,7 @@ final class SimulatedTransients {
         let author: String?
     }
 
-    /// A transaction that a message handler has submitted to the log but that has not yet committed.
+    /// A transaction that a clause has submitted to the log but that has not yet committed.
     struct Commit {
         let ticket: Int64
         let transaction: DataTransaction

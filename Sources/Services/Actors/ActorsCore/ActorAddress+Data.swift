@@ -16,7 +16,7 @@ extension ActorAddress {
 
     /// Returns the key space that records explicit assignments of actors to nodes.
     ///
-    /// Unassigned actors run on nodes with free capacity.
+    /// Actors without an assignment are placed automatically.
     package static func placeSpace(of program: String) -> String { KeySpace.actorPlacements.name(of: program) }
 
     /// Returns the key space in which `distribute-state` stores values.

@@ -37,8 +37,8 @@ package struct ActorOutline: Hashable, Sendable {
     /// Returns the reason why this type is incompatible with the stored states of an earlier version, or nil if it is
     /// compatible.
     ///
-    /// `newestState` returns the highest version among the stored states, or nil if there are none. That version stays
-    /// below the type's version until a state has been upgraded.
+    /// `newestState` returns the highest version among the stored states, or nil if there are none. That version is
+    /// lower than the type's version until at least one state has been upgraded.
     package func objection<Failure>(
         toFollowing old: ActorOutline,
         newestState: () throws(Failure) -> Int64?

@@ -120,7 +120,7 @@ extension ActorTurn {
         (self.isChanged, self.isRemoved) = (true, false)
     }
 
-    /// Restarts all other actors of the given types, one batch now and the rest through a follow-up message.
+    /// Restarts one batch of the other actors of the given types, and sends a follow-up message to restart the rest.
     mutating func restartOthers(_ types: [String], after last: DataKey?) throws(EvaluationError) {
         let transient = self.types.filter { !$0.isDurable }.map(\.name)
         self.operations += types.filter { transient.contains($0) }.compactMap {

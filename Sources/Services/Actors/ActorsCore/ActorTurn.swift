@@ -35,7 +35,7 @@ package struct ActorTurn: Sendable {
 
     /// The requests that were most recently replied to, used to detect duplicate replies.
     ///
-    /// A few are enough, because a handler that replies twice does so within one step.
+    /// Only a few are kept, because a clause that replies twice does so within one step.
     private var answered: [ActorRequest] = []
     private static let replyLimit = 4
 
@@ -74,7 +74,7 @@ package struct ActorTurn: Sendable {
     ///   - key: The key of the actor's state and mailbox.
     ///   - record: The actor's record, or nil if it has none yet.
     ///   - types: The program's actor types.
-    ///   - source: The source from which messages read the transactional store, if any.
+    ///   - source: The source from which clauses read the transactional store, if any.
     package init?(
         _ key: DataKey,
         _ record: ActorRecord?,

@@ -3,7 +3,7 @@ internal import WireFormat
 
 /// The metadata that accompanies a message.
 package struct Envelope: Hashable, Sendable {
-    /// Whether the message was sent unsolicited by another program.
+    /// Whether the message is an unsolicited message from another program.
     ///
     /// Only exported actors accept such messages.
     package var isForeign: Bool

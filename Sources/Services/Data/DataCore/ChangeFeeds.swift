@@ -37,7 +37,7 @@ struct ChangeFeed: Sendable {
 
     /// The store version at which the feed was opened.
     ///
-    /// It distinguishes this feed from a later feed with the same ID that a delayed request opens.
+    /// If a delayed request later opens a feed with the same ID, the version distinguishes the two feeds.
     let openedAt: UInt64
     var usedAt: UInt64
     var copiedBuckets = 0
@@ -73,7 +73,7 @@ package struct ChangeFeeds: Sendable {
     /// If this limit is exceeded, the largest feed is dropped.
     package static let bytesLimit = 1 << 30
 
-    /// The number of changes in one part of a snapshot.
+    /// The number of changes in one part of a store snapshot.
     private static let partLength = 512
 
     subscript(id: UInt64) -> ChangeFeed? { self.all.first { $0.id == id } }

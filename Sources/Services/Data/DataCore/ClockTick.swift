@@ -50,7 +50,7 @@ package struct ClockTick: Hashable, Sendable {
     /// period.
     package var milliseconds: Int64?
 
-    /// The store version up to which pending deadlines start counting down at this tick.
+    /// The latest store version whose deadlines start counting down at this tick.
     package var seen: UInt64
 
     /// The number of voters, including those that supplied no clock reading.

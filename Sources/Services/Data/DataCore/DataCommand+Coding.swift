@@ -35,7 +35,7 @@ extension DataCommand {
         transaction.operations = transaction.operations.compactMap { operation in
             switch operation {
             case .replace(let key, let value) where form < operation.form: .set(key, value, milliseconds: nil)
-            // Named items cannot exist before the format that introduces them is in use.
+            // No named items can exist until format 4 is in use.
             case .removeNamed(_, name: nil), .skipVersions: nil
             default: operation
             }

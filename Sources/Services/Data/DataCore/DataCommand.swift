@@ -153,7 +153,7 @@ package enum DataOutcome: Hashable, Sendable {
     case done(version: UInt64, items: [QueueItem?])
     /// A read conflict.
     ///
-    /// The row of the transaction's read at this index has changed.
+    /// The value is the index of the read whose row has changed.
     case conflict(read: Int)
     /// The operation at the given index refers to a queue item that does not exist or has since been delivered to
     /// another consumer.

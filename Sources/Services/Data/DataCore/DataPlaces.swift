@@ -1,6 +1,6 @@
 package import CoreTypes
 
-/// The membership of the nodes that replicate a cluster's data and share the work of processing it.
+/// The set of nodes that replicate a cluster's data and share the work of processing it.
 package struct DataPlaces: Hashable, Sendable {
     /// The local replica.
     package let itself: ReplicaID

@@ -115,7 +115,7 @@ extension DataStore.Bucket {
             let known = self.shards[key.space, default: DataStore.Shard()].queues.updateValue(queue, forKey: key)
             guard known == nil else { throw .invalid("a key", offset: reader.position) }
         }
-        // Deadlines whose countdown has not started must start in the order in which they were set.
+        // Pending countdowns must start in the order in which their deadlines were set.
         for (place, deadline) in deadlines.sorted(by: { $0.1.stamp < $1.1.stamp }) {
             self.timetable.insert(deadline, at: place)
         }

@@ -47,7 +47,7 @@ package struct DataStore: StateMachine {
         }
     }
 
-    /// The fixed overhead in bytes that each row or queue item counts against the quota.
+    /// The fixed overhead in bytes that is charged against the quota for each row or queue item.
     static let overheadBytes = 64
 
     /// The maximum number of expired deadlines that one tick processes.
@@ -159,8 +159,8 @@ package struct DataStore: StateMachine {
 
     /// Returns whether the lease from the given delivery attempt may still be valid.
     ///
-    /// The result is false if the item has been redelivered or removed. A lagging replica may not have applied the
-    /// attempt yet.
+    /// The result is false if the item has been redelivered or removed. It is true for an attempt that this replica has
+    /// not applied yet.
     package func mayHold(_ number: UInt64, attempt: UInt16, of queue: DataKey) -> Bool {
         guard let known = self.buckets[queue.bucket].shards[queue.space]?.queues[queue]?.attempt(of: number) else {
             return number >> 16 > self.changes.newest

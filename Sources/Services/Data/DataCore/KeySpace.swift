@@ -10,7 +10,7 @@ package enum KeySpace: String, CaseIterable, Sendable {
     case queueFailures = "failures:"
     case lock = "lock:"
 
-    // The actors of each program have their own key space.
+    // Each program has its own key space of each of these kinds.
     /// The states and mailboxes of durable actors.
     case actors = "actor:"
     case deadLetters = "dead:"
@@ -33,7 +33,7 @@ package enum KeySpace: String, CaseIterable, Sendable {
     case programs = "program"
     /// The actor replies that callers have not yet collected.
     case replies = "answer"
-    /// The head rows of journals whose writers are not jobs.
+    /// The journal head rows of programs that do not run as jobs.
     case clients = "client"
     /// The outcomes of HTTP requests with an idempotency key.
     case requests = "request"

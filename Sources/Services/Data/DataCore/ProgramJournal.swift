@@ -136,7 +136,7 @@ package struct ProgramJournal: Sendable {
         guard !self.isOfJob || found?.epoch == self.head.epoch else { throw .superseded }
         self.version = row?.version ?? 0
         if found == self.proposed { self.head = self.proposed }
-        // A transaction that the program abandoned has committed anyway and may have turned journalling off.
+        // A transaction that the program abandoned has nevertheless committed, and may have disabled the journal.
         if found?.isComplete == false { self.head.isComplete = false }
         return found == self.proposed
     }

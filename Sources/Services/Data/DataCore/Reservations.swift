@@ -11,8 +11,8 @@ extension DataTransaction {
         /// How long the reservation lasts if the transaction is not retried.
         package let milliseconds: Int64
 
-        /// How long a transaction must have been retrying before it requests priority, on its second attempt and on
-        /// later attempts.
+        /// The minimum elapsed time before a transaction requests priority, with one value for its second attempt and
+        /// another for later attempts.
         private static let delayMilliseconds: (second: Int64, later: Int64) = (1_000, 100)
         private static let marginMilliseconds: Int64 = 250
         static let millisecondsLimit: Int64 = 30_000

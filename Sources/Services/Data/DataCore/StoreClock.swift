@@ -36,7 +36,8 @@ struct StoreClock: Sendable {
     /// For proposals beyond this limit, deadlines start at the next tick.
     private static let proposalsLimit = 256
 
-    /// Whether no state has been recorded from commands in the ``DataCommand/clockForm`` format.
+    /// Whether the clock holds no offsets or proposals, which only commands in the ``DataCommand/clockForm`` format
+    /// record.
     var isEmpty: Bool { self.offsets.isEmpty && self.proposals.isEmpty }
 
     /// Returns whether a reading is consistent with its clock's recorded offset at the given store time.

@@ -87,12 +87,12 @@ package struct TickPolicy: Sendable {
         }
         self.leading = (since ?? now, now)
         guard self.proposedAt == nil else { return nil }
-        // Treat a process pause like an election, so that deadlines that had not started before the pause are not
-        // delayed by it.
+        // Treat a process pause like an election, so that the pause does not delay deadlines whose countdown had not
+        // yet started.
         if let last, last.at < since ?? now, voters?.usesClocks == true { self.last = nil }
         let elapsed = self.last.flatMap { $0.tick == store.lastTick ? now - $0.at : nil }
-        // In a busy store another tick is always due, so the leader counts as caught up once a single tick leaves no
-        // overdue deadlines.
+        // In a busy store another tick is always due, so the leader is considered caught up once a single tick leaves
+        // no overdue deadlines.
         if !self.hasCaughtUp, elapsed != nil, let last, last.at >= since ?? now, !store.needsTick(after: 0) {
             self.hasCaughtUp = true
         }
@@ -103,8 +103,8 @@ package struct TickPolicy: Sendable {
             let isDue = store.needsTick(after: elapsed) || Self.isSilent(store, for: elapsed)
             tick = isDue ? .tick(previous: store.lastTick, milliseconds: elapsed, seen: store.changes.newest) : nil
         } else if voters != nil {
-            // The tick's outcome shows whether this replica has applied the whole log, which may contain clock
-            // readings.
+            // Propose an empty tick. Its outcome shows whether this replica has applied the whole log, which may
+            // contain clock readings.
             tick = .tick(previous: store.lastTick, milliseconds: 0, seen: 0)
         } else {
             self.last = (store.lastTick, now)

@@ -12,7 +12,7 @@ struct Timetable: Sendable {
     }
 
     struct Deadline: Hashable, Comparable, Sendable {
-        /// The duration before the countdown has started, or the absolute expiry time afterwards.
+        /// The deadline as a duration until its countdown starts, and as an absolute time afterwards.
         var milliseconds: Int64
 
         /// The log position that set the deadline, which distinguishes deadlines for the same target and breaks ties

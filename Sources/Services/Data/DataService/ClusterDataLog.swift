@@ -8,7 +8,7 @@ internal import WireFormat
 
 /// A node's interface to the cluster's transactional store.
 ///
-/// Isolation: any thread. Followers are called on the node's event loop.
+/// Isolation: any thread. Observers are called on the node's event loop.
 package final class ClusterDataLog: DataLog, NodeService {
     private struct State {
         var followers: [any DataFollower] = []
@@ -22,7 +22,7 @@ package final class ClusterDataLog: DataLog, NodeService {
         /// The nodes by name.
         var names: [String: ReplicaID] = [:]
 
-        /// Whether a notification of the followers is already scheduled.
+        /// Whether a call to the observers is already scheduled.
         var isShowing = false
         var metrics: Metrics?
     }
@@ -171,7 +171,7 @@ package final class ClusterDataLog: DataLog, NodeService {
         for request in waiting { request.give(.failure(.unavailable(group: Self.group))) }
     }
 
-    /// Schedules a single notification of the followers that covers all outcomes of a batch of requests.
+    /// Schedules one call to the observers for all outcomes of a batch of requests.
     private func showSoon() {
         let isFirst = self.state.withLock { state in
             defer { state.isShowing = true }

@@ -9,7 +9,7 @@ internal import Synchronization
 package protocol DataLog: Sendable {
     /// Commits each transaction independently.
     ///
-    /// Followers are notified after the outcomes have been delivered.
+    /// Observers are notified after the outcomes have been delivered.
     func commit(_ requests: [DataRequest])
 
     /// Runs a query that sees everything committed before the call.
@@ -22,11 +22,11 @@ package protocol DataLog: Sendable {
     /// `give` receives the responses that arrive in time.
     func askNodes(_ request: [UInt8], _ give: @escaping @Sendable (Result<[[UInt8]], ClusterError>) -> Void)
 
-    /// Adds a follower, which is notified of every later change as soon as this process applies it.
+    /// Adds an observer, which is notified of every later change as soon as this process applies it.
     func add(_ follower: any DataFollower)
     func remove(_ follower: any DataFollower)
 
-    /// Schedules a notification of a follower, even if nothing has changed.
+    /// Schedules a call to an observer, even if nothing has changed.
     ///
     /// Does nothing if this process has no replica.
     func show(to follower: any DataFollower)
@@ -75,7 +75,7 @@ package protocol DataFollower: AnyObject, Sendable {
 
 /// Blocking calls, for threads that may wait.
 extension DataLog {
-    /// The polling interval in the absence of notifications.
+    /// The polling interval for a process that is not notified of changes.
     private static var pollMilliseconds: Int64 { 100 }
 
     package func wait(for wakeup: Wakeup, milliseconds: Int64) { wakeup.wait(milliseconds: milliseconds) }

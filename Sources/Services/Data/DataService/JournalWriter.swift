@@ -49,7 +49,7 @@ package final class JournalWriter: Sendable {
 
     /// Creates a writer.
     ///
-    /// `journal` is nil if the store is kept only in memory, so that the program cannot be replayed.
+    /// `journal` is nil if the store is kept only in memory, in which case the program cannot be replayed.
     package init(
         _ log: any DataLog,
         journal: ProgramJournal?,

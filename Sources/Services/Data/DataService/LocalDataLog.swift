@@ -9,7 +9,7 @@ internal import Synchronization
 ///
 /// Its contents are lost when the process ends.
 ///
-/// Isolation: any thread. Followers are called on the thread that changes the data.
+/// Isolation: any thread. Observers are called on the thread that changes the data.
 package final class LocalDataLog: DataLog {
     private struct State {
         var store = DataStore()

@@ -4,7 +4,7 @@ internal import WireFormat
 
 /// A proxy through which a worker accesses another process's store by sending encoded requests.
 ///
-/// Isolation: any thread. There is no local replica to follow.
+/// Isolation: any thread. There is no local replica to observe.
 package struct RelayedDataLog: DataLog {
     /// A function that sends a request and passes the response to `receive`, or passes nil if the connection has
     /// closed.

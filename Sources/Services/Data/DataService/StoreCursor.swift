@@ -162,7 +162,7 @@ package struct QueueCursor: StoreCursor {
             CursorPage.Record(position: $0.number, key: nil, value: $0.content)
         }
         let returned = items.elements.filter { $0.attempt > 0 }
-        // If this transaction conflicts, the next acknowledgement moves the items.
+        // Move redelivered items to the end of the queue. On a conflict, the next acknowledgement moves them.
         if !returned.isEmpty { _ = try self.remove(returned, version: version) }
         page.remainingCount = items.isLast && returned.isEmpty ? 0 : 1
         return page

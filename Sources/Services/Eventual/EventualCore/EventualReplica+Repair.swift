@@ -63,7 +63,8 @@ extension EventualReplica {
     }
 
     mutating func receive(_ message: EventualMessage, from node: UInt32) {
-        // A node that joined while this one was disconnected from the leader receives replies, but owns nothing yet.
+        // An unknown sender joined while this node was disconnected from the leader. It receives replies, but owns no
+        // buckets yet.
         if self.peers[node] == nil, node != self.node {
             self.peers[node] = Peer(lastSeenAt: self.moment.now, ticket: self.random.next() >> 3)
         }

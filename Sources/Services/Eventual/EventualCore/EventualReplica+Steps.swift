@@ -29,7 +29,7 @@ extension EventualReplica {
     /// It limits how much a crash can delay expiry.
     private static var clockRecordMilliseconds: Int64 { 5_000 }
 
-    /// The deadline for the next step in the absence of input and writes.
+    /// The time at which the next step is due if there is no input and no write.
     package var deadline: Int64 { self.requests.reduce(self.nextHeartbeat) { min($0, $1.retryAt) } }
 
     package mutating func step(_ inputs: [Input], at moment: Moment) -> Output {

@@ -122,7 +122,7 @@ package struct EventualReplica: Sendable {
 
     /// Returns the index of a collection, creating it if necessary.
     ///
-    /// If programs disagree about the replication factor, the highest applies.
+    /// If programs disagree about the replication factor, the highest value applies.
     mutating func index(of declaration: EventualCollection, limit: Int = 4 * Self.collectionsLimit) -> Int? {
         let name = [declaration.kind.rawValue] + declaration.name.utf8
         if self.indexes[name] == nil {

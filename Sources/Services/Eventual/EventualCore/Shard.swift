@@ -214,7 +214,7 @@ struct Shard: Sendable {
         return delta
     }
 
-    /// Returns a delta that updates one key on a node that already has the cells with the IDs in `known`.
+    /// Returns a delta that updates one key on a node that already has the cells listed in `known`.
     func delta(of key: HashedKey, known: [Dot]) -> ShardDelta {
         let cells = self.cells(of: key)
         let removed = known.filter { dot in self.context.contains(dot) && !cells.contains { $0.dot == dot } }

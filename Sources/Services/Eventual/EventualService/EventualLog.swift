@@ -13,7 +13,7 @@ struct EventualLog: Sendable {
     private static let suffix = ".log"
     private static let headerBytes = 8
 
-    /// The slack in bytes that is allowed beyond twice the size of the live data.
+    /// The number of bytes by which the log may exceed twice the size of the live data.
     ///
     /// The log is compacted when it exceeds that size or has more than `segmentsLimit` segments.
     private static let slackBytes = 4 << 20

@@ -5,7 +5,7 @@ internal import Synchronization
 
 /// An asynchronous HTTP/1.1 client with keep-alive connections.
 ///
-/// All clients of a process share one event loop, which the first use of a client starts.
+/// All clients of a process share one event loop, which starts when a client is first used.
 ///
 /// Isolation: any thread. Completions and timers run on the event loop and must not block.
 package final class OutboundClient: Sendable {

@@ -259,7 +259,7 @@ extension AnnouncedInstance {
     fileprivate func rank(forCallerOf job: UInt64) -> Int? {
         switch self.state {
         case .healthy: 0
-        // A health check may itself call the service.
+        // These instances still accept calls, because a health check may itself call the service.
         case .unhealthy, .starting: 1
         case .draining: self.job == job ? 0 : nil
         case .failed: nil

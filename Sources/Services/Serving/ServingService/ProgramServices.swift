@@ -77,7 +77,7 @@ package final class ProgramServices: TaskHosting {
     /// Whether any service listens on a port, in which case the program runs until it is stopped.
     package var isListening: Bool { self.running?.instances.contains { $0.definition.listener != nil } ?? false }
 
-    /// Whether all queue consumers have no running or pending work.
+    /// Whether every queue consumer is idle, with no running or pending work.
     ///
     /// Reading this property may block.
     package var isIdle: Bool { self.running?.consumers.allSatisfy(\.isIdle) ?? true }
@@ -241,7 +241,7 @@ package final class ProgramServices: TaskHosting {
         _ body: (inout CircuitBreaker, _ now: Int64) throws(Failure) -> Result
     ) throws(Failure) -> Result {
         try self.breakers.withLock { breakers throws(Failure) in
-            // Programs define few breakers. Only a program that builds breaker maps dynamically can reach the limit.
+            // Only a program that creates circuit breakers dynamically can reach the limit.
             if breakers.count >= Self.breakerLimit { breakers = [:] }
             var breaker =
                 breakers[settings.name] ?? CircuitBreaker(settings, firstNumber: Int64(SystemEntropy().next() >> 8))

@@ -26,7 +26,7 @@ package final class ServiceHost: TaskHosts {
 
     /// The state of a program that is being replaced by a new version.
     private struct Replacement {
-        /// The job ID of the outgoing version.
+        /// The job ID of the version that is being replaced.
         let job: UInt64
         let end: Int64
         let drainEnd: Int64
@@ -35,7 +35,7 @@ package final class ServiceHost: TaskHosts {
         let instances: [AnnouncedInstance]
         var drained: [@Sendable () -> Void]
 
-        /// Any versions older than the outgoing one that this node still runs because it is lagging.
+        /// Any older versions that this node is still running because it is lagging.
         let earlier: [HostedProgram]
 
         /// Returns whether a running version must stop accepting new requests.

@@ -20,7 +20,7 @@ extension ServiceKind {
 package final class ServingNodeService: NodeService {
     private enum Request: UInt8 {
         case document
-        /// A drain request, followed by the job that is being replaced and the name of the program.
+        /// A drain request, whose tag is followed by the ID of the job that is being replaced and the program name.
         case drain
     }
 

@@ -36,7 +36,8 @@ final class StoreReader: Sendable {
     /// At the limit, further reads are batched into the next query.
     private static let queryLimit = 2
 
-    /// The maximum number of rows per query, chosen so that rows of up to 1 MiB each fit in one message.
+    /// The maximum number of rows per query, chosen so that the response fits in one message even if every row is 1
+    /// MiB.
     private static let batchLimit = 48
     private static let retryDelay = TimeAmount.milliseconds(50)
 

@@ -39,7 +39,7 @@ extension ProgramContext {
             return try self.submit(definition, at: range)
         }
         if case .stream(let stream, _) = definition, let streams = self.options.cluster?.streams {
-            // The worker process orders the streams among themselves.
+            // Wait only for batch jobs, because the worker process handles dependencies between streams.
             let batches = JobPrerequisites(entries: prerequisites.entries.filter(\.job.isBatch))
             try self.wait(for: batches, before: definition.name, at: range)
             return try self.delegate(stream, to: streams, at: range)

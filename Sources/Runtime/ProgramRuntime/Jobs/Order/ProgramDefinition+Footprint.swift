@@ -20,7 +20,7 @@ extension ProgramDefinition {
             }
         }
         for call in self.lookups {
-            // A stream sees later changes to a map that it looks up.
+            // A map that a stream looks up is not a snapshot, because the stream sees later changes to it.
             if case .stream = self, call.name != TableDefinition.constructor { continue }
             footprint.snapshots += call.footprintInputs
         }

@@ -63,7 +63,7 @@ struct StoreConnectors: ConnectorResolver {
     func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> any Sink {
         guard let target = try self.target(of: call) else { return try self.base.makeSink(call) }
         let name = "sink \(self.store.nextBatchSinkNumber()) \(target.summary)"
-        // The journal of a job is removed when the job ends.
+        // The marker is stored with the job's journal, so it is removed when the job ends.
         let marker = self.repeatedJob.flatMap { run in
             DataKey(ProgramJournal.space(of: run.job), name.utf8).map { (key: $0, epoch: run.epoch) }
         }

@@ -21,7 +21,7 @@ final class StoreSource: RetainingSource {
     private let hasCheckpoints: Bool
     private let splitName = Mutex<String?>(nil)
 
-    /// The split name suffix that indicates that records are acknowledged as soon as they are read, rather than at
+    /// The suffix of a split's name if its records are acknowledged as soon as they are read, rather than at
     /// checkpoints.
     private static let uncheckpointedSuffix = "!"
 

@@ -67,7 +67,7 @@ package struct ActorLinks: Sendable {
 
     /// The maximum number of bytes in flight on a link.
     ///
-    /// The limit bounds the delay of Raft heartbeats, which queue behind this data.
+    /// The limit bounds the delay of Raft heartbeats, which are queued after this data.
     private static let windowBytes = 2 << 20
 
     /// The number of ticks without progress after which all unacknowledged batches are resent.
@@ -142,7 +142,8 @@ package struct ActorLinks: Sendable {
             return self.confirm(&link, to: node)
         }
         guard !link.retired.contains(frame.sender) else {
-            // A delayed frame from an earlier incarnation may have overwritten the token of the running incarnation.
+            // Ask the peer to replace its token, because a delayed frame from an earlier incarnation may have caused
+            // its current token to be retired.
             let dismissal = ActorFrame(sender: link.token, receiver: frame.sender, number: ActorFrame.dismissal)
             return self.effects.append(.transmit(dismissal, to: node))
         }

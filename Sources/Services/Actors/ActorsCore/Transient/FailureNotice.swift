@@ -2,7 +2,7 @@ package import DataCore
 package import Engine
 internal import WireFormat
 
-/// A notice that tells a client or durable actor that a transient actor it called or watched was lost in a node
+/// A notice that is sent to a client or durable actor if a transient actor that it called or watched is lost in a node
 /// failure.
 ///
 /// The notice is stored as a row. The row is written when the message is dequeued from the log, and deleted when the

@@ -41,7 +41,7 @@ struct NamedTimers {
 
     /// The purge threshold for obsolete timer queue entries.
     ///
-    /// They are purged once they outnumber the active timers by more than this.
+    /// They are purged once they outnumber the active timers by more than this number.
     private static let obsoleteLimit = 64
 
     /// The due time of the next timer that has not fired.

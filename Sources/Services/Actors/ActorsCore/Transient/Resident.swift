@@ -11,11 +11,11 @@ final class Resident {
     enum Hold {
         /// The actor is not on this node but may arrive soon.
         ///
-        /// Messages can overtake its spawn request, its migrated state or its assignment to this node.
+        /// Messages can arrive before its spawn request, its migrated state or its assignment to this node.
         case expected(until: Int64)
         indirect case waiting(Waiting)
 
-        /// The actor's message handler has failed, and the actor is waiting for its supervisor's decision.
+        /// The actor's clause has failed, and the actor is waiting for its supervisor's decision.
         indirect case judged(Judgement)
     }
 
@@ -35,13 +35,13 @@ final class Resident {
         let delivery: Delivery
         let clause: WaitingClause
 
-        /// The ID that the handler is waiting on, which is a request number or a transaction's commit ticket.
+        /// The ID that the clause is waiting on, which is a request number or a transaction's commit ticket.
         let number: Int64
 
         /// The receiver of the request, if it is a transient actor.
         var receiver: TransientID?
 
-        /// The time when the handler started waiting for a reply, or nil if it is waiting for the log, which always
+        /// The time when the clause started waiting for a reply, or nil if it is waiting for the log, which always
         /// responds.
         var since: Int64?
 
@@ -51,7 +51,7 @@ final class Resident {
         /// The awaited result, once it has arrived.
         var event: ClauseEvent?
 
-        /// The reads and writes that the handler has submitted for commit.
+        /// The reads and writes that the clause has submitted for commit.
         var work: DataWork?
     }
 
@@ -77,9 +77,9 @@ final class Resident {
     /// The number of messages at the front of the backlog that were forwarded by the actor's previous node.
     var passedOnCount = 0
 
-    /// The replies in the backlog that the handler may still await, by request number.
+    /// The replies in the backlog that the clause may still await, by request number.
     ///
-    /// `taken` holds the request numbers of the replies that the handler has consumed.
+    /// `taken` holds the request numbers of the replies that the clause has consumed.
     var early: [Int64: [UInt8]] = [:]
     var taken: Set<Int64> = []
 

@@ -18,7 +18,7 @@ package struct ShardSchedule: Sendable {
     package struct Status: Sendable {
         package fileprivate(set) var hasWork = false
 
-        /// Whether the round has sent a few messages to other shards.
+        /// Whether the round sent messages to other shards, but too few to keep them busy.
         package fileprivate(set) var feedsOtherShards = false
         fileprivate var isIdle = true
         package fileprivate(set) var deadline: Int64?
@@ -51,7 +51,7 @@ package struct ShardSchedule: Sendable {
 
     /// The tasks that have not started.
     ///
-    /// Whichever shard runs next picks them up, so a slow handler on one shard does not delay them.
+    /// Whichever shard runs next picks them up, so a slow clause on one shard does not delay them.
     private var newTasks = Deque<TaskRequest>()
 
     /// Whether the shards have received the assignment of actors to nodes.
@@ -68,7 +68,7 @@ package struct ShardSchedule: Sendable {
 
     /// The total size of the messages that are waiting for their shard to run.
     ///
-    /// `heldBytes` is the total size of the messages queued behind a suspended handler.
+    /// `heldBytes` is the total size of the messages queued for actors whose clauses are suspended.
     private var queuedBytes = 0
     private var heldBytes = 0
     package private(set) var roundCount: UInt64 = 0
@@ -165,8 +165,7 @@ package struct ShardSchedule: Sendable {
     /// Claims the next runnable shard.
     ///
     /// If `isBrief` is true, the calling thread has other work to do, and claims only a shard whose sole work is new
-    /// messages. The search starts at `preferred`, which only a caller that leaves the other shards to other threads
-    /// may pass.
+    /// messages. The search starts at `preferred`. Pass it only if other threads are available to run the other shards.
     package mutating func take(isBrief: Bool, preferring preferred: Int? = nil) -> Round? {
         for offset in self.shards.indices {
             let shard = ((preferred ?? self.next) + offset) % self.shards.count

@@ -124,7 +124,7 @@ extension TransientActors {
         guard resident.watchers.contains(where: { $0.address == watcher.address }) else {
             return resident.watchers.append(watcher)
         }
-        // A watcher is notified only once.
+        // A watcher is notified only once, so remove the failure notice of a duplicate watch request.
         if let failureNotice = self.failureNoticeKey(of: watcher) {
             self.effects.append(.write([.remove(failureNotice)]))
         }

@@ -5,7 +5,7 @@ package import Engine
 internal import FluentSyntax
 internal import HeapModule
 
-/// Slow-path message delivery, and the handling of the side effects of message handlers.
+/// Slow-path message delivery, and the side effects of actor clauses.
 extension TransientActors {
     package mutating func deliver(_ message: TransientMessage) {
         let actor = message.receiver
@@ -127,7 +127,7 @@ extension TransientActors {
             }
             if effects.step.stops { self.end(actor, "stopped") }
         case .failed(let error, let value):
-            // The program's actors are shutting down.
+            // Cancellation means that the actors are shutting down.
             guard error.code != .cancelled else { return }
             return self.fail(delivery, of: actor, error, value)
         case .waits(let effects, let wait, let clause):
@@ -165,7 +165,7 @@ extension TransientActors {
         }
         for change in step.timers { self.apply(change, of: actor) }
         for reply in effects.replies { self.effects.append(.reply(reply.request, .value(reply.content))) }
-        // Messages that the handler sends after it resumes share the remaining span budget.
+        // Messages that the clause sends after it resumes share the remaining span budget.
         if !step.sends.isEmpty { delivery.envelope.spanBudget = max(1, delivery.envelope.spanBudget / 2) }
         if let copy = step.copies.last, let key = self.copyKey(of: actor) {
             self.resident(actor).hasCopy = true

@@ -31,7 +31,7 @@ struct Removals {
     var departure: Int64?
 }
 
-/// The migration of keyed actors and singletons, which follow their keys
+/// The migration of keyed actors and singletons to the new owners of their keys
 /// (`docs/decisions/0083-transient-actors-migrate-with-their-keys.md`).
 ///
 /// The old node stops an actor and forwards its messages, including those from senders that learn of the change late.
@@ -117,7 +117,7 @@ extension TransientActors {
         var migration = MigrationState(state: state)
         migration.timers = self.namedTimers.removeAll(of: actor, at: self.moment.now)
         if let resident {
-            // A suspended handler cannot be migrated.
+            // A suspended clause cannot be migrated.
             if case .waiting(let waiting) = resident.hold { self.refuse(waiting.delivery, to: actor, Self.movedReason) }
             self.release(actor, resident)
             (migration.first, migration.hasCopy) = (resident.first, resident.hasCopy)
@@ -131,7 +131,7 @@ extension TransientActors {
     }
 
     mutating func passOn(_ signal: Signal, to actor: TransientID) {
-        // The timer itself moves with the actor.
+        // Timer signals are not forwarded, because timers migrate with the actor.
         if case .timer = signal { return }
         let message = signal.message(to: actor)
         self.send(.passedOn(message.content, isSignal: message.isSignal), to: actor)
@@ -170,7 +170,7 @@ extension TransientActors {
     /// Queues a message that the old node forwarded, ahead of the messages that arrived directly.
     mutating func takeOver(_ message: TransientMessage) {
         guard let signal = Signal(message, typeCount: self.types.count), !signal.isOfMove else { return }
-        // Later messages from the same sender may already have been handled.
+        // Reject the message if it is too late, because later ones from its sender may already have been handled.
         let hasLeft =
             !self.isOwn(message.receiver) && self.formerNodes(of: message.receiver).contains(self.shard.homes.itself)
         guard !self.shard.contains(message.receiver), !hasLeft else {

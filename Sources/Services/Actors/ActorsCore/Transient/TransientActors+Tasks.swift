@@ -6,7 +6,7 @@ internal import FluentSyntax
 
 /// An event for a shard's tasks.
 ///
-/// It may also be processed in an inline round on the caller's thread.
+/// It may also be processed in a brief round, which runs inline on the caller's thread.
 package enum TaskEvent: Sendable {
     case start(TaskRequest)
     case completed(ticket: Int64, CallOutcome)

@@ -3,7 +3,7 @@ internal import DequeModule
 internal import Engine
 internal import FluentSyntax
 
-/// The suspension of message handlers that wait for a reply or a commit.
+/// The suspension of actor clauses that wait for a reply or a commit.
 extension TransientActors {
     /// The timeout of `await`, which is needed because a reply may never arrive.
     package static var awaitMilliseconds: Int64 { 60_000 }
@@ -99,7 +99,7 @@ extension TransientActors {
         self.release(actor, resident)
         self.conclude(self.shard.resume(waiting.clause, of: actor, with: event), waiting.delivery, of: actor)
         if case .waiting = resident.hold { return }
-        // Replies that the handler did not await are delivered as ordinary messages.
+        // Replies that the clause did not await are delivered as ordinary messages.
         if !resident.early.isEmpty { resident.early = [:] }
     }
 

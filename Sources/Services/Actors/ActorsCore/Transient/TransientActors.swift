@@ -26,7 +26,7 @@ package struct TransientActors: ~Copyable {
     package enum Effect: Sendable {
         /// A batch of messages for another shard.
         ///
-        /// The `node` case is the same for another node.
+        /// The `node` case is a batch for another node.
         case shard(Int, [UInt8])
         case node(UInt32, [UInt8])
 
@@ -122,18 +122,18 @@ package struct TransientActors: ~Copyable {
 
     package private(set) var roundCount = 0
 
-    /// Whether the last round has sent messages to other shards, but too few to keep them busy.
+    /// Whether the last round sent messages to other shards, but too few to keep them busy.
     private(set) var feedsOtherShards = false
 
     /// The number of messages that failed or matched no clause.
     package internal(set) var refusalCount = 0
 
-    /// The type of the actor whose handler reached the step limit in this round, if any.
+    /// The type of the actor whose clause reached the step limit in this round, if any.
     package internal(set) var endless: (type: String, steps: Int64)?
 
     /// Creates an empty shard.
     ///
-    /// `isCancelled` is polled while a long-running handler executes.
+    /// `isCancelled` is polled while a long-running clause executes.
     package init(
         _ actors: CompiledActors,
         _ setting: ActorShard.Setting,
@@ -146,7 +146,7 @@ package struct TransientActors: ~Copyable {
         self.random = random
     }
 
-    /// Sets the source from which message handlers and supervisors read the transactional store.
+    /// Sets the source from which clauses and supervisors read the transactional store.
     package mutating func read(from source: any ActorSource) {
         self.source = source
         self.shard.read(from: source)
@@ -189,10 +189,10 @@ package struct TransientActors: ~Copyable {
     // MARK: Rounds
 
     /// Runs a round, which accepts new input and delivers messages for a fraction of a millisecond or until a
-    /// long-running handler returns.
+    /// long-running clause returns.
     ///
     /// - Parameters:
-    ///   - inputs: The events other than messages. This is empty for an inline round.
+    ///   - inputs: The events other than messages. This is empty for a brief (inline) round.
     ///   - batches: The messages for this shard.
     ///   - events: New tasks, and the outcomes of external calls.
     ///   - moment: The time and context of the round.
@@ -223,12 +223,13 @@ package struct TransientActors: ~Copyable {
         return self.takeEffects()
     }
 
-    /// The number of steps in a short round for each shard of the node.
+    /// The step budget of a shortened round, which is multiplied by the node's number of shards.
     ///
-    /// The budget grows with the number of shards so that the batch for each of them keeps a useful size.
+    /// The budget grows with the number of shards so that the batch sent to each shard stays large enough to be
+    /// efficient.
     private static var shortRoundSteps: Int { 1 << 11 }
 
-    /// The queue size from which a shard runs full rounds.
+    /// The queue size in bytes at or above which rounds are not shortened.
     private static var longQueueBytes: Int { 32 << 10 }
 
     /// Ends the round early if other shards are likely to be waiting for its messages.
@@ -239,14 +240,14 @@ package struct TransientActors: ~Copyable {
         self.shard.stepsLeft = min(self.shard.stepsLeft, Self.shortRoundSteps * self.shard.setting.shardCount)
     }
 
-    /// The result of a direct round.
+    /// The result of a round that runs a single request without queueing it.
     package enum DirectOutcome {
         /// The clause has only replied to the request and changed its state.
         case replied([UInt8], messageCount: Int)
         case other([Effect], ShardSchedule.Status)
     }
 
-    /// Runs a brief round whose only input is a request of the in-process client.
+    /// Runs a brief (inline) round whose only input is a request from the in-process client.
     ///
     /// The shard must have no other work. The monotonic clock is read only if the clause waits, fails or has effects
     /// other than sending messages.
@@ -289,12 +290,12 @@ package struct TransientActors: ~Copyable {
         } while self.handle(self.shard.run())
     }
 
-    /// Handles the reason why the shard has halted, and returns whether the round continues.
+    /// Handles a halt of the shard, and returns whether the round should continue.
     private mutating func handle(_ halt: ActorShard.Halt) -> Bool {
         self.takeReplies()
         switch halt {
         case .empty:
-            // Migrating actors are sent after all messages that have arrived.
+            // Migrating actors are sent only after all pending messages have been processed.
             return !self.moment.world.isBrief && self.sendLeavingActors()
         case .busy:
             if !self.moment.world.isBrief { self.sendLeavingActors(isBusy: true) }

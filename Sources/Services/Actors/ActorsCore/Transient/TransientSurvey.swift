@@ -11,9 +11,9 @@ package struct TransientSurvey: Hashable, Sendable {
         /// The program to report on, or nil for all programs.
         package var program: String?
 
-        /// The type whose actors are listed.
+        /// The actor type whose instances are listed.
         ///
-        /// Actors of all types are counted.
+        /// The counts cover all types regardless of this setting.
         package var type: String?
 
         /// The key of the only actor to list, if set.

@@ -161,7 +161,7 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     func channelReadComplete(context: ChannelHandlerContext) {
-        // The decoder reports nothing until a request head is complete.
+        // The decoder reports only complete heads, so a read without any output must be part of a head.
         if !exchange(&self.hasSeenPart, with: false) { self.hasPartialHead = true }
         self.isInRead = false
         self.advance()
@@ -286,7 +286,7 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
         self.needsFlush = true
         context.write(self.wrapOutboundOut(buffer)).whenComplete { result in
             self.unsentBytes -= count
-            // Progress restarts the timeout.
+            // Each completed write restarts the timeout.
             self.phase = .handler
             sent?((try? result.get()) != nil)
             self.advance()

@@ -148,7 +148,7 @@ final class HTTPListener: Sendable {
         }
         for socket in sockets { try? socket.close().wait() }
         self.retryParked()
-        // The event loops write any responses already handed to them before the connections close.
+        // Before a connection closes, its event loop writes any responses that are already queued.
         for connection in connections { connection.close(promise: nil) }
     }
 }
