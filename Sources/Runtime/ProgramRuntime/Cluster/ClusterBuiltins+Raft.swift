@@ -95,7 +95,7 @@ extension ClusterBuiltins {
         }
         let change = arguments[1]
         let usage =
-            "it takes a map like {:operation 'set :key \"limit\" :value 5}; the operation can also be 'delete, or 'cas "
+            "expected a map like {:operation 'set :key \"limit\" :value 5}; the operation can also be 'delete, or 'cas "
             + "with :expected"
         let invalid = EvaluationError(.invalidArgument(operation: Builtin.raftPropose.name, reason: usage), at: range)
         guard change.tag == .map, let operation = change.member("operation"), operation.isText,

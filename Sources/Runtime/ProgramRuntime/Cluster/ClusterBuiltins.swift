@@ -274,7 +274,7 @@ struct ClusterBuiltins {
         } catch let error as JSONError {
             let message =
                 "cannot read '\(name)': it is not in the format that write-to-disk produces: \(error); restore or "
-                + "remove it"
+                + "remove the file"
             throw EvaluationError(.host(message: message), at: range)
         } catch let error as EvaluationError {
             throw error

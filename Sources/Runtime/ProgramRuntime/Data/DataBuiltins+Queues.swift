@@ -192,7 +192,7 @@ extension DataBuiltins {
     private mutating func takeLock(_ lock: DataReference, at range: SourceRange) throws(EvaluationError) {
         let key = DataPlace.lock(lock.name).dataKey
         guard !self.locks.contains(where: { $0.key == key }) else {
-            let reason = "this program already holds \(lock.name), so it would deadlock"
+            let reason = "this program already holds \(lock.name), so acquiring it again would deadlock"
             throw EvaluationError(.invalidArgument(operation: Builtin.withLock.name, reason: reason), at: range)
         }
         let calls = try self.calls(lock.timeoutMilliseconds, at: range)

@@ -92,8 +92,8 @@ final class CallJournal {
         if let note = try? CallNote(next.content), note.call == call { return note.outcome }
         let message =
             "cannot resume the program after its node was lost: its behaviour differs from the earlier run; no "
-            + "operation was repeated; make it independent of values that can change, such as job results, and "
-            + "submit the remaining work"
+            + "operation was repeated; make the program independent of values that can change, such as job results, "
+            + "and submit the remaining work"
         let deviation = EvaluationError(.host(message: message), at: range)
         self.deviation = deviation
         throw deviation

@@ -70,7 +70,7 @@ final class RunningJob: Sendable {
         // The lock is held while waiting, so a second thread waits for the first.
         self.held.withLock { $0.take()?.join() }
         guard let summary = self.result.withLock({ $0 }) else {
-            preconditionFailure("a job that ended has a summary")
+            preconditionFailure("a job that has ended must have a summary")
         }
         return summary
     }

@@ -426,8 +426,8 @@ package final class ActorSystem: DataFollower {
 
     private func noteFull() {
         self.note(
-            "actors are blocked: the size limit was reached by the states and messages of \(self.program), its dead "
-                + "letters or a map; run 'weir data' to see which, and free space with 'weir data remove'",
+            "actors are blocked: the states and messages of \(self.program), its dead letters or a map reached the "
+                + "size limit; run 'weir data' to see which, and free space with 'weir data remove'",
             after: .zero
         )
     }

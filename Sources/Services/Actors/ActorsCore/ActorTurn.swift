@@ -115,7 +115,7 @@ package struct ActorTurn: Sendable {
         guard reads.indices.contains(read - 1) else { return nil }
         return
             "\(self.address.type) keeps retrying a clause because of concurrent changes to "
-            + "\(reads[read - 1].key.space), and its messages are blocked; read less of that data, move long work "
+            + "\(reads[read - 1].key.space), and its messages are blocked; read less of that data, move slow work "
             + "to another clause, or let one actor make all those changes"
     }
 

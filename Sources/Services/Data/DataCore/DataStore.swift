@@ -220,7 +220,7 @@ package struct DataStore: StateMachine {
                     let next = Stamp(index: index, change: changes)
                     let isFree = self.change(key) { $0.queues[key]?.release(number, as: next.rawValue) ?? false }
                     if isFree { self.changes.add(.queue(key)) }
-                case .session: preconditionFailure("sessions have a timetable of their own")
+                case .session: preconditionFailure("session deadlines belong in a separate timetable")
                 }
                 changes += 1
             }

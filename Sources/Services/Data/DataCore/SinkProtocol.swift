@@ -145,7 +145,7 @@ package struct SinkProtocol: Sendable {
             (self.proposed, self.takeoverCount) = (nil, 0)
             return .read(self.key)
         case .write(let portion, let checkpoint, let offset, let isLast):
-            guard let (marker, version) = self.current else { preconditionFailure("a sink is opened before it writes") }
+            guard let (marker, version) = self.current else { preconditionFailure("a sink must be opened before use") }
             var next = SinkMarker(owner: self.owner, epoch: self.epoch)
             next.completed = isLast ? checkpoint : marker.completed
             if !isLast {
@@ -156,7 +156,7 @@ package struct SinkProtocol: Sendable {
             return self.propose(next, portion.operations, version: version)
         case .read(let row): return self.inspect(row)
         case .committed(.done(let version, _)):
-            guard let marker = self.proposed.take() else { preconditionFailure("an outcome follows a commit") }
+            guard let marker = self.proposed.take() else { preconditionFailure("no commit is awaiting an outcome") }
             self.current = (marker, version)
             return .finish(.success(marker))
         // An earlier copy of the same transaction may have committed.

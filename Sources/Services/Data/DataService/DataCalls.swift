@@ -42,9 +42,9 @@ package struct DataCalls {
 
     package static let doubt = EvaluationError.Code.host(
         message:
-            "timed out, outcome unknown: the cluster did not respond in time, and the write committed either once or "
-            + "not at all; check the data before you retry; to survive the loss of a node, increase :timeout and "
-            + "list all nodes in --server"
+            "timed out, outcome unknown: the cluster did not respond in time, so the write may or may not have been "
+            + "committed (at most once); check the data before you retry; to survive the loss of a node, increase "
+            + ":timeout and list all nodes in --server"
     )
 
     /// Returns the error to throw when the store rejects an unconditional transaction.

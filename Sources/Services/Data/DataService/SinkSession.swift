@@ -215,7 +215,7 @@ extension SinkSession {
 
     private static func chunkKey(_ number: Int, of marker: DataKey) -> DataKey {
         guard let key = DataKey(marker.space, Array(marker.key) + Array(" \(number)".utf8)) else {
-            preconditionFailure("the key of a marker is short")
+            preconditionFailure("a marker's key must leave space for a chunk number")
         }
         return key
     }

@@ -86,7 +86,7 @@ extension EventualReplica {
     ///
     /// Call this immediately after a step, when all local writes have been added to deltas.
     package func snapshot(from cursor: inout SnapshotCursor) -> [EventualRecord]? {
-        precondition(!self.isDirty, "a snapshot holds only cells that can no longer change")
+        precondition(!self.isDirty, "local writes must be published before a snapshot is taken")
         guard cursor.collection < self.collections.count else { return nil }
         var records = [EventualRecord(.header(self.currentHeader))]
         var byteCount = 0

@@ -67,7 +67,7 @@ package struct IncrementBuffer: ~Copyable, @unchecked Sendable {
             guard entry.sum != 0 else { continue }
             let key = HashedKey(self.keys.slice(entry.keyRange.lowerBound, entry.keyRange.upperBound).array)
             let isApplied = replica.incrementInPlace(key, by: Int128(entry.sum), in: entry.collection)
-            precondition(isApplied, "a buffered key has an unpublished count")
+            precondition(isApplied, "a buffered key must have an unpublished counter cell")
         }
         self.entries.removeAll(keepingCapacity: true)
         self.keys.removeAll()

@@ -42,7 +42,7 @@ package final class RemoteEventualStore: EventualStore {
         throw .host(message: "actors can use eventually consistent data only on a node or under weir run")
     }
 
-    package func apply(_ writes: [EventualWrite]) { precondition(writes.isEmpty, "no write passes checkWritable") }
+    package func apply(_ writes: [EventualWrite]) { precondition(writes.isEmpty, "checkWritable rejects all writes") }
 
     package func scan(_ collection: Int, prefix: [UInt8]) throws(EvaluationError.Code) -> [EventualRow] {
         try self.call(.scan(prefix: prefix), collection).rows ?? []

@@ -171,7 +171,7 @@ final class OutboundConnection: ChannelInboundHandler, @unchecked Sendable {
         guard let request = self.exchange?.request else { return }
         switch self.unwrapInboundIn(data) {
         case .head(let head):
-            guard head.status.code != 101 else { return self.fail(.invalidResponse("it switches protocols")) }
+            guard head.status.code != 101 else { return self.fail(.invalidResponse("unexpected status 101")) }
             let headers = head.headers.map { OutboundHeader(unchecked: $0.name, $0.value) }
             self.exchange?.response = OutboundResponse(to: request, status: Int(head.status.code), headers: headers)
             self.exchange?.keepsAlive = head.isKeepAlive

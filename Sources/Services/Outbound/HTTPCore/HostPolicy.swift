@@ -33,8 +33,8 @@ package struct HostPolicy: Hashable, Sendable {
         for text in list.split(whereSeparator: { $0 == "," || $0.isWhitespace }) {
             guard let entry = Self.entry(text) else {
                 throw InvalidRequest(
-                    "'\(text)' is not a host; write a name, *.domain, an address or a network, without a scheme or a "
-                        + "path, such as api.example.com:443, *.example.com or 10.0.0.0/8"
+                    "'\(text)' is not a host; use a name, *.domain, an address or a network, without a scheme or a "
+                        + "path, for example api.example.com:443, *.example.com or 10.0.0.0/8"
                 )
             }
             entries.append(entry)

@@ -77,7 +77,7 @@ package struct OutboundError: Error, Hashable, Sendable, CustomStringConvertible
         case .tls(let text): "TLS failed: \(text)"
         case .disconnected: "the server closed the connection before the response was complete\(doubt)"
         case .invalidResponse(let text): "the response is not valid HTTP/1.1: \(text)"
-        case .responseTooLarge(let limit): "the response is larger than \(limit) bytes; raise :max-bytes"
+        case .responseTooLarge(let limit): "the response is larger than \(limit) bytes; increase :max-bytes"
         case .tooManyRedirects(let limit): "the call was redirected more than \(limit) times"
         case .invalidRedirect(let text): "the redirect was refused: \(text)"
         case .timeout(let milliseconds): "the call timed out after \(milliseconds) ms\(doubt)"

@@ -101,7 +101,7 @@ package struct OutboundRequest: Hashable, Sendable {
         guard count < self.redirectLimit else { throw .tooManyRedirects(self.redirectLimit) }
         do { next.url = try self.url.resolving(location) } catch { throw .invalidRedirect(error.description) }
         guard next.url.origin.isSecure || !self.url.origin.isSecure else {
-            throw .invalidRedirect("it leads from HTTPS to HTTP")
+            throw .invalidRedirect("it would downgrade from HTTPS to HTTP")
         }
         if next.url.origin != self.url.origin { next.headers.removeAll { !Self.crossOriginHeaders.contains($0.name) } }
         return next

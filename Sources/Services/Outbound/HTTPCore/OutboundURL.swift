@@ -36,7 +36,7 @@ package struct OutboundURL: Hashable, Sendable {
         }
         guard let host = Origin.Host(parts.host) else {
             throw InvalidRequest(
-                "the URL has an invalid host; write a name in ASCII, an IPv4 address, or an IPv6 address in brackets"
+                "the URL has an invalid host; use an ASCII host name, an IPv4 address, or an IPv6 address in brackets"
             )
         }
         let isSecure = name == "https"

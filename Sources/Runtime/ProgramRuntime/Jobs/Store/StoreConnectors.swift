@@ -86,7 +86,7 @@ struct StoreConnectors: ConnectorResolver {
         case StoreConnector.queue.rawValue: kind = .queue(isOfFailures: call.boolean("failures") == true)
         case StoreConnector.actorType.rawValue: kind = .actors(self.actors)
         case Self.changesName:
-            throw ConnectorError(.user, retry: .never, "changes is a source; write to the map itself")
+            throw ConnectorError(.user, retry: .never, "cannot write to (changes MAP); write to the map itself")
         default: return nil
         }
         return SinkTarget(kind, call, in: self.store)
