@@ -235,7 +235,7 @@ package struct RaftChecker {
     ) {
         var index = before.next()
         while index <= replica.commitIndex {
-            // The individual entries covered by an installed snapshot are unknown.
+            // Skip the entries that an installed snapshot covers, because their terms are unknown.
             if let term = replica.term(at: index), index > .zero { self.commit(index, term, by: replica) }
             index = index.next()
         }

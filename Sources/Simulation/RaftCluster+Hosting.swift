@@ -248,7 +248,7 @@ extension RaftCluster {
             "node \(node) reverted from \(self.nodes[node].appliedIndex) to \(metadata.position)"
         )
         let isComplete = bytes.count == metadata.byteCount
-        // A new state machine has none of the service's local measurements, so the service takes them again.
+        // A new state machine starts without the service's node-local measurements, so they must be repeated.
         var machine = self.workload.makeMachine()
         guard isComplete, machine.restore(bytes) else {
             self.checker.report(

@@ -12,7 +12,7 @@ extension RaftCluster {
 
     func changeMembership() {
         guard !self.isHealed else { return }
-        // The request may also go to a stale leader.
+        // Stale leaders are included, so that they also receive requests.
         let leaders = self.nodes.indices.filter { self.nodes[$0].replica?.role == .leader && !self.nodes[$0].isPaused }
         guard !leaders.isEmpty else { return }
         let node = self.random.pick(leaders)
@@ -31,7 +31,7 @@ extension RaftCluster {
     private func target(from membership: Membership, leader: ReplicaID) -> Membership? {
         var voters = membership.voters
         var learners = membership.learners
-        // A node that lost its disk is replaced before anything else.
+        // Replacing a node that lost its disk takes priority over other changes.
         if let lost = membership.members.first(where: { self.nodes[Int($0.node)].id != $0 }) {
             guard voters != [lost] else { return nil }
             let new = self.nodes[Int(lost.node)].id

@@ -4,9 +4,9 @@ import Synchronization
 
 /// An in-memory disk that models what survives a power loss.
 ///
-/// Unsynced content survives or is lost sector by sector, and some sectors are torn. Each unsynced file name also
-/// survives or is lost independently. Durable bytes may be corrupted. After a failed sync, the data stays readable
-/// until the power is lost, but no later sync writes it, because Linux marks its pages as clean.
+/// Each unsynced sector independently survives, is lost or is torn. Each unsynced directory entry also survives or is
+/// lost independently. Durable bytes may be corrupted. After a failed sync, the data stays readable until the power is
+/// lost, but no later sync writes it, because Linux marks its pages as clean.
 package final class SimulatedDisk: Disk {
     /// The sector size.
     ///

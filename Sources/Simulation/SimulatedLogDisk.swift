@@ -298,7 +298,7 @@ package struct SimulatedLogDisk {
         self.snapshot = snapshot
         self.baseIndex = state.entries.first?.index.previous() ?? state.snapshot?.position.index ?? .zero
         if let end = state.damagedEnd, end > self.lastPosition {
-            // The replica records this position before it sends any message.
+            // Treat this position as durable, because the replica records it before it sends any message.
             self.hardState.repairFloor = max(end, self.hardState.repairFloor ?? .zero)
         }
         return state

@@ -55,8 +55,8 @@ package struct Swarm: Sendable {
     /// Whether every change adds or removes a single voter.
     package var changesOneVoter = false
 
-    /// Whether each leader is isolated by a network partition soon after its election, and stays isolated until the
-    /// next leader is.
+    /// Whether a network partition isolates each leader soon after its election, until the next leader is isolated in
+    /// turn.
     ///
     /// This makes the uncommitted entries of several leaders conflict in arbitrary order.
     package var contestsLeaders = false

@@ -6,7 +6,7 @@ package struct BusyWaitPolicy: Sendable {
     /// The maximum duration of one busy poll.
     package static let limitNanoseconds: Int64 = 150_000
 
-    /// The maximum interval between messages for busy polling to be used.
+    /// The longest interval between messages at which busy polling is still used.
     private static let gapNanoseconds: Int64 = 400_000
 
     /// The maximum backoff after a failed poll, as a number of messages received without polling.

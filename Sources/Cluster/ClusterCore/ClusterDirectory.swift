@@ -6,13 +6,13 @@ package struct ClusterDirectory: StateMachine {
     package struct Node: Hashable, Sendable {
         package enum Status: UInt8, Hashable, Sendable {
             case up
-            /// The voters have declared the node dead, so its further actions have no effect.
+            /// The voters have declared the node dead, so anything that it does afterwards has no effect.
             case down
             /// The node left gracefully, and this incarnation will not return.
             case left
             /// The node was asked to leave.
             ///
-            /// It is assigned no new work, and stops voting as soon as other nodes can take over.
+            /// It is assigned no new work, and stops voting as soon as other nodes can take over its voting role.
             case leaving
         }
 

@@ -10,8 +10,8 @@ package struct ServiceKind: Sendable {
 
     /// The newest version of the service's command format that this build can read.
     ///
-    /// The state machine also reads all older formats. Other nodes may not support this format yet, so a proposer must
-    /// ask its node which version all members can read.
+    /// The state machine also reads all older formats. Other nodes may not support this format yet, so code that
+    /// proposes a command must first look up the version that all members can read.
     package let version: Int
 
     /// The type of state machine that the service's Raft groups replicate.
@@ -50,7 +50,7 @@ package struct ServiceKind: Sendable {
     }
 }
 
-/// The services that are inferred from a group's name instead of being stored in its directory entry.
+/// The services whose ownership of a group is inferred from the group's name, not stored in its directory entry.
 ///
 /// Job and map groups are still stored this way, for compatibility with versions that have no other services.
 package enum NamelessService {

@@ -8,7 +8,7 @@ package import CoreTypes
 /// effect only once it is in the ``ClusterDirectory``.
 package struct ViewKeeper: Sendable {
     package struct Configuration: Hashable, Sendable {
-        /// The target number of voters if there are enough nodes.
+        /// The number of voters to maintain, provided that there are enough nodes.
         ///
         /// It must be odd.
         package var voterCount = 3
@@ -84,7 +84,7 @@ package struct ViewKeeper: Sendable {
             }
         }
         self.note(view, now)
-        // A node without roles has no assigned work, and the nodes of programs are short-lived.
+        // A down node without roles has no assigned work and may belong to a short-lived program, so drop it.
         for node in view.nodes where node.status == .down && node.roles.isEmpty && self.isLongDown(node.id, now) {
             decisions.append(.judge(node.id, .left))
         }

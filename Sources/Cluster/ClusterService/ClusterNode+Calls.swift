@@ -66,7 +66,7 @@ extension ClusterNode {
             return
         }
         if case .node(let caller, _) = call.caller {
-            // A call is forwarded only once, so the originating node must continue the search for the leader.
+            // A call is never forwarded a second time, so the originating node must look for the leader itself.
             return self.finish(number, notLeader: host?.replica?.leader, to: caller)
         }
         let leader = call.hint ?? host?.replica?.leader ?? self.someMember(of: call.group)

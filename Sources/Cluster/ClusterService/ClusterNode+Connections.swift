@@ -59,8 +59,8 @@ extension ClusterNode {
 
     /// The time in milliseconds after which a connection with unacknowledged data is closed.
     ///
-    /// Otherwise TCP would wait minutes to retransmit after an outage, and a quarter of an hour to detect a dead
-    /// machine.
+    /// Without this limit, TCP would wait minutes to retransmit after an outage, and a quarter of an hour to detect a
+    /// dead machine.
     private static let silenceMilliseconds = 5_000
 
     private func connect(_ link: PeerLink) {

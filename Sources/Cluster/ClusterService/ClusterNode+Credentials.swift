@@ -82,7 +82,7 @@ extension ClusterNode {
     }
 
     func takeCertificate(_ reply: Weir_Cluster_JoinReply) async {
-        // Several nodes may have replied.
+        // Several nodes may reply to one renewal request, so ignore the reply if the certificate is already renewed.
         guard self.credentials?.certificate.isRenewalDue(at: self.time) == true else { return }
         let (store, time) = (self.store, self.time)
         do {
@@ -101,7 +101,7 @@ extension ClusterNode {
         guard let token = self.configuration.joinToken else { return nil }
         do {
             let key = try self.store.joiningKey(at: self.time)
-            // The name is only for display. Some hosts, such as IPv6 addresses, are not valid names.
+            // The node name is only for display. Some hosts, such as IPv6 addresses, are not valid node names.
             guard let name = NodeName(self.address.host) ?? NodeName("node") else {
                 throw ClusterError.refused("\(self.address.host) is not a valid node name")
             }

@@ -86,7 +86,7 @@ extension ClusterNode {
 
     /// Creates the groups folder.
     ///
-    /// On later starts, this folder indicates that the cluster metadata must also exist.
+    /// If the folder exists when the node restarts, the cluster metadata must exist too.
     private func noteMetadata() {
         do {
             try self.disk.createDirectory("\(self.configuration.directory)/\(Self.groupsFolder)")
@@ -142,7 +142,7 @@ extension ClusterNode {
         return self.kinds[service]?.ownGroup == host.group ? "the \(service)" : "the group '\(host.group)'"
     }
 
-    /// The duration in milliseconds that a metadata replica failure remains visible in the node's status.
+    /// The time in milliseconds for which the node's status reports a failure of the metadata replica.
     ///
     /// A failed replica is reopened every second.
     private static let failureMilliseconds: Int64 = 5_000
@@ -178,8 +178,8 @@ extension ClusterNode {
                 self.forget(node.id)
             } else {
                 let before = self.listedAddresses.updateValue(node.address, forKey: node.id)
-                // Otherwise keep the known address, because a node that restarts at a new address announces it before
-                // the cluster directory is updated.
+                // Keep the known address unless the directory entry has changed, because a node that restarts at a new
+                // address announces it before the cluster directory is updated.
                 let hasChanged = before == nil ? !self.greeters.contains(node.id) : before != node.address
                 if hasChanged { self.learn(node.id, node.address) }
             }
@@ -290,8 +290,8 @@ extension ClusterNode {
     /// Returns nil if the node has no usable replica.
     package func localReply(to query: [UInt8], in group: String) -> [UInt8]? {
         guard let host = self.hosts[group] else { return nil }
-        // A replica that was removed from its group would return its last state forever. However, if the cluster also
-        // has no leader, no fresher state is available.
+        // Do not use a leaderless replica, which may have been removed from its group and would then stay stale
+        // forever. The exception is when the cluster has no leader either, because no fresher state is then available.
         let isLed = { (host: ReplicaHost) in self.now - host.ledAt < Self.leaderlessMilliseconds }
         guard isLed(host) || self.hosts[Self.metadataGroup].map({ !isLed($0) }) ?? false else { return nil }
         return host.machine.reply(query)

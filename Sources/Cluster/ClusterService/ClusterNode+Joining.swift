@@ -189,7 +189,7 @@ extension ClusterNode {
     /// Handles a join request, and replies once the voters have admitted the node or it has been rejected.
     func admit(_ request: Weir_Cluster_JoinRequest, replying channel: any Channel) async {
         var reply = Weir_Cluster_JoinReply()
-        // A rejection also reports whether there is a cluster to join.
+        // Include the cluster ID even in a rejection, so that the joining node knows whether a cluster exists.
         reply.cluster = self.identity.cluster
         do {
             guard self.identity.hasID else { throw ClusterError.refused("it does not belong to a cluster yet") }

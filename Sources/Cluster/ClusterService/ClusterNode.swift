@@ -15,7 +15,7 @@ import SecureChannels
 /// The node performs the effects that ``RaftReplica``, ``GossipMember`` and ``ViewKeeper`` return. The metadata group
 /// holds the ``ClusterDirectory``. Every node is a member of that group, and a few nodes are voters.
 ///
-/// Isolation: a dedicated event loop, which also runs the node's connections. Nothing on it blocks on a disk.
+/// Isolation: a dedicated event loop, which also runs the node's connections. The loop never blocks on disk I/O.
 package actor ClusterNode {
     package nonisolated let configuration: ClusterConfiguration
     nonisolated let loop: any EventLoop
@@ -90,7 +90,7 @@ package actor ClusterNode {
 
     /// The nodes that have announced their address since this node started.
     ///
-    /// Such an address is more recent than the one in the directory.
+    /// An announced address is more recent than the one in the directory.
     var greeters: Set<ReplicaID> = []
 
     /// The format versions that all members can read, according to the cluster directory.
@@ -175,7 +175,8 @@ package actor ClusterNode {
     /// Starts the node, which restores its stored identity, joins a cluster or bootstraps a new one.
     ///
     /// - Parameter httpAddress: The address for clients, which is announced to the other nodes.
-    /// - Throws: An error if the node cannot restore its identity or is not admitted. The caller must then stop it.
+    /// - Throws: An error if the node cannot restore its identity or is not admitted. The caller must then stop the
+    ///   node.
     package func start(httpAddress: String) async throws(ClusterError) {
         self.httpAddress = httpAddress
         do {

@@ -6,7 +6,7 @@ import GossipCore
 /// received gossip.
 ///
 /// A record is authentic if its origin signed it, or if its origin is the sender, which TLS has authenticated. The
-/// second rule keeps older nodes working without a mode that accepts unsigned relayed records.
+/// second rule lets older nodes take part without the need to accept unsigned relayed records.
 struct GossipAuthenticator {
     /// The result of verification, which is the received message with its unauthenticated parts removed.
     struct Verdict {
@@ -84,7 +84,7 @@ struct GossipAuthenticator {
             } else if record.origin == message.sender {
                 verdict.message.updates.append(record)
             } else if record != MemberRecord(id: record.id) {
-                // The excluded record is the placeholder for a member that the sender has not heard from.
+                // A default record is not counted: it is only a placeholder for a member unknown to the sender.
                 self.missingCount += 1
                 verdict.unsigned.append(record)
             }

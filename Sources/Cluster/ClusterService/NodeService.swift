@@ -43,7 +43,7 @@ package protocol NodeService: AnyObject, Sendable {
 
     /// Returns whether this node, as the leader of one of the service's groups, may serve a request now.
     ///
-    /// Otherwise the request waits.
+    /// If not, the request waits.
     func admits(_ request: GroupRequest, at now: Int64) -> Bool
 
     /// Adds the service's metrics to `metrics`.

@@ -10,8 +10,8 @@ import WireFormat
 /// The storage of one replica, which executes the Raft core's requests in order on a dedicated thread and reports the
 /// results.
 ///
-/// All pending log writes become durable together. Snapshots are written part by part between log writes, so that they
-/// do not delay the log.
+/// All pending log writes are made durable in one batch. Snapshots are written part by part between log writes, so that
+/// they do not delay the log.
 final class ReplicaStorage: Sendable {
     enum Request: Sendable {
         case write(LogWrite)
@@ -52,8 +52,8 @@ final class ReplicaStorage: Sendable {
 
     /// Opens the storage and serves requests until it is stopped or fails.
     ///
-    /// The last event reports which of the two happened. If the storage does not exist yet, it is initialised with
-    /// `founding`.
+    /// The last event reports whether it was stopped or failed. If the storage does not exist yet, it is initialised
+    /// with `founding`.
     func run(
         disk: any Disk,
         directory: String,
@@ -239,8 +239,8 @@ private struct StorageWorker {
     // MARK: Saving
 
     private mutating func beginSaving(_ metadata: SnapshotMetadata, _ machine: any StateMachine) {
-        // Only one snapshot can be in progress. The leader's snapshot is newer, unless its transfer was abandoned and
-        // the local log has since advanced beyond it.
+        // Only one snapshot can be in progress. One that is arriving from the leader takes priority, unless its
+        // transfer was abandoned and the local log has since advanced beyond it.
         if let receiving, receiving.index <= metadata.position.index { self.receiving = nil }
         // Skipping the snapshot is safe, because the log still has all entries.
         guard self.receiving == nil, let writer = try? self.store.makeSnapshot() else {
@@ -283,7 +283,7 @@ private struct StorageWorker {
                 self.saving = nil
                 self.report(.snapshotFailed)
             }
-            // Without a writer, the installation is rejected and the leader sends the snapshot again.
+            // If the file cannot be created, installation fails later and the leader resends the snapshot.
             let index = chunk.snapshot.position.index
             self.receiving = (try? self.store.makeSnapshot()).map { ($0, index) }
         }

@@ -58,6 +58,6 @@ final class Ticker {
 
     /// The largest tick delay in about the last second, and the CPU time that the thread used before that tick.
     ///
-    /// A small CPU time means that the thread was waiting for a processor.
+    /// If little CPU time was used, the thread was waiting for a processor.
     var worst: (delay: Duration, worked: Duration) { self.newest.max { $0.delay < $1.delay } ?? (.zero, .zero) }
 }

@@ -65,7 +65,7 @@ package struct NodeCertificate: Hashable, Sendable {
 
     /// Returns whether half of the validity period has passed.
     ///
-    /// Renewing at that point lets a cluster stay offline for half the period without its certificates expiring.
+    /// Certificates are renewed at that point, so that a cluster can be offline for half the period before they expire.
     package func isRenewalDue(at time: Int64) -> Bool {
         time >= self.validity.lowerBound + (self.validity.upperBound - self.validity.lowerBound) / 2
     }

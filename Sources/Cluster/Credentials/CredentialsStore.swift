@@ -13,8 +13,8 @@ internal import Platform
 /// | `incarnation` | the number of times that the node has started | 0600 |
 /// | `join-tokens` | the digests of the tokens that may be redeemed | 0600 |
 ///
-/// Every call may block, and takes a lock that is shared with other processes, such as `weir cluster token` while a
-/// node is running.
+/// Every call may block. It takes a lock that is shared with other processes, because `weir cluster token`, for
+/// example, may run at the same time as the node.
 package struct CredentialsStore: Sendable {
     package let directory: String
 

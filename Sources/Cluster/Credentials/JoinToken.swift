@@ -69,7 +69,7 @@ package struct JoinToken: Hashable, Sendable, CustomStringConvertible, CustomRef
 
 /// An error in parsing a join token.
 ///
-/// No message quotes the input, because it may contain most of a valid token.
+/// Error messages never quote the input, because it may contain most of a valid token.
 package enum JoinTokenError: Error, Hashable, Sendable, CustomStringConvertible {
     case notAToken
     case wrongLength(Int, expected: Int)

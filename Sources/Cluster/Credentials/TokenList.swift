@@ -19,8 +19,8 @@ package struct TokenGrant: Hashable, Sendable {
 
 /// The contents of a file of HTTP tokens.
 ///
-/// A line is `TOKEN [role=ROLE] [program=NAME] [# NAME]`. Empty lines and lines that start with `#` are ignored. No message
-/// quotes the file, because any word of a malformed line may be a secret.
+/// A line is `TOKEN [role=ROLE] [program=NAME] [# NAME]`. Empty lines and lines that start with `#` are ignored. Error
+/// messages never quote the file, because any word of a malformed line may be a secret.
 package struct TokenList: Sendable {
     private struct LineError: Error { let reason: String }
 

@@ -73,7 +73,7 @@ final class PeerAuthentication: ChannelInboundHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // The peer's process was killed. No error is needed, because closing the connection reports that too.
+        // The peer's process was killed. No error is needed, because the closed connection already signals this.
         if (error as? TLSError)?.kind == .truncated { return context.close(promise: nil) }
         // The certificate error is more informative than the handshake failure.
         if case .failure(let refusal) = self.verdict {

@@ -23,7 +23,7 @@ package struct GossipConfiguration: Hashable, Sendable {
 
     /// The maximum local health score.
     ///
-    /// Each point adds one base probe interval to the interval and one base timeout to the timeout.
+    /// Each point lengthens the probe interval and the probe timeout by their base values.
     package var awarenessMaximum = 8
 
     /// The time between two heartbeats to a monitored member.

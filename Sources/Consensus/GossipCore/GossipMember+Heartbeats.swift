@@ -57,8 +57,8 @@ extension GossipMember {
     ///
     /// `relayed` is the sequence number of a relayed heartbeat, or nil for a direct one.
     mutating func heartbeatAcknowledged(by node: NodeID, relayed sequence: UInt64? = nil) {
-        // When an outage ends, TCP delivers the data sent during it, possibly before the member has refuted the
-        // accusation.
+        // After an outage, TCP may deliver delayed acknowledgements before the member has refuted the accusation, so
+        // reset the detector here.
         if self.peers[node]?.record.status == .unreachable { self.heartbeats.restart(node) }
         guard let sequence else { return self.heartbeats.noteAcknowledgement(from: node) }
         self.heartbeats.noteRelayedAcknowledgement(sequence, from: node)

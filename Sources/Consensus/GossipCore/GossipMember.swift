@@ -318,7 +318,7 @@ package struct GossipMember: Sendable {
         }
         if record.isAccusation {
             guard record.refutation <= Self.furthestStep(from: known.refutation) else { return }
-            // The local detector is more reliable than an accuser that may itself have been partitioned.
+            // Trust the local heartbeat detector over an accuser, which may itself have been partitioned.
             guard !self.heartbeats.contains(record.id) else {
                 if record.overrides(known) { self.ping(record.id, about: [record]) }
                 return
@@ -352,7 +352,7 @@ package struct GossipMember: Sendable {
             // This member was suspected, so it may have been responding too slowly.
             self.adjustAwareness(1)
         }
-        // Announce the refutation even if it was announced before, because the sender has not seen it.
+        // Announce the refutation again if necessary, because the sender evidently has not seen it.
         self.updates.add(self.ownRecord)
     }
 

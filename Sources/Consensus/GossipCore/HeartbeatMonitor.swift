@@ -2,8 +2,8 @@ import CoreTypes
 
 /// A set of phi accrual failure detectors, one for each member that is monitored with heartbeats.
 ///
-/// Silence is measured on a clock that stops while this member is not running, so a local pause does not cause other
-/// members to be suspected.
+/// Silence is measured on a clock that stops while this member is not running, so a local pause does not make it
+/// suspect other members.
 struct HeartbeatMonitor: Sendable {
     private struct Peer: Sendable {
         var detector: PhiAccrualDetector

@@ -47,8 +47,7 @@ package struct PlantedBugs: OptionSet, Hashable, Sendable {
     /// Bug 12: a follower truncates its log after the last entry of an append request, even if there is no conflict.
     package static let truncatesWithoutConflict = PlantedBugs(rawValue: 1 << 12)
 
-    /// Bug 13: a completed write marks entries as durable although they have since replaced the entries that were
-    /// written.
+    /// Bug 13: a completed write marks log positions as durable although their entries have since been replaced.
     package static let acknowledgesReplacedEntries = PlantedBugs(rawValue: 1 << 13)
 
     /// Bug 14: a replica grants votes while it is still in contact with the current leader.

@@ -19,7 +19,7 @@ package struct RaftMessage: Hashable, Sendable {
     }
 
     package enum Body: Hashable, Sendable {
-        /// Asks whether the sender would win an election, without changing any term (Ongaro's thesis §9.6).
+        /// Asks whether the receiver would vote for the sender, without changing any term (Ongaro's thesis §9.6).
         case requestPreVote(lastEntry: LogPosition)
         case preVote(isGranted: Bool)
         /// Requests a vote.

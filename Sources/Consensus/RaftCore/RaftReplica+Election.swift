@@ -147,8 +147,8 @@ extension RaftReplica {
     /// Returns whether a candidate's log is at least as up to date as this replica's log, including any entries lost to
     /// damage.
     ///
-    /// The candidate considers this replica a voter. If the candidate is rejected because of its log, possibly no
-    /// candidate with that log can ever win, so this replica must itself campaign regardless of its own membership.
+    /// The candidate considers this replica a voter. If its log is too old, it may never be able to win, so this
+    /// replica must campaign even if it is not a voter according to its own membership.
     private mutating func isUpToDate(_ candidateEnd: LogPosition) -> Bool {
         let isUpToDate = candidateEnd >= max(self.log.last, self.hardState.repairFloor ?? .zero)
         if !isUpToDate { self.hasRefusedOlderLog = true }

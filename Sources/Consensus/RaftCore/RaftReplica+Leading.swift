@@ -151,7 +151,7 @@ extension RaftReplica {
 
     mutating func replicateToAll() {
         for index in self.leadership.followers.indices { self.replicate(to: index) }
-        // A single-voter group commits whatever is durable locally.
+        // In a single-voter group, an entry is committed as soon as it is durable locally.
         self.advanceCommit()
     }
 

@@ -56,7 +56,7 @@ extension RaftReplica {
         {
             self.becomeFollower(self.term, leader: nil)
         }
-        // After the change, a quorum may no longer need the members that have not replied yet.
+        // Under the new membership, the members that have already replied may form a quorum.
         self.confirmReads()
     }
 

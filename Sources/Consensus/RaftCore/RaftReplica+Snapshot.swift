@@ -30,7 +30,7 @@ extension RaftReplica {
         let isDue =
             last.distance(to: self.appliedIndex) >= self.logEntriesLimit
             || self.appliedBytes >= self.logBytesLimit || self.isLogSparse && self.appliedIndex > last
-        // Do not replace a snapshot that is being sent, or a slow follower would restart the transfer forever.
+        // Do not replace a snapshot that is being sent, or the transfer to a slow follower would restart forever.
         guard isDue, !self.isSavingSnapshot, !self.isInstalling, !self.isSendingSnapshot,
             let term = self.log.term(at: self.appliedIndex)
         else { return }

@@ -147,7 +147,7 @@ extension RaftReplica {
 
     /// Whether storage is too slow for this replica to act as leader.
     ///
-    /// Commits would stall, while heartbeats would prevent a new election.
+    /// If it remained leader, commits would stall while its heartbeats prevented a new election.
     var isStorageStalled: Bool {
         guard let oldest = self.storage.pending.first else { return false }
         return self.now - oldest.startedAt > self.configuration.storageStallLimit

@@ -22,7 +22,7 @@ package struct RaftReplica: Sendable {
 
     /// The grace period added to the election timeout for an unresponsive member whose connection is still open.
     ///
-    /// The member's process is running and may only be waiting for a processor.
+    /// The open connection shows that the member's process is running, so it may just be waiting for a processor.
     let silenceGrace: Int64
     package internal(set) var hardState: HardState
     package internal(set) var role = Role.follower

@@ -102,7 +102,7 @@ struct LogRecovery {
             openBatch = found.record.isLastOfBatch ? nil : found.record.place.batch
             self.next.batch = found.record.place.batch + 1
         }
-        // The batch that can't be read, if there is one.
+        // The number of the unreadable batch, if there is one.
         let unreadable = openBatch ?? self.next.batch
         self.next.batch = unreadable + 1
         let rest = Self.batches(in: bytes, from: offset)

@@ -42,7 +42,7 @@ struct LogSegment: Hashable, Comparable {
 
     /// Returns the newest sequence of consecutively numbered segments.
     ///
-    /// Any segments before a gap had been deleted, but reappeared after a crash.
+    /// Segments before a gap are deleted files that reappeared after a crash.
     static func newest(of segments: [LogSegment]) -> [LogSegment] {
         var newest: [LogSegment] = []
         for segment in segments.sorted() {

@@ -139,7 +139,7 @@ package struct ControlClient: Sendable {
                 // A suspended process still accepts connections, so a successful connect does not show that the node is
                 // alive.
                 request.checksLiveness = receiver == nil && (clients.count > 1 || self.failsFast)
-                // Send a request that cannot be retried only to a node that is known to be alive.
+                // If the request cannot be retried, send it only to a node that is known to be alive.
                 if clients.count > 1, method != .get || receiver != nil,
                     Self.lastResponding.withLock({ $0 }) != client.server
                 {
@@ -242,7 +242,7 @@ package struct ControlClient: Sendable {
             return try promise.futureResult.wait()
         } catch {
             promise.fail(error)
-            // Do not retry a write, or a response that may already have been partly delivered to the receiver.
+            // Do not retry a write, or a request whose response the receiver may already have partly consumed.
             if isSent, request.method != .get || receiver != nil { throw .unknownOutcome }
             throw .unreachable(Self.reason(error))
         }

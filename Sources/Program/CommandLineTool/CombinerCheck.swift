@@ -33,7 +33,7 @@ struct CombinerCheck: Sendable {
         return findings
     }
 
-    /// Plans the dataflows of a valid program, and returns the problems in them, such as those of their queries.
+    /// Plans the dataflows of a valid program, and returns any problems found, such as errors in their queries.
     ///
     /// No errors are reported if the program's definitions need a parameter or a running cluster, because it cannot
     /// then be planned.
@@ -48,7 +48,7 @@ struct CombinerCheck: Sendable {
         case .failure(.refused(let errors)): problems = errors
         case .failure(.failed): break
         }
-        // Connector settings, like parameters, may still be supplied at run time.
+        // Ignore missing connector settings and parameters, because they may still be supplied at run time.
         let deferred = [EvaluationError.Code.unsetParameter(name: "").name, "unknown-parameter", "input", "output"]
         return problems.filter { problem in
             !deferred.contains(problem.code) && ranges.contains { ($0.start..<$0.end).contains(problem.range.start) }

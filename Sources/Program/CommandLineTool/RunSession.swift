@@ -124,7 +124,7 @@ struct RunSession {
         let queryOptions = QueryOptions(options, mode: mode)
         if !streamOptions.isEmpty {
             let found = QueryFile.session(queryOptions, console: self.console).check(source)
-            // Errors in the statements are reported when they run.
+            // Ignore errors in the statements here, because they are reported when the statements run.
             if found.streams.isEmpty, found.failure == nil, found.warning == nil {
                 let reason =
                     "only streams support it, and \(source.name) has none; use --mode stream to read files as streams"

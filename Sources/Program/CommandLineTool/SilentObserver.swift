@@ -1,7 +1,7 @@
 import JobExecution
 import ProgramRuntime
 
-/// An observer that ignores jobs and only forwards what a program prints or logs during planning.
+/// An observer that ignores jobs and only forwards a program's output and log messages during planning.
 final class SilentObserver: RunObserver {
     private let console: Console
 

@@ -55,7 +55,7 @@ package struct ConnectorCatalog: ConnectorResolver {
 
     /// Reserves standard input so that jobs cannot read it.
     ///
-    /// `reader` is the name that error messages use for whatever reserved it.
+    /// `reader` names the component that reserves it, for use in error messages.
     package static func takeStandardInput(for reader: String) throws(ConnectorError) {
         try StandardInput.take(for: reader)
     }

@@ -17,7 +17,7 @@ package final class DevelopmentRun {
     package init(topics: [String]) throws(ConnectorError) {
         let broker = try DevelopmentBroker(topics: topics)
         self.broker = broker
-        // Without the fetch wait setting, the broker delays an empty fetch response by half a second.
+        // Shorten the fetch wait, because by default the broker delays an empty response by half a second.
         self.defaults = ["kafka.brokers": broker.brokers, "kafka.fetch.wait.max.ms": "10"]
         self.catalog = ConnectorCatalog(defaults: ["kafka.brokers": broker.brokers])
     }

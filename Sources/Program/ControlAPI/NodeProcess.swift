@@ -27,7 +27,7 @@ package final class NodeProcess: Sendable {
     private let services: HostedServices
     private let wakeup = Wakeup()
 
-    /// A signal that is raised once, when the node has stopped.
+    /// A wakeup that is signalled once, when the node has stopped.
     private let endSignal = Wakeup()
 
     /// The grace period for pending requests at shutdown.
@@ -93,7 +93,7 @@ package final class NodeProcess: Sendable {
                 }
             }
         } catch is CancellationError {
-            // Cancellation is a requested stop, not an error.
+            // Cancellation means that a stop was requested, so it is not an error.
         } catch let error as ControlAccessError {
             self.fail("\(error)")
         } catch {

@@ -194,7 +194,7 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
         var head = head
         head.headers.replaceOrAdd(name: "Connection", value: "close")
         if request.head.version == .http1_0 {
-            // The encoder then delimits a body of unknown length by closing the connection instead of using chunks.
+            // With HTTP/1.0, a body of unknown length is ended by closing the connection instead of being chunked.
             head.version = .http1_0
             head.headers.remove(name: "Transfer-Encoding")
         }

@@ -9,7 +9,7 @@ struct RoutePermission: Equatable {
     enum Scope: Equatable {
         /// The route reads or changes data shared by all programs, so a token limited to one program is rejected.
         case cluster
-        /// The route reveals nothing about programs, so a token limited to any program is accepted.
+        /// The route reveals nothing about programs, so a token is accepted whichever program it is limited to.
         case any
         /// The job named in the path must belong to the token's program.
         case job

@@ -96,7 +96,7 @@ private struct QueueAudit {
 
     var anomalies: [QueueAnomaly] {
         let found = [self.invented, self.doubled, self.lost, self.isOrdered ? self.overtaken : nil].compactMap(\.self)
-        // A lost value would also look like a missed value, so report a missed value only if there is no other anomaly.
+        // A lost value also causes a wrongly empty dequeue, so report the latter only if there is no other anomaly.
         return found.isEmpty ? [self.missed].compactMap(\.self) : found
     }
 

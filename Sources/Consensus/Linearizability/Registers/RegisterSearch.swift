@@ -3,9 +3,9 @@ import CoreTypes
 /// A depth-first search for a linearization of one register's operations.
 ///
 /// An unfinished operation may not have taken effect. It is tried only if no completed operation can be placed next, if
-/// it changes the value, and if the next operation reads that value. A configuration that failed after using some
-/// unfinished operations also fails after using more of them. Without this pruning, every subset of them would be
-/// tried.
+/// it changes the value, and if the next operation reads that value. If the search failed from a state, it would also
+/// fail from that state with fewer unfinished operations left. Without this pruning, every subset of the unfinished
+/// operations would be tried.
 struct RegisterSearch {
     /// A 128-bit hash of a set of operations, which is the XOR of a random value for each operation.
     ///

@@ -47,7 +47,7 @@ struct ComponentSearch {
         within wider: TransactionComponents? = nil
     ) -> TransactionComponents {
         var search = Self(graph, kinds, within: wider)
-        // Most edges point to later transactions, so in reverse order their components are already complete.
+        // Visit nodes in reverse order: most edges point to later transactions, whose components are then complete.
         for node in (0..<graph.nodeCount).reversed() where search.lows[node] == 0 { search.visit(from: node) }
         return search.components
     }

@@ -119,7 +119,7 @@ struct CycleSearch {
             index = 1
         }
         let members = self.components.members[Int(self.components.positions[start.transaction])]
-        /// The component members before this index have not yet been reached through a real-time edge.
+        /// The component's transactions before this index have not yet been reached through a real-time edge.
         var border = members.count
         while index < self.visits.count {
             let transaction = self.visits[index].transaction

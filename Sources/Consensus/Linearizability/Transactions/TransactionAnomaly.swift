@@ -49,7 +49,7 @@ package struct CycleStep: Hashable, Sendable {
 package enum Dependency: Hashable, Sendable {
     /// The second transaction appended the value that directly follows the first transaction's value (ww).
     case write(ListValue, next: Int64)
-    /// The second transaction read what the first appended (wr).
+    /// The second transaction read a value that the first appended (wr).
     case read(ListValue)
     /// The first transaction's read of the list did not include a value that the second appended (rw).
     case antiDependency(ListValue)

@@ -3,8 +3,8 @@
 /// Events are recorded in real-time order, so a transaction that completed before another was invoked precedes it. Only
 /// the longest list read from each key is kept. The other reads are prefixes of it and are stored as lengths.
 ///
-/// Source: Kingsbury, Alvaro, "Elle: Inferring Isolation Anomalies from Experimental Observations", VLDB 2020: unique
-/// values appended to lists that are read whole reveal the order of the transactions.
+/// Source: Kingsbury, Alvaro, "Elle: Inferring Isolation Anomalies from Experimental Observations", VLDB 2020: if
+/// appended values are unique and lists are read in full, the reads reveal the order of the transactions.
 package struct TransactionHistory: Sendable {
     package enum Outcome: Sendable {
         /// The client received no result, so the transaction may have committed.

@@ -14,7 +14,8 @@ package struct ProgramDocument: Encodable {
 
     /// Creates the document.
     ///
-    /// Parallelism is omitted unless `hasStream` is true, because a node may have chosen it.
+    /// Parallelism is omitted unless `hasStream` is true, because for a batch job the node, not the user, may have
+    /// chosen it.
     package init(_ program: JobSubmission, hasStream: Bool) {
         let parameters = program.visibleParameters
         self.secrets = parameters.secrets

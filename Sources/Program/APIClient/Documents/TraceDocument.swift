@@ -38,7 +38,7 @@ package struct TraceDocument: Codable, Sendable {
         }
     }
 
-    /// The trace id, which identifies the trace in a collector.
+    /// The trace id, which a trace collector also uses.
     package let trace: String
 
     /// The spans in order of start time.

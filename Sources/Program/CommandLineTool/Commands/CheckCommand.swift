@@ -74,7 +74,7 @@ struct CheckCommand: ToolCommand {
         var diagnostics: [JSONValue] = []
         var combiners: [JSONValue] = []
         var read: ProgramParameters? = ProgramParameters(names: [], isComplete: true)
-        // 32 bits are enough to vary between runs, and are easy to type.
+        // A 32-bit seed is enough to vary the runs, and is easy to type.
         let check = CombinerCheck(parameters: self.parameters, seed: self.seed ?? SystemEntropy().next() >> 32)
         for path in self.jobs {
             do {
@@ -92,7 +92,7 @@ struct CheckCommand: ToolCommand {
                     parameters: self.values
                 )
                 var report = DiagnosticReport(source: source, diagnostics: checked.diagnostics)
-                // The parameters of a program with errors are unknown.
+                // If a program has errors, it is not known which parameters it reads.
                 read = checked.program.flatMap { read?.merged(with: $0.parameters) }
                 if let program = checked.program, !report.hasErrors {
                     var more = Self.refusals(of: program)

@@ -39,7 +39,7 @@ struct HandoverWait {
     }
 
     private func conclude(_ job: JobDocument) -> CommandStatus {
-        // A rollback removes the checkpoints of the new job. If it has any, it started and was stopped later.
+        // A rollback removes the new job's checkpoints, so an ended job that still has some must have started.
         let isRolledBack = job.hasEnded && job.state != .finished && job.checkpoints == nil
         guard isRolledBack || job.state == .failed else { return .done }
         let outcome = isRolledBack ? "did not start, so \(self.predecessor) resumes" : "failed after it started"

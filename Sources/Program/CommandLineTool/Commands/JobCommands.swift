@@ -151,7 +151,7 @@ struct SubmitCommand: ToolCommand {
             guard let source = QueryFile.read(self.file, console: console),
                 QueryFile.uses(arguments.keys, in: source, console: console)
             else { return .refused }
-            // The node checks names and types, because it has access to the input files.
+            // Check only the syntax here. The node checks names and types, because it has access to the input files.
             guard let failure = QueryText(source).syntaxFailure else {
                 return self.submit(source, program: nil, arguments, console)
             }

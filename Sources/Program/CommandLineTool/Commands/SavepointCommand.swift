@@ -28,8 +28,8 @@ struct SavepointCommand: ToolCommand {
 
     /// The maximum number of attempts to copy a checkpoint.
     ///
-    /// An attempt fails if the running stream deletes the checkpoint during the copy. If all attempts fail, the stream
-    /// retains too few checkpoints.
+    /// An attempt fails if the running stream deletes the checkpoint during the copy. Repeated failures mean that the
+    /// stream retains too few checkpoints.
     private static let attemptLimit = 5
 
     @Argument(

@@ -29,7 +29,7 @@ struct StoreCommand: ParsableCommand {
 /// The table that `weir data list` prints.
 extension DataSizesDocument {
     var table: String {
-        // Spaces without a colon are internal state of jobs and clients.
+        // Spaces whose names have no colon hold the internal state of jobs and clients.
         let own = self.spaces.filter { $0.name.contains(":") }
         guard !own.isEmpty else { return "no program has stored any data\n" }
         let rows = own.map { [$0.name, "\($0.rows)", "\($0.items)", Quantity.bytes(Int64($0.bytes))] }

@@ -47,7 +47,7 @@ struct VerifyCommand: ToolCommand {
 
     @OptionGroup var address: ServerAddress
 
-    /// The parts of a job's submission that a verification needs.
+    /// The parts of a job's submission that are needed to verify it.
     private struct Submitted: Decodable {
         let name: String
         let source: String
@@ -105,7 +105,7 @@ struct VerifyCommand: ToolCommand {
                 ? try self.program(adding: &options.parameters) : QueryFile.read(self.file, console: console)
         } catch {
             console.note("error: \(error.message)")
-            // The status `failed` would mean that a sink is different.
+            // Do not return `failed`, which is reserved for a sink that differs from the recomputed result.
             return error.isPassing ? .undecided : .refused
         }
         guard let source, QueryFile.uses(ParameterDefinition.values(self.parameters).keys, in: source, console: console)

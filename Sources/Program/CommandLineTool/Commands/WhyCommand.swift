@@ -75,7 +75,7 @@ struct WhyCommand: ToolCommand {
         case .failure(let problem): return problem.status
         case .success(let job):
             guard let progress = job.progress else {
-                // JSON output has one object per stream, and no stream is known yet.
+                // With --json, standard output holds only stream objects, so print this to standard error.
                 if self.options.json { console.note(job.text) } else { console.write(job.report.text) }
                 return .done
             }

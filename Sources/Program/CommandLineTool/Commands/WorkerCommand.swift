@@ -98,7 +98,7 @@ struct WorkerCommand: ToolCommand {
                 var description = description
                 if let outputs { description.outputDirectory = outputs }
                 let connectors = ConnectorCatalog(defaults: ConnectorDefaults.values(description.parameters))
-                // A dataflow also has a plan, so use the option values to tell a program's job from a dataflow.
+                // SQL queries and dataflows both have a plan, but only a program's job has option values.
                 if !description.plan.isEmpty, description.optionValues.isEmpty {
                     let tables = MapTables(connectors, nodeDirectory: self.credentials)
                     return try WorkerQuery.prepare(description, tables, streams: QueryStreams())

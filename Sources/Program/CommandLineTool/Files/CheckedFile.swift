@@ -41,7 +41,7 @@ struct CheckedFile: Sendable {
 
     /// Bundles a program with its imports and checks the result.
     ///
-    /// The diagnostics refer to the returned source text.
+    /// Positions in the diagnostics refer to the returned source text.
     static func bundleAndCheck(
         _ main: SourceFile,
         defaults: [String: String]? = nil,

@@ -81,7 +81,7 @@ final class RunReporter: RunObserver {
                 ?? state.running.firstIndex { $0.id == nil && $0.name == summary.name }
             return index.map { state.running.remove(at: $0).processorTimeBefore } ?? .zero
         }
-        // If the reader closed the pipe, there is no need to report that the rest was not written.
+        // If the reader closed the pipe, there is no need to report that the output is incomplete.
         guard self.style.showsProgress, !summary.isReaderGone else { return }
         let report = JobReport(
             summary: summary,

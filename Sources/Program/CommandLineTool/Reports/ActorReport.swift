@@ -94,7 +94,7 @@ enum ActorReport {
             let worst = types.max { $0["deadLetters"]?.integer ?? 0 < $1["deadLetters"]?.integer ?? 0 }
             let hasWorst = worst?["deadLetters"]?.integer ?? 0 > 0
             guard let longest = members["longest"].map({ self.members(of: $0) }) else {
-                // The log does not contain the mailboxes of transient actors.
+                // The mailboxes of transient actors are not in the replicated log, so use the totals for each type.
                 let busiest = types.max { $0["letters"]?.integer ?? 0 < $1["letters"]?.integer ?? 0 }
                 if let busiest, busiest["letters"]?.integer ?? 0 > 0 {
                     let line =

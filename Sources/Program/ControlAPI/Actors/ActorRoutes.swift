@@ -207,7 +207,7 @@ struct ActorRoutes {
         let message = MailboxMessage.message(content, envelope).encoded
         let transaction = DataTransaction(operations: [.append(key, message, milliseconds: delay)])
         let note = number.map(String.init) ?? Self.noRequest
-        // A retry finds the request number that the first attempt stored, so it waits for the reply to the original
+        // A retry reuses the request number stored by the first attempt, and waits for the reply to the original
         // message.
         guard
             case .done(let version, _, let first) = try await self.data.commit(

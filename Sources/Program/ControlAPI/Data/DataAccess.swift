@@ -135,7 +135,7 @@ struct DataAccess: Sendable {
         }
     }
 
-    /// The redirect to send if this node has no replica of the store, which points to a voting node.
+    /// The redirect to a voting node, which is sent if this node has no replica of the store.
     ///
     /// It is nil if this node is itself a voter and will therefore have a replica soon.
     private var missingCopy: Problem? {

@@ -34,7 +34,7 @@ struct LogRoutes {
         router.post("/v1/log/queries") { request, _ in
             let body = try await request.wholeBody(upTo: Self.queryBytesLimit)
             switch try? DataQuery(body) {
-            // This is the only query whose result size is unbounded.
+            // Reject `these`, the only query whose result size is unbounded.
             case nil, .these?: throw Self.unreadable
             case let query?: return Self.response(try await self.data.ask(query))
             }

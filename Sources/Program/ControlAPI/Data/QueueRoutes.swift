@@ -155,7 +155,7 @@ struct QueueRoutes {
         }
         if let known = try await remembered.reply(from: self.data) { return known.text }
         for _ in 0..<DataAccess.attemptLimit {
-            // The response is stored in the same transaction, so the item must be read first.
+            // Read the item first, because the transaction that removes it must also store the response.
             guard let item = try await self.data.extent(of: queue).first else { return nil }
             let operation = DataTransaction.Operation.take(queue, number: item.number, attempt: item.attempt)
             let transaction = DataTransaction(operations: [operation])

@@ -48,7 +48,7 @@ struct RememberedRequest: Sendable {
             let legacyKey = DataKey(Self.space, identity.legacyKey.bytes)
         else { throw Problem.otherVersions }
         (self.key, self.legacyKey, self.fingerprint) = (key, legacyKey, identity.fingerprint.bytes)
-        // Fingerprints were added to both stores in the same release.
+        // The Raft key-value version applies here too, because both stores gained fingerprints in the same release.
         self.writesLegacyRow = await data.node.version(of: .raftKV) < KeyValueCommand.fingerprintVersion
     }
 

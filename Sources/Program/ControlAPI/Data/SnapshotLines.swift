@@ -61,7 +61,7 @@ struct SnapshotLines: Sendable {
             }
             switch self.place {
             case .start:
-                // Omit versions below the restore margin, because a restore always advances past them.
+                // Omit a version below `restoreMargin`, because a restore always raises the store's version past it.
                 let version = self.store.changes.newest
                 let head = JSONValue([
                     "spaces": .array(self.spaces.map { .string($0) }),

@@ -7,7 +7,8 @@ import Synchronization
 /// A queue that batches this node's transactions on contended keys, which would conflict repeatedly if committed
 /// separately.
 ///
-/// The first caller commits its own transaction together with the queued ones, and then hands over to the next caller.
+/// The first caller commits its own transaction together with the queued ones, and then lets the next caller do the
+/// same.
 ///
 /// Isolation: any thread.
 final class TransactionLine: Sendable {

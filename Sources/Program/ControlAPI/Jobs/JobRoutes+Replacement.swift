@@ -87,7 +87,7 @@ extension JobRoutes {
 
     /// Checks a submission that does not use `--replace`.
     ///
-    /// Such a submission may duplicate a running stream, but not running actors.
+    /// Such a submission may start a second copy of a running stream, but not of running actors.
     private func addition(
         of program: JobSubmission,
         _ review: ProgramReview,

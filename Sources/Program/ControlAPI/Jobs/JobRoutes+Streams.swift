@@ -14,7 +14,6 @@ extension JobRoutes {
     private struct SavepointTarget: Decodable { let directory: String }
 
     /// The timeout for stopping a job's streams.
-
     private static let stopMilliseconds: Int64 = 60_000
 
     /// Stops a job's streams after a final checkpoint and resubmits them to resume from it.
@@ -57,7 +56,7 @@ extension JobRoutes {
         return Self.response(try Self.text(successor), status: .accepted, of: successor)
     }
 
-    /// The maximum number of attempts to read a checkpoint before a newer one replaces it.
+    /// The maximum number of attempts to read a checkpoint, which a newer one may replace during the read.
     private static let readAttemptLimit = 5
 
     func checkpoints(_ context: ControlContext) async throws -> Response {

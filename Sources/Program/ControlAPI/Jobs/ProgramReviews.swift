@@ -9,7 +9,7 @@ import Synchronization
 
 /// A checker that examines programs on a dedicated thread pool before they are accepted.
 ///
-/// An expensive program therefore does not delay other clients' requests.
+/// A program that is slow to check therefore does not delay other clients' requests.
 final class ProgramReviews: Sendable {
     private let runtime: RuntimeConfiguration
     private let openCount = Mutex(0)

@@ -57,7 +57,7 @@ function operators(list) {
 
 const STAGE = { width: 232, height: 104, columnGap: 40, rowGap: 12 };
 
-/** Returns the column and the row of each stage. A stage lies directly to the left of its earliest consumer. */
+/** Returns the column and the row of each stage. A stage is placed directly left of its earliest consumer. */
 function positions(stages) {
   const distances = stages.map(() => 0);
   for (let index = stages.length - 1; index >= 0; index--) {

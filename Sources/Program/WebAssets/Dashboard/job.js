@@ -11,7 +11,7 @@ import { traceTable } from "./trace.js";
 const LOGS_MILLISECONDS = 3_000;
 const SAVE_MILLISECONDS = 120_000;
 
-/** A page of output can be very short, so one load reads this many lines, with at most this many requests. */
+/** A page of output can be very short, so each load makes several requests, up to these line and request limits. */
 const LINES_PER_LOAD = 200;
 const PAGES_PER_LOAD = 100;
 const LINES_LIMIT = 5_000;

@@ -8,7 +8,7 @@ const PAUSE_MILLISECONDS_LIMIT = 10_000;
 /** The pause after a poll is this multiple of its duration, so that long lists are polled less often. */
 const PAUSE_FACTOR = 8;
 
-/** The number of running jobs whose progress one poll of the list fetches. The jobs take turns. */
+/** Each poll of the job list fetches the progress of this many running jobs, in rotation. */
 const PROGRESS_LIMIT = 4;
 
 /** A failed request. `status` is the HTTP status, or 0 if the node did not respond. */
