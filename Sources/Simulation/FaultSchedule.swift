@@ -157,7 +157,7 @@ extension FaultSchedule {
             case .some(let time):
                 guard let fault = Fault(words: Array(words.dropFirst())),
                     let scheduled = ScheduledFault(time: time, fault: fault)
-                else { throw FaultScheduleError(line: offset + 1, reason: "no such fault: \(line)") }
+                else { throw FaultScheduleError(line: offset + 1, reason: "unknown fault: \(line)") }
                 faults.append(scheduled)
             case nil: continue
             }

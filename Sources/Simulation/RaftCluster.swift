@@ -286,7 +286,7 @@ package struct Coverage: Hashable, Sendable {
     /// All coverage counters, with their names.
     package var all: [(name: String, count: Int)] {
         [
-            ("elections", self.elections), ("elections of outsiders", self.electionsOfOutsiders),
+            ("elections", self.elections), ("elections of non-voters", self.electionsOfOutsiders),
             ("unreadable starts", self.unreadableStarts), ("crashes", self.crashes), ("wipes", self.wipes),
             ("erasures", self.erasures), ("damages", self.damages), ("repairs", self.repairs),
             ("partial writes", self.partialWrites), ("failed syncs", self.failedSyncs),

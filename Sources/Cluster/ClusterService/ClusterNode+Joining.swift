@@ -114,7 +114,7 @@ extension ClusterNode {
         request.labels = self.ownLabels.description
         let key = try self.prepareJoining(&request)
         let seeds = self.configuration.seeds.filter { $0 != self.address }
-        var failure = "the only address that was specified is this node's own"
+        var failure = "the only address specified is this node's own address"
         let end = self.now + self.configuration.joiningTime
         while true {
             for seed in seeds {

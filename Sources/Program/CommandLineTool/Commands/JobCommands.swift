@@ -253,7 +253,7 @@ struct ResultsCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "results",
         abstract: "Print the output of a job that has ended.",
-        discussion: "The request can be sent to any node, which then locates the node that stores the output directory."
+        discussion: "You can connect to any node. It fetches the output from the node that stores it."
     )
 
     @Argument(help: "The job id, as listed by weir jobs.", completion: JobCompletion.kind)

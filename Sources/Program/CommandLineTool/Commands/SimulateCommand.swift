@@ -30,7 +30,7 @@ struct SimulateCommand: ToolCommand {
               weir sim shop.fl --seed 17 --runs 1
 
             The same seed always produces the same run. Streams are not simulated. The exit status is 0 on \
-            success, 1 if a run went wrong, and 2 if the command line or the program is invalid.
+            success, 1 if a run found a problem, and 2 if the command line or the program is invalid.
             """
     )
 

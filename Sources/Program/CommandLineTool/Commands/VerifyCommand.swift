@@ -14,21 +14,21 @@ struct VerifyCommand: ToolCommand {
         abstract: "Compare the sinks of a SQL stream with a batch query.",
         discussion: """
             Reads the sources again up to the positions of the newest checkpoint, runs the queries over those rows, \
-            and prints the rows that each sink lacks or should not have. It changes neither the sinks nor the state.
+            and prints the rows that are missing or extra in each sink. The sinks and the state are not changed.
 
               weir verify shop.sql --state state
               weir verify job-12
 
-            Exits with 0 if all sinks are equal, 1 if a sink is different, 2 if the command line, the statements or \
-            the checkpoint are invalid, and 3 if the result is undecided.
+            Exits with 0 if all sinks match the query results, 1 if a sink differs, 2 if the command line, the \
+            statements or the checkpoint are invalid, and 3 if the result is undecided.
             """
     )
 
-    @Argument(help: "The SQL file that the job runs, or a job on a cluster.", completion: .file(extensions: ["sql"]))
+    @Argument(help: "The stream's SQL file, or the ID of a cluster job.", completion: .file(extensions: ["sql"]))
     var file: String
 
     @Option(
-        help: ArgumentHelp("The file's state directory, savepoint or job on a cluster.", valueName: "dir"),
+        help: ArgumentHelp("For a SQL file: its state directory, a savepoint or a cluster job ID.", valueName: "dir"),
         completion: .directory
     )
     var state: String?
@@ -36,7 +36,7 @@ struct VerifyCommand: ToolCommand {
     @Option(
         name: .customShort("D", allowingJoined: true),
         parsing: .unconditionalSingleValue,
-        help: ArgumentHelp("A parameter that the job was given. Repeatable.", valueName: "name=value"),
+        help: ArgumentHelp("A parameter with which the job was run. Repeatable.", valueName: "name=value"),
         transform: ParameterDefinition.parse
     )
     var parameters: [ParameterDefinition] = []
@@ -58,7 +58,7 @@ struct VerifyCommand: ToolCommand {
     func validate() throws {
         try ParameterDefinition.checkUnique(self.parameters)
         guard !ServerOptions.isJob(self.file) else {
-            if self.state != nil { throw ValidationError("--state applies only to a file, and not to a job") }
+            if self.state != nil { throw ValidationError("--state applies only to a file, not to a job") }
             return
         }
         guard QueryFile.isSQL(self.file) else { throw ValidationError("only a .sql file or a job can be verified") }
@@ -86,7 +86,7 @@ struct VerifyCommand: ToolCommand {
         return StreamVerifier(options: options) { name in
             let reply = try server.reply(.get, "/v1/jobs/\(place)/checkpoints", as: CheckpointsDocument.self).0
             guard let stored = reply.checkpoints.first(where: { $0.stream == name }) else {
-                let reason = "it has not taken one yet, has finished, or runs a file with another name"
+                let reason = "the job has not taken one yet, has finished, or runs a file with a different name"
                 throw ServerProblem(status: .refused, message: "\(place) has no checkpoint of '\(name)': \(reason)")
             }
             return (stored.manifest, stored.delivered)

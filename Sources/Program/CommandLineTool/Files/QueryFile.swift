@@ -87,7 +87,7 @@ extension DiagnosticReport {
 struct QueryModeOption: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "Run SQL as a stream or as batch jobs. (default: a stream if a source does not end)",
+            "Run SQL as a stream or as batch jobs. (default: a stream if any source is unbounded)",
             valueName: "stream|batch"
         ),
         completion: .list(QueryMode.allCases.map(\.rawValue)),
@@ -101,6 +101,6 @@ struct QueryModeOption: ParsableArguments {
     /// Throws if the option is used with a file that is not SQL.
     func validate(for paths: [String]) throws {
         guard self.mode != nil, let path = paths.first(where: { !QueryFile.isSQL($0) }) else { return }
-        throw ValidationError("--mode applies only to .sql files, and not to '\(path)'")
+        throw ValidationError("--mode applies only to .sql files, not to '\(path)'")
     }
 }

@@ -77,7 +77,7 @@ struct TransactionHistoryReader {
                 + "\(time); append each value to a key only once, so that each value read can be matched to its append"
         case .otherOperation(let position):
             "the response does not match the invocation, starting at operation \(position + 1)"
-        case .tooLarge(let limit): "more than \(limit) transactions, operations and listed values"
+        case .tooLarge(let limit): "more than \(limit) transactions, operations and list elements"
         }
     }
 }

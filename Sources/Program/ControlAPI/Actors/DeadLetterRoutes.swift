@@ -129,7 +129,7 @@ extension DataAccess {
                 ? "no program has actors yet" : "the candidates are \(candidates.joined(separator: ", "))"
             throw Problem(
                 .badRequest,
-                "cannot determine which program is meant; add program=NAME to the query; \(names)"
+                "cannot determine which program the request is for; add program=NAME to the query; \(names)"
             )
         }
         return candidates[0]

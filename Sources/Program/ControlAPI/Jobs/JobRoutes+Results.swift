@@ -75,8 +75,8 @@ extension JobRoutes {
             let node = job.manager.map { "node \($0)" } ?? "another node"
             throw Problem(
                 .serviceUnavailable,
-                "cannot read results of \(name): they are stored on \(node), which does not respond, and '\(output)' "
-                    + "on this node is not the job's output"
+                "cannot read results of \(name): they are stored on \(node), which is not responding, and "
+                    + "'\(output)' on this node is not the job's output"
             )
         }
     }

@@ -69,7 +69,7 @@ extension JobRoutes {
         }
         throw Problem(
             .serviceUnavailable,
-            "cannot read the checkpoints of \(JobName.text(of: id)): no node that stores them responds; try again"
+            "cannot read the checkpoints of \(JobName.text(of: id)): the nodes that store them did not reply; try again"
         )
     }
 
