@@ -11,10 +11,11 @@ struct WindowTests {
         _ window: WindowSpecification,
         _ batches: [ColumnBatch],
         _ types: [SQLType] = SortSample.types,
-        tableBytes: Int? = nil
+        tableBytes: Int? = nil,
+        blockRows: Int = 1_000
     ) throws -> [SortSample.Row] {
         let output = SortSample.Output()
-        try WindowOperator(window, types, SortSample.context(tableBytes: tableBytes)).run(
+        try WindowOperator(window, types, SortSample.context(tableBytes: tableBytes), blockRows: blockRows).run(
             SortSample.hold(batches),
             into: output
         )
@@ -72,6 +73,25 @@ struct WindowTests {
             let actual = try Self.run(window, SortSample.batches(sample.rows, size: size), tableBytes: tableBytes)
             #expect(SortSample.difference(actual, expected) == nil, "memory \(tableBytes ?? -1)")
         }
+    }
+
+    @Test(arguments: 0..<24) func `sliding aggregates agree with the model if frames span many blocks`(seed: Int) throws
+    {
+        var random = SplitMix64(seed: UInt64(seed))
+        let sample = SortSample(seed: random.next(), count: 70)
+        let key = SortKey(SortSample.plain, isDescending: seed % 2 == 0)
+        var window = WindowSpecification(partition: seed % 3 == 0 ? [SortSample.flag] : [], order: [key], calls: [])
+        for call in try Model.distributiveCalls() where random.next(in: 0..<3) == 0 {
+            var windowCall = WindowCall(call)
+            windowCall.unit = [.rows, .range, .groups][random.next(in: 0..<3)]
+            windowCall.start = try Self.bound(windowCall.unit, key, &random, reach: 25)
+            windowCall.end = try Self.bound(windowCall.unit, key, &random, reach: 25)
+            window.calls.append(windowCall)
+        }
+
+        let actual = try Self.run(window, SortSample.batches(sample.rows, size: 16), blockRows: 1 + seed % 5)
+
+        #expect(SortSample.difference(actual, WindowModel.results(window, sample.rows)) == nil)
     }
 
     @Test(arguments: [nil, 64]) func `frames and partitions may span many batches`(tableBytes: Int?) throws {

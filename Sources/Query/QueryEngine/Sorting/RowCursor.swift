@@ -143,4 +143,10 @@ final class RowBuffer {
         }
         return self.builder.batch
     }
+
+    /// Loads and returns the rows in the given range.
+    func rows(_ positions: Range<Int>) throws(QueryError) -> ColumnBatch {
+        let held = try self.load(positions)
+        return held[positions.lowerBound - self.base..<positions.upperBound - self.base]
+    }
 }

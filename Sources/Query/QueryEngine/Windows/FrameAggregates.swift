@@ -62,45 +62,6 @@ final class RunningAggregate: WindowFunction {
     }
 }
 
-/// An aggregate over sliding window frames, computed in linear time without needing an inverse operation.
-///
-/// Pivots are chosen so that each frame contains one. The frame's state is then the backward running state from the
-/// pivot to its first row, merged with the forward running state from the pivot to its last row.
-final class SlidingAggregate: WindowFunction {
-    private let output: RowCursor
-
-    init(_ scanner: StateScanner, _ states: HeldRows, _ frames: FrameCursor, _ boundaries: WindowBoundaries) {
-        let context = boundaries.context
-        self.output = frames.results(scanner.layout.calls[0].type, of: states, context) {
-            frames,
-            states throws(QueryError) in
-            let starts = Column(.byte, count: states.count, values: Buffer(byteCount: states.count, isZeroed: true))
-            let flags = starts.flags
-            var (pivot, firstRows, lastRows) = (0, [Int](), [Int]())
-            for frame in frames {
-                if frame.lowerBound > pivot { pivot = frame.upperBound }
-                if pivot < states.count { flags[pivot] = 1 }
-                firstRows.append(frame.lowerBound < pivot ? frame.lowerBound : -1)
-                lastRows.append(frame.upperBound > pivot ? frame.upperBound - 1 : -1)
-            }
-            let (merged, groups) = (GroupStates(scanner.layout, context: context), Selection(range: frames.indices))
-            for (isBackward, rows) in [(true, Selection(rows: firstRows)), (false, Selection(rows: lastRows))] {
-                let running = try scanner.scan(states, starts: starts, isBackward: isBackward)
-                try merged.merge(
-                    running.columns.map { $0.gatheredOrNull(rows) },
-                    into: groups,
-                    groupCount: frames.count
-                )
-            }
-            return try scanner.result(from: merged.states(of: frames.indices))
-        }
-    }
-
-    func results(for batch: ColumnBatch, at position: Int) throws(QueryError) -> Column {
-        try self.output.rows(position..<position + batch.count).columns[0]
-    }
-}
-
 /// A quantile over sliding window frames, which tracks the ranks of the current frame's values in a Fenwick tree.
 final class SlidingQuantile: WindowFunction {
     private let output: RowCursor
@@ -184,10 +145,9 @@ extension FrameCursor {
             let frames = try self.nextChunk()
             guard !frames.isEmpty else { return nil }
             let span = frames.extent
-            let held = try buffer.load(span)
             let column = try compute(
                 frames.map { $0.lowerBound - span.lowerBound..<$0.upperBound - span.lowerBound },
-                held[span.lowerBound - buffer.base..<span.upperBound - buffer.base]
+                buffer.rows(span)
             )
             return ColumnBatch([column], count: frames.count)
         }

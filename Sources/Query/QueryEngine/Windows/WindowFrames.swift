@@ -10,6 +10,9 @@ struct WindowBoundaries {
     /// The position after the last row of each partition.
     let partitionEnds: HeldRows
     let peerEnds: HeldRows
+
+    /// The number of rows in a block of a ``SlidingAggregate``.
+    let blockRows: Int
     let context: OperatorContext
 
     func partitions() -> SegmentCursor { SegmentCursor(RowCursor(self.partitionEnds, self.context)) }
@@ -119,6 +122,14 @@ final class FrameCursor {
         }
     }
 
+    /// Returns the frames of the next `limit` rows, or of all remaining rows if there are fewer.
+    func next(atMost limit: Int) throws(QueryError) -> [Range<Int>] {
+        let end = min(self.position + limit, self.rowCount)
+        var frames: [Range<Int>] = []
+        while self.position < end { frames += try self.next(min(end - self.position, ColumnBatch.rowLimit)) }
+        return frames
+    }
+
     /// Returns the frames of the next rows, or an empty array at the end.
     ///
     /// The frames span at most twice as many rows as there are frames, so processing each spanned row takes linear time
@@ -126,7 +137,7 @@ final class FrameCursor {
     func nextChunk() throws(QueryError) -> [Range<Int>] {
         var frames: [Range<Int>] = []
         while self.position < self.rowCount {
-            frames += try self.next(min(self.rowCount - self.position, ColumnBatch.rowLimit))
+            frames += try self.next(atMost: ColumnBatch.rowLimit)
             if 2 * frames.count >= frames.extent.count { break }
         }
         return frames

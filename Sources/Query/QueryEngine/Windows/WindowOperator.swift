@@ -11,11 +11,14 @@ package final class WindowOperator {
     private let types: [SQLType]
     private let context: OperatorContext
     private let sorter: Sorter
+    private let blockRows: Int
 
+    /// Creates an operator whose sliding aggregates hold a few blocks of `blockRows` rows in memory.
     package init(
         _ specification: WindowSpecification,
         _ types: [SQLType],
-        _ context: OperatorContext
+        _ context: OperatorContext,
+        blockRows: Int = 4 * ColumnBatch.rowLimit
     ) throws(QueryError) {
         var specification = specification
         for index in specification.calls.indices {
@@ -24,6 +27,7 @@ package final class WindowOperator {
         self.specification = specification
         self.types = types
         self.context = context
+        self.blockRows = blockRows
         self.sorter = try Sorter(specification.partition.map { SortKey($0) } + specification.order, nil, types, context)
     }
 
@@ -66,6 +70,7 @@ package final class WindowOperator {
             rowCount: partitions.rowCount,
             partitionEnds: try partitions.finish(),
             peerEnds: try peers.finish(),
+            blockRows: self.blockRows,
             context: self.context
         )
         return try inputs.map { input throws(QueryError) in try input.makeFunction(boundaries) }
