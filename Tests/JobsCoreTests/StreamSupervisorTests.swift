@@ -227,7 +227,7 @@ import Testing
             effects = supervisor.step(
                 .workerEnded(incarnation: incarnation, how: "was terminated by signal 4", isNodeLost: false)
             )
-            guard incarnation <= StreamSupervisor.Configuration().fruitlessLimit else { break }
+            guard incarnation <= StreamSupervisor.Configuration().failureLimit else { break }
             now += StreamSupervisor.Configuration().pauseMaximum
             for order in Self.commands(effects + supervisor.step(.tick(now: now))) {
                 _ = supervisor.step(.copied(order.number, problem: nil))
@@ -269,7 +269,7 @@ import Testing
         var supervisor = try Self.running()
         var effects: [StreamSupervisor.Effect] = []
         var now: Int64 = 0
-        for incarnation in 1...StreamSupervisor.Configuration().fruitlessLimit {
+        for incarnation in 1...StreamSupervisor.Configuration().failureLimit {
             effects = supervisor.step(.programEnded(incarnation: incarnation, .failed, detail: "{\(incarnation)}"))
             now += StreamSupervisor.Configuration().pauseMaximum
             for order in Self.commands(effects + supervisor.step(.tick(now: now))) {

@@ -16,7 +16,7 @@ package struct StreamSupervisor: Sendable {
         ///
         /// Workers that are lost in a node failure are not counted. The retries last long enough for the workers of an
         /// unresponsive earlier job manager to exit and release the sinks.
-        package var fruitlessLimit = 8
+        package var failureLimit = 8
 
         /// The minimum time in milliseconds between restarts on one node, because a failure's cause may persist.
         package var returnInterval: Int64 = 600_000
@@ -46,7 +46,7 @@ package struct StreamSupervisor: Sendable {
 
         /// Creates the default configuration, overridden by the values that the job's restart policy sets.
         package init(_ policy: RestartPolicy) {
-            if let limit = policy.limit { self.fruitlessLimit = Int(limit) + 1 }
+            if let limit = policy.limit { self.failureLimit = Int(limit) + 1 }
             guard let delays = policy.delays else { return }
             self.firstPause = delays.lowerBound
             self.pauseMinimum = min(2 * delays.lowerBound, delays.upperBound)
@@ -163,7 +163,7 @@ package struct StreamSupervisor: Sendable {
     private var loggingCount = 0
     private var lastCommandNumber: UInt64 = 0
     private var incarnation = 0
-    private var fruitlessCount = 0
+    private var failureCount = 0
     private var lastNode: ReplicaID?
 
     /// Whether the previous node may be reused, because it is still up and has lost only one worker recently.
@@ -231,7 +231,7 @@ package struct StreamSupervisor: Sendable {
         case .workerEnded(let incarnation, let how, let isNodeLost):
             guard incarnation == self.incarnation, case .running = self.phase else { return [] }
             let hasReturned = self.returnedAt.map { self.now - $0 < self.configuration.returnInterval } ?? false
-            self.isLastNodeFit = !isNodeLost && self.fruitlessCount == 0 && !hasReturned
+            self.isLastNodeFit = !isNodeLost && self.failureCount == 0 && !hasReturned
             if self.isLastNodeFit { self.returnedAt = self.now }
             return self.lose("its worker \(how)", isNodeLost: isNodeLost)
         case .programEnded(let incarnation, let state, let detail): return self.ended(incarnation, state, detail)
@@ -373,7 +373,7 @@ package struct StreamSupervisor: Sendable {
             guard let problem else { return self.launch(on: node) }
             self.lastNode = node
             self.isLastNodeFit = false
-            return self.pause(isFruitless: !isNodeLost, because: "node \(node) cannot start the program: \(problem)")
+            return self.pause(isFailure: !isNodeLost, because: "node \(node) cannot start the program: \(problem)")
         }
         guard let stream = self.publications.first(where: { $0.value.commands[order] != nil })?.key,
             let node = self.publications[stream]?.commands.removeValue(forKey: order)
@@ -412,7 +412,7 @@ package struct StreamSupervisor: Sendable {
             return [.endWorker(incarnation: self.incarnation), .abandon]
         }
         self.committed[checkpoint.stream] = checkpoint
-        self.fruitlessCount = 0
+        self.failureCount = 0
         self.failureDetail = nil
         // If the worker has been lost, there is no need to reply.
         guard self.publications.removeValue(forKey: checkpoint.stream) != nil else { return self.placeIfDue() }
@@ -434,33 +434,33 @@ package struct StreamSupervisor: Sendable {
 
     private mutating func lose(_ reason: String, _ detail: String? = nil, isNodeLost: Bool) -> [Effect] {
         self.publications = [:]
-        return self.pause(isFruitless: !isNodeLost, because: reason, detail)
+        return self.pause(isFailure: !isNodeLost, because: reason, detail)
     }
 
-    private mutating func pause(isFruitless: Bool, because reason: String, _ detail: String? = nil) -> [Effect] {
+    private mutating func pause(isFailure: Bool, because reason: String, _ detail: String? = nil) -> [Effect] {
         if self.stoppingSince != nil {
             self.phase = .ended
             return [.end(.cancelled, detail: "")]
         }
         let restart = Effect.restart(
-            Restart(reason: reason, detail: detail, node: self.lastNode, isFailure: isFruitless)
+            Restart(reason: reason, detail: detail, node: self.lastNode, isFailure: isFailure)
         )
-        guard isFruitless else {
+        guard isFailure else {
             self.phase = .pausing(until: self.now)
             return [restart] + self.placeIfDue()
         }
-        self.fruitlessCount += 1
-        guard self.fruitlessCount < self.configuration.fruitlessLimit else {
+        self.failureCount += 1
+        guard self.failureCount < self.configuration.failureLimit else {
             self.phase = .ended
             if let detail = self.failureDetail { return [.end(.failed, detail: detail)] }
             let text =
-                "it was started \(self.fruitlessCount == 1 ? "once" : "\(self.fruitlessCount) times") without "
+                "it was started \(self.failureCount == 1 ? "once" : "\(self.failureCount) times") without "
                 + "completing a new checkpoint; the last attempt ended because \(reason)"
             return [.giveUp(text)]
         }
-        let doubled = self.configuration.pauseMinimum << Int64(max(0, min(self.fruitlessCount - 2, 16)))
+        let doubled = self.configuration.pauseMinimum << Int64(max(0, min(self.failureCount - 2, 16)))
         let pause =
-            self.fruitlessCount == 1 ? self.configuration.firstPause : min(doubled, self.configuration.pauseMaximum)
+            self.failureCount == 1 ? self.configuration.firstPause : min(doubled, self.configuration.pauseMaximum)
         self.phase = .pausing(until: self.now + pause)
         return [restart] + self.placeIfDue()
     }

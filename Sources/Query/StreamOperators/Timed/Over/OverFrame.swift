@@ -12,7 +12,7 @@ internal import RowState
 /// of the last frame. Each result merges one state from each side of the pivot. When a frame starts after the pivot,
 /// the pivot moves to that frame's end.
 ///
-/// The states that a batch needs are laid out in one sequence, the *tape*, so that one scan covers all keys.
+/// The states that a batch needs are laid out in one sequence, so that one scan covers all keys.
 final class OverFrame {
     /// The maximum number of frames, limited by the size of the tag in a state entry's key.
     static let countLimit = 250
@@ -26,18 +26,18 @@ final class OverFrame {
         var end: Int64 = 0
     }
 
-    /// The location of one key's states on the tape (the batch's combined state sequence).
+    /// The location of one key's states in the batch's sequence of states.
     private struct Layout {
         var marks: Marks
-        /// The tape index of the first stored row, and the end position of the rows that were read before the pivot.
+        /// The index of the first stored row, and the end position of the rows that were read before the pivot.
         var frontIndex = 0
         var frontEnd: Int64 = 0
-        /// The tape index and row position of the first row after the running state, and the end position of those
+        /// The index and row position of the first row after the running state, and the end position of those
         /// rows.
         var backIndex = 0
         var back: Int64 = 0
         var backEnd: Int64 = 0
-        /// Whether a frame starts after the pivot, in which case the tape contains the pivot and all later rows.
+        /// Whether a frame starts after the pivot, in which case the sequence contains the pivot and all later rows.
         var movesPivot = false
 
         func index(_ position: Int64) -> Int {
@@ -77,11 +77,11 @@ final class OverFrame {
     /// The sequence of states to scan, each with its coordinate and its index among the new and loaded states.
     ///
     /// The index is -1 for an empty state.
-    private var tape: [(coordinate: Int64, source: Int)] = []
+    private var slots: [(coordinate: Int64, source: Int)] = []
     private var segmentStarts: [Int] = []
 
-    /// For each row, the tape indexes of its frame's states before and after the pivot, or else the frame's range on
-    /// the tape.
+    /// For each row, the indexes of its frame's states before and after the pivot, or else the frame's range in the
+    /// sequence.
     private var firsts: [Int] = []
     private var lasts: [Int] = []
     private var writes: [Write] = []
@@ -118,7 +118,7 @@ final class OverFrame {
     func compute(_ batch: inout OverBatch) throws(QueryError) -> [Column] {
         try self.computeBounds(batch)
         self.loaded.removeAll()
-        self.tape.removeAll(keepingCapacity: true)
+        self.slots.removeAll(keepingCapacity: true)
         (self.segmentStarts, self.firsts, self.lasts, self.writes, self.marks) = ([], [], [], [], [])
         for index in batch.runs.indices {
             let layout = try self.load(index, &batch)
@@ -128,7 +128,7 @@ final class OverFrame {
         for part in batch.rows.limitedParts { sources.append(try self.evaluator.evaluate(part)) }
         let added = sources.batch
         sources.append(try self.codec.decode(self.loaded))
-        let states = sources.batch.gatheredOrNull(self.tape.map(\.source))
+        let states = sources.batch.gatheredOrNull(self.slots.map(\.source))
         guard let scanner = self.scanner else {
             try self.write(added, backward: nil, running: nil, batch)
             return try self.recomputed(states)
@@ -189,7 +189,7 @@ final class OverFrame {
         return (marks, part[32..<32 + Int(length)])
     }
 
-    /// Appends the states needed for one key's frames to the tape.
+    /// Appends the states needed for one key's frames to the sequence.
     private func load(_ index: Int, _ batch: inout OverBatch) throws(QueryError) -> Layout {
         let (marks, running) = try self.readSummary(index, &batch)
         let (run, key, rowCount) = (batch.runs[index], batch.keys.key(index), batch.rows.count)
@@ -198,7 +198,7 @@ final class OverFrame {
         for row in run.rows {
             (lower, upper) = (max(lower, lowers[row]), max(upper, uppers[row], lowers[row].clampedSum(-1)))
         }
-        var layout = Layout(marks: marks, frontIndex: self.tape.count, frontEnd: self.isUnbounded ? 0 : marks.front)
+        var layout = Layout(marks: marks, frontIndex: self.slots.count, frontEnd: self.isUnbounded ? 0 : marks.front)
         // The position of the cursor's next entry, or nil if the cursor is not open.
         var next: Int64?
         func read(_ position: Int64) throws(QueryError) -> Int64 {
@@ -215,22 +215,22 @@ final class OverFrame {
         func append(_ position: Int64, _ coordinate: Int64) {
             let isStored = position < run.position
             let source = isStored ? rowCount + self.loaded.count : run.rows.lowerBound + Int(position - run.position)
-            self.tape.append((coordinate, source))
+            self.slots.append((coordinate, source))
             if isStored { self.loaded.append(self.cursor.valueBytes.dropFirst(8)) }
         }
         var isBefore = !self.isUnbounded
         while isBefore, layout.frontEnd < marks.pivot {
             let coordinate = try read(layout.frontEnd)
-            self.segmentStarts.append(self.tape.count)
+            self.segmentStarts.append(self.slots.count)
             append(layout.frontEnd, coordinate)
             (layout.frontEnd, isBefore) = (layout.frontEnd + 1, coordinate < lower)
         }
         layout.movesPivot = self.scanner == nil ? true : isBefore ? try read(marks.pivot) < lower : false
         let keepsRunning = !layout.movesPivot && running.count > 0
-        self.segmentStarts.append(self.tape.count)
-        self.tape.append((0, keepsRunning ? rowCount + self.loaded.count : -1))
+        self.segmentStarts.append(self.slots.count)
+        self.slots.append((0, keepsRunning ? rowCount + self.loaded.count : -1))
         if keepsRunning { self.loaded.append(running) }
-        (layout.backIndex, layout.back) = (self.tape.count, layout.movesPivot ? marks.pivot : marks.end)
+        (layout.backIndex, layout.back) = (self.slots.count, layout.movesPivot ? marks.pivot : marks.end)
         layout.backEnd = layout.back
         while layout.backEnd < run.position + Int64(run.rows.count) {
             let coordinate = try read(layout.backEnd)
@@ -241,16 +241,17 @@ final class OverFrame {
         return layout
     }
 
-    /// Locates one key's frames on the tape, and decides which states to store.
+    /// Locates one key's frames in the sequence, and decides which states to store.
     private func place(_ index: Int, _ layout: Layout, _ batch: OverBatch) throws(QueryError) {
         let run = batch.runs[index]
         let (coordinates, lowers, uppers) = (self.coordinates.int64s, self.lowers.int64s, self.uppers.int64s)
         var (start, pivot, end) = (self.isUnbounded ? 0 : layout.marks.front, layout.marks.pivot, layout.marks.end)
         let startLimit = self.isUnbounded ? 0 : layout.movesPivot ? layout.backEnd : layout.frontEnd
         for row in run.rows {
-            while start < startLimit, self.tape[layout.index(start)].coordinate < lowers[row] { start += 1 }
+            while start < startLimit, self.slots[layout.index(start)].coordinate < lowers[row] { start += 1 }
             end = max(end, start)
-            while end < layout.backEnd, self.tape[layout.backIndex + Int(end - layout.back)].coordinate <= uppers[row] {
+            while end < layout.backEnd, self.slots[layout.backIndex + Int(end - layout.back)].coordinate <= uppers[row]
+            {
                 end += 1
             }
             guard self.scanner != nil else {
@@ -273,7 +274,7 @@ final class OverFrame {
         let movedPivot = pivot > layout.marks.pivot
         for position in movedPivot ? start..<pivot : 0..<0 {
             let source = layout.index(position)
-            let coordinate = self.tape[source].coordinate
+            let coordinate = self.slots[source].coordinate
             self.writes.append(
                 Write(run: index, position: position, coordinate: coordinate, source: batch.rows.count + source)
             )

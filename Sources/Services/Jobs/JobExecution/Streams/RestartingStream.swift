@@ -19,7 +19,7 @@ package final class RestartingStream: Sendable {
     /// The maximum number of consecutive runs that may fail without completing a checkpoint.
     ///
     /// After that, the failure is assumed to be permanent.
-    private static let fruitlessLimit = 5
+    private static let failureLimit = 5
 
     /// The delay before a restart if the previous run made no progress.
     private static let pauseMilliseconds: Int64 = 500
@@ -43,16 +43,16 @@ package final class RestartingStream: Sendable {
 
     package func run() -> JobSummary {
         var incarnation = 1
-        var fruitlessCount = 0
+        var failureCount = 0
         while true {
             let job = self.state.withLock { $0.job }
             let summary = job.run()
-            fruitlessCount = job.hasProgressed ? 0 : fruitlessCount + 1
+            failureCount = job.hasProgressed ? 0 : failureCount + 1
             // Restart even a stream that is being stopped, because it must run to take its final checkpoint.
             guard let loss = job.lossOfWorker, job.canRestart else { return summary }
-            guard fruitlessCount < Self.fruitlessLimit else {
+            guard failureCount < Self.failureLimit else {
                 self.note(
-                    "\(loss); the stream will not be restarted after \(fruitlessCount) consecutive failures without a "
+                    "\(loss); the stream will not be restarted after \(failureCount) consecutive failures without a "
                         + "new checkpoint; find out why the workers exit (for example, insufficient memory), and then "
                         + "continue with --resume"
                 )
@@ -62,7 +62,7 @@ package final class RestartingStream: Sendable {
                 "\(loss); the stream resumes from its newest "
                     + "checkpoint\(job.hasProgressed ? "" : ", or from the beginning if there is none")"
             )
-            if fruitlessCount > 0 { self.wakeup.wait(milliseconds: Self.pauseMilliseconds) }
+            if failureCount > 0 { self.wakeup.wait(milliseconds: Self.pauseMilliseconds) }
             incarnation += 1
             do {
                 let next = try self.make(incarnation)
