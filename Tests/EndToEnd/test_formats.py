@@ -482,6 +482,15 @@ class Output(Formats):
         self.assertIn("formula", self.weir(stream(table(), "(count)", "(stdout :format 'csv)")).stderr_text)
         self.assertTrue(self.weir(stream(table(), "(count)", "(stdout :format 'csv :escape-formulas true)")).output.startswith("'=1"))
 
+    def test_a_stream_warns_if_the_fields_of_its_records_change_columns(self):
+        program = """(define-stream-processor s :source (distributed-files "in.jsonl" :format 'json) :time :id
+                       :sink (stdout :format 'csv) {})"""
+        self.write("in.jsonl", '{"id":1,"name":"a"}\n{"name":"b","id":2}\n')
+        self.expect(self.weir(program.format("(map (lambda (r) r))")), ["1,a\r", "b,2\r"], "map each record to a list")
+        self.expect(self.weir(program.format("(map (lambda (r) [(get r :id) (get r :name)]))")), ["1,a\r", "2,b\r"])
+        self.write("in.jsonl", '{"id":1,"name":"a"}\n{"id":2,"name":"b"}\n')
+        self.expect(self.weir(program.format("(map (lambda (r) r))")), ["1,a\r", "2,b\r"])
+
     def test_a_key_that_is_a_list_has_a_column_for_each_element(self):
         self.write("in.csv", "country,month\nde,3\nde,3\n")
         key = "[(get row :country) (get row :month)] 1"

@@ -19,6 +19,7 @@ package final class DataWarnings: Hashable, Sendable {
         case repeatedHeader = 4
         case reorderedHeader = 8
         case swallowedLines = 16
+        case movedColumns = 32
     }
 
     /// The maximum number of distinct subjects for which warnings are reported.

@@ -16,6 +16,9 @@ struct CSVFormatter {
     /// The field names, if the first record was a map.
     private var fieldNames: [String] = []
 
+    /// The field names of the first map that was written without a header.
+    private var firstKeys: [[UInt8]]?
+
     /// Whether each element of a list key gets its own column.
     private var spreadsKey = false
     private var keyCount = 0
@@ -67,6 +70,7 @@ struct CSVFormatter {
             switch record.tag {
             case .list: try self.appendFields(record.elements, isFirst: true, to: &buffer)
             case .map:
+                try self.checkColumns(of: record)
                 for index in 0..<record.count {
                     if index > 0 { buffer.append(self.separator) }
                     try self.appendField(record.pairs[2 * index + 1], to: &buffer)
@@ -91,6 +95,25 @@ struct CSVFormatter {
     private static let emptyField: StaticString = "\"\""
 
     // MARK: Names
+
+    /// Warns if a map has other fields than the first one, because nothing in the output would show that.
+    private mutating func checkColumns(of map: Value) throws(ValueWalkError) {
+        guard let first = self.firstKeys else {
+            self.firstKeys = try Self.keys(of: map).map { Array($0.utf8) }
+            return
+        }
+        let isSame =
+            first.count == map.count
+            && first.indices.allSatisfy {
+                let key = map.pairs[2 * $0]
+                return unsafe !key.isText || key.text.buffer.elementsEqual(first[$0])
+            }
+        guard !isSame else { return }
+        self.warnings?.report(.movedColumns) {
+            "the records of the CSV output do not all have the same fields in the same order, so a column may mix "
+                + "different fields; map each record to a list, such as [(get record :id) (get record :name)]"
+        }
+    }
 
     private static func fieldCount(of value: Value) -> Int { value.has(.map) || value.has(.list) ? value.count : 1 }
 
