@@ -15,6 +15,7 @@ extension ClusterDirectory {
         var common: ServiceVersions?
         for member in self.members {
             let versions = member.labels.versions
+            guard versions != common else { continue }
             common = common?.common(with: versions) ?? versions
         }
         return common ?? .unreported
