@@ -101,7 +101,7 @@ struct AggregateTests {
         let always = try JobText.plan("\(Self.map) :reduce (lambda (k vs) (when (> (sum vs) 9) (emit k (sum vs))))")
         let harmless = try JobText.plan("\(Self.map) :reduce (lambda (k vs) (when k (emit k (count vs))))")
 
-        #expect(sometimes.reason(.aggregates) == "(mean …) could fail and is not evaluated for every key")
+        #expect(sometimes.reason(.aggregates) == "(mean …) could fail, and the reduce calls it only for some keys")
         #expect(always.aggregateTexts == ["sum"])
         #expect(harmless.aggregateTexts == ["count"])
     }

@@ -72,7 +72,7 @@ import Testing
 
     @Test(arguments: [
         ("(! (actor caller) (use (make-adder 1)))", "contains an anonymous function"),
-        ("(! {:actor \"caller\" :program \"other.fl\"} (use inc))", "which does not exist in other.fl"),
+        ("(! {:actor \"caller\" :program \"other.fl\"} (use inc))", "which cannot be sent to other.fl"),
         ("(await (? (actor caller) (apply-to heavy 1)))", "at most 256 KiB"),
         ("(put! (distributed-map \"m\") 1 (first [reason]))", "a value that can be stored"),
     ])

@@ -87,7 +87,7 @@ package struct ActorMessage: Hashable, Sendable {
             return encoding
         }
         let reason =
-            "the message contains a function, which does not exist in \(address.program); send a name that the "
+            "the message contains a function, which cannot be sent to \(address.program); send a name that the "
             + "receiver recognises instead"
         throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
     }

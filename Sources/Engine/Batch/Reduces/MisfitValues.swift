@@ -67,7 +67,7 @@ struct MisfitValues: ~Copyable {
         if index < Self.indexLimit { unsafe self.offsets[index] = offset }
     }
 
-    /// Marks the pairs starting at the given index as not attributable to any record.
+    /// Marks the emitted key-value pairs from the given index onwards as having no known input record.
     mutating func end(index: Int) { self.begin(at: Self.unknown, index: index) }
 
     /// Resets the offsets after the buffer was drained.

@@ -70,7 +70,7 @@ package struct Workspace: ~Copyable {
         self.allStepsLeft = left
     }
 
-    /// Replenishes the current slice of steps, or preempts the machine if its time slice has expired.
+    /// Refills the step budget, or preempts the machine if its time slice has expired.
     ///
     /// The calling instruction is executed again on resumption, so it must not have changed any state yet.
     @inline(never)

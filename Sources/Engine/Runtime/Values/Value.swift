@@ -9,8 +9,6 @@
 ///
 /// Strings, symbols and keywords point to UTF-8 bytes in an input block, a program's constants or an ``Arena``. The
 /// holder of the value must keep that memory alive. Invalid UTF-8 in the input is preserved unchanged.
-///
-/// Source: design.md §4, rule 3.
 @frozen
 package struct Value: BitwiseCopyable, Sendable {
     package enum Tag: UInt8, Sendable {

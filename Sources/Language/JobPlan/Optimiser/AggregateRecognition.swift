@@ -55,7 +55,7 @@ struct AggregateRecognition {
     private mutating func rewritten(_ expression: Expression, isCertain: Bool) -> Expression {
         if let call = AggregateCall(expression, of: self.values) {
             if !call.neverFails, !self.certain.contains(where: { $0.isSame(as: call) }) {
-                let text = "(\(call.kind.rawValue) …) could fail and is not evaluated for every key"
+                let text = "(\(call.kind.rawValue) …) could fail, and the reduce calls it only for some keys"
                 self.obstacle = self.obstacle ?? RewriteObstacle(text, at: expression.range)
             }
             return Expression(.variable(self.parameter(for: call)), range: expression.range)

@@ -55,7 +55,9 @@ final class DiskSpillRunReader: SpillRunReader {
             } catch {
                 throw self.damaged("\(error)")
             }
-            guard count == header.contentLength else { throw self.damaged("\(count) bytes instead of \(header)") }
+            guard count == header.contentLength else {
+                throw self.damaged("a block has \(count) bytes instead of \(header.contentLength)")
+            }
             block.count = count
         }
         self.index += 1

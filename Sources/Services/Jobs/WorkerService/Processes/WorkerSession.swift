@@ -260,7 +260,7 @@ package final class WorkerSession: Sendable {
             piece.sink = index
             let link = self.state.withLock { $0.link }
             guard link?.sendAndWait(WorkerMessage.piece(piece).bytes) != true else { return }
-            throw ConnectorError(.external, retry: .never, "cannot reach the job's manager; it may have ended")
+            throw ConnectorError(.external, retry: .never, "lost the connection to the process that manages the job")
         }
     }
 

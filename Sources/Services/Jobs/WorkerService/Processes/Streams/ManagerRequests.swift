@@ -54,7 +54,7 @@ final class ManagerRequests: Sendable {
     }
 
     private static var silence: ConnectorError {
-        ConnectorError(.external, retry: .never, "cannot reach the stream's manager; it may have ended")
+        ConnectorError(.external, retry: .never, "lost the connection to the process that manages the stream")
     }
 
     func take(_ reply: StreamWorkerReply, to number: UInt64) {
