@@ -12,7 +12,7 @@ let strict: [SwiftSetting] = [
     .enableUpcomingFeature("NonisolatedNonsendingByDefault"),
     .treatAllWarnings(as: .error),
     .strictMemorySafety(),
-    // Tests run against the release build and need access to its internal declarations.
+    // Tests are built in the release configuration and need access to internal declarations.
     .unsafeFlags(["-enable-testing"], .when(configuration: .release)),
 ]
 
@@ -429,12 +429,13 @@ let connectors: [Target] =
     + connector("kafka", "KafkaConnector", ["CRdkafka", "RegularExpressions"], testKit: ["KafkaTestKit"])
 
 let testTargets: [Target] = [
+    testKit("SeedKit", []),
     tests("CoreTypesTests", ["CoreTypes"]),
     tests("RaftCoreTests", ["RaftCore", "CoreTypes"], resources: ["Scenarios"]),
     tests("ClusterMessagesTests", ["ClusterMessages", "CoreTypes"]),
-    tests("GossipCoreTests", ["GossipCore", "CoreTypes"]),
+    tests("GossipCoreTests", ["GossipCore", "CoreTypes", "SeedKit"]),
     tests("ClusterCoreTests", ["ClusterCore", "CoreTypes"]),
-    tests("DataCoreTests", ["DataCore", "ClusterCore", "CoreTypes", "WireFormat"]),
+    tests("DataCoreTests", ["DataCore", "ClusterCore", "CoreTypes", "WireFormat", "SeedKit"]),
     tests(
         "DataServiceTests",
         [
@@ -442,15 +443,18 @@ let testTargets: [Target] = [
             "Platform",
         ]
     ),
-    tests("ActorsCoreTests", ["ActorsCore", "DataCore", "Engine", "FluentSyntax", "CoreTypes"]),
+    tests("ActorsCoreTests", ["ActorsCore", "DataCore", "Engine", "FluentSyntax", "CoreTypes", "SeedKit"]),
     tests(
         "ActorSimulationTests",
-        ["ActorSimulation", "ActorsCore", "DataCore", "Engine", "FluentSyntax", "CoreTypes"]
+        ["ActorSimulation", "ActorsCore", "DataCore", "Engine", "FluentSyntax", "CoreTypes", "SeedKit"]
     ),
     tests("ServingCoreTests", ["ServingCore", "Engine", "FluentSyntax", "CoreTypes", nioCore, nioEmbedded, http1]),
     tests(
         "EventualTests",
-        ["EventualCore", "EventualService", "Engine", "FluentSyntax", "CoreTypes", "Environment", "Simulation"]
+        [
+            "EventualCore", "EventualService", "Engine", "FluentSyntax", "CoreTypes", "Environment", "Simulation",
+            "SeedKit",
+        ]
     ),
     tests("RaftKVTests", ["RaftKV", "ClusterCore", "CoreTypes"]),
     tests(
@@ -485,7 +489,7 @@ let testTargets: [Target] = [
     testTool("Oracle", ["OracleWorlds", "ReferenceInterpreter"]),
     tests(
         "DifferentialTests",
-        ["CoreTypes", "FluentSyntax", "JobPlan", "Engine", "ReferenceInterpreter", "OracleWorlds"]
+        ["CoreTypes", "FluentSyntax", "JobPlan", "Engine", "ReferenceInterpreter", "OracleWorlds", "SeedKit"]
     ),
     tests(
         "LanguageReferenceTests",
@@ -496,13 +500,13 @@ let testTargets: [Target] = [
     ),
     tests("RegularExpressionsTests", ["RegularExpressions"]),
     tests("JobPlanTests", ["JobPlan", "FluentSyntax", "CoreTypes", "WireFormat"]),
-    tests("JobsCoreTests", ["JobsCore", "JobPlan", "ClusterCore", "CoreTypes", "WireFormat"]),
-    tests("FluentSyntaxTests", ["FluentSyntax", "CoreTypes"], resources: ["Fixtures"]),
+    tests("JobsCoreTests", ["JobsCore", "JobPlan", "ClusterCore", "CoreTypes", "WireFormat", "SeedKit"]),
+    tests("FluentSyntaxTests", ["FluentSyntax", "CoreTypes", "SeedKit"], resources: ["Fixtures"]),
     tests(
         "CommandLineToolTests",
         [
             "CommandLineTool", "ControlAPI", "CoreTypes", "JobsCore", "Credentials", "FluentSyntax", "JobExecution",
-            "JobPlan", "Platform", "ProgramRuntime", "JobManagement", "APIClient", "WireFormat",
+            "JobPlan", "Platform", "ProgramRuntime", "JobManagement", "APIClient", "WireFormat", "SeedKit",
         ],
         resources: ["Golden"]
     ),
@@ -510,7 +514,7 @@ let testTargets: [Target] = [
         "EngineTests",
         [
             "Engine", "EngineTestKit", "FluentSyntax", "JobPlan", "CoreTypes", "ConnectorKit", "WireFormat",
-            "RegularExpressions", "Environment", "Platform", "Storage", "CKernels",
+            "RegularExpressions", "Environment", "Platform", "Storage", "CKernels", "SeedKit",
         ]
     ),
     tests("ExpressionsTests", ["Columns", "CoreTypes", "Expressions", "SQLSyntax"]),
@@ -536,7 +540,7 @@ let testTargets: [Target] = [
         [
             "Columns", "ConnectorKit", "CoreTypes", "Environment", "Expressions", "JobExecution", "JobsCore",
             "Platform", "QueryEngine", "QueryExecution", "QueryPlan", "SQLBinder", "SQLSyntax", "Storage",
-            "WorkerService",
+            "WorkerService", "SeedKit",
         ],
         resources: ["generated-queries.txt", "known-failures.txt"]
     ),
@@ -553,17 +557,17 @@ let testTargets: [Target] = [
     ),
     tests(
         "UpdatingOperatorTests",
-        ["Columns", "CoreTypes", "Expressions", "QueryEngine", "RowState", "StreamOperators", "StreamQuery"]
+        ["Columns", "CoreTypes", "Expressions", "QueryEngine", "RowState", "StreamOperators", "StreamQuery", "SeedKit"]
     ),
     tests(
         "TimedOperatorTests",
         [
             "Columns", "CoreTypes", "Expressions", "QueryEngine", "QueryPlan", "RowState", "StreamOperators",
-            "StreamQuery",
+            "StreamQuery", "SeedKit",
         ]
     ),
     tests("TidyTests", []),
-    tests("RowStateTests", ["RowState", "CoreTypes"]),
+    tests("RowStateTests", ["RowState", "CoreTypes", "SeedKit"]),
     tests("CompressionTests", ["Compression", "CoreTypes"]),
     tests("TelemetryTests", ["Telemetry", "CoreTypes", "Environment", "WireFormat", tracing]),
     tests("PlatformTests", ["CoreTypes", "Environment", "PathCalls", "Platform"]),
@@ -580,7 +584,7 @@ let testTargets: [Target] = [
         "StorageTests",
         [
             "CoreTypes", "ConnectorKit", "Engine", "EngineTestKit", "Environment", "JobPlan", "Platform", "Storage",
-            "WireFormat",
+            "WireFormat", "SeedKit",
         ]
     ),
     tests(
@@ -604,7 +608,7 @@ let testTargets: [Target] = [
             "ProgramRuntime", "ClusterService", "ConnectorCatalog", "ConnectorKit", "JobsCore", "CoreTypes",
             "Credentials", "Environment", "FluentSyntax", "JobPlan", "JobExecution", "Platform", "ClusterCore",
             "RaftKV",
-            "ActorSimulation", "Telemetry",
+            "ActorSimulation", "Telemetry", "SeedKit",
         ]
     ),
     tests(

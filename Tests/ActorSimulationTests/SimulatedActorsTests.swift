@@ -2,6 +2,7 @@ import ActorsCore
 import DataCore
 import Engine
 import FluentSyntax
+import SeedKit
 import Testing
 
 @testable import ActorSimulation
@@ -67,7 +68,7 @@ import Testing
     private static let tokens = (0..<6).map { (type: "player", key: Int64($0 % 4), message: "(pass \($0))") }
     private static let customers = (0..<3).map { (type: "customer", key: Int64($0), message: "(come)") }
 
-    @Test(arguments: 0..<UInt64(60))
+    @Test(arguments: Seeds.first(20))
     func `no message is lost or duplicated under host failures`(seed: UInt64) throws {
         let program = try SimulatedProgram(Self.ring)
 

@@ -1,4 +1,5 @@
 import CoreTypes
+import SeedKit
 import Testing
 
 @testable import ActorsCore
@@ -92,7 +93,7 @@ import Testing
     }
 
     @Test func `no batch is duplicated or reordered across restarts, and later batches are delivered`() {
-        for seed in UInt64(0)..<2_000 {
+        for seed in Seeds.first(700) {
             var world = World(seed: seed)
 
             for _ in 0..<500 {

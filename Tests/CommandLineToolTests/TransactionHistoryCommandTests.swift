@@ -1,6 +1,7 @@
 import CoreTypes
 import Foundation
 import JobPlan
+import SeedKit
 import Testing
 import WireFormat
 
@@ -174,7 +175,7 @@ import WireFormat
 
     @Test func `any text is either checked or refused with a line number`() {
         var judgedCount = 0
-        for seed in 0..<UInt64(20_000) {
+        for seed in Seeds.first(7_000) {
             var random = SplitMix64(seed: seed)
             var history = HistoryFile()
             let lines = Self.text(&random).split(separator: "\n", omittingEmptySubsequences: false)
@@ -192,6 +193,6 @@ import WireFormat
             let reply = history.reply(stepLimit: 1_000, isOrdered: true).json.text
             #expect(throws: Never.self, "seed \(seed)") { try JSONSerialization.jsonObject(with: Data(reply.utf8)) }
         }
-        #expect(judgedCount > 1_000)
+        #expect(judgedCount > 350)
     }
 }

@@ -1,4 +1,5 @@
 import CoreTypes
+import SeedKit
 import Testing
 
 @testable import DataCore
@@ -116,7 +117,7 @@ struct StoreModel {
     private static let queues = (0..<3).map { DataKey(stringLiteral: "queues/\($0)") }
 
     /// Applies random entries to the store and the model, and occasionally restores the store from a snapshot.
-    @Test(arguments: 0..<40 as Range<UInt64>)
+    @Test(arguments: Seeds.first(14))
     func `a store matches its model under random commands and snapshots`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var log = StoreUnderTest()

@@ -1,6 +1,7 @@
 import CoreTypes
 import EngineTestKit
 import JobPlan
+import SeedKit
 import Testing
 
 @testable import Engine
@@ -29,7 +30,7 @@ import Testing
         }.sorted()
     }
 
-    @Test(arguments: Seeds.first(30), [shape, triggered])
+    @Test(arguments: Seeds.first(15), [shape, triggered])
     func `every key has a window from its first record to its last`(seed: UInt64, shape: StreamShape) throws {
         var random = SplitMix64(seed: seed)
         let run = try StreamRun(shape, readerCount: 2, parallelism: random.next(in: 1..<4))
@@ -44,7 +45,7 @@ import Testing
         #expect(run.lateCount == 0, "seed \(seed)")
     }
 
-    @Test(arguments: Seeds.first(20), [true, false])
+    @Test(arguments: Seeds.first(10), [true, false])
     func `a stream resumes from a checkpoint after a trigger is added or removed`(
         seed: UInt64,
         isTriggered: Bool

@@ -1,12 +1,13 @@
 import CoreTypes
 import JobPlan
+import SeedKit
 import Testing
 
 @testable import Engine
 
 /// Checks that each record is in exactly one part of a file, wherever the file is split.
 @Suite struct CSVRecordStartsTests {
-    @Test(arguments: 0..<UInt64(12))
+    @Test(arguments: Seeds.first(4))
     func `record starts match those found by reading the whole file`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let pieces = ["a", "\"", "\"", ",", "\n", "\r\n", " ", "\\", "#", "\"\"", "more than sixteen bytes"]

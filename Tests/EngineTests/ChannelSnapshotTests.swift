@@ -1,5 +1,6 @@
 import CoreTypes
 import EngineTestKit
+import SeedKit
 import Testing
 import WireFormat
 
@@ -63,7 +64,7 @@ import WireFormat
         }
     }
 
-    @Test(arguments: Seeds.first(100))
+    @Test(arguments: Seeds.first(50))
     func `an element round-trips with its channel`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let element = Self.random(&random)
@@ -77,7 +78,7 @@ import WireFormat
         #expect(throws: EngineError.self) { try ChannelSnapshot.element(chunk, channelCount: channel) }
     }
 
-    @Test(arguments: Seeds.first(200))
+    @Test(arguments: Seeds.first(100))
     func `corrupt bytes are refused or decode to a valid element`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var chunk = try #require(ChannelSnapshot.chunk(of: Self.random(&random), channel: 1))

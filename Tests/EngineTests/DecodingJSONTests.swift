@@ -1,5 +1,6 @@
 import CoreTypes
 import EngineTestKit
+import SeedKit
 import Testing
 
 @testable import Engine
@@ -183,7 +184,7 @@ final class StableBytes {
     /// Copies the array and appends `slack` bytes that would change the meaning of the text if they were parsed.
     init(_ array: [UInt8], slack: Int = 0) {
         unsafe self.space = .allocate(capacity: array.count + slack + 1)
-        for (index, byte) in array.enumerated() { unsafe self.space[index] = byte }
+        unsafe self.space.initialize(from: array, count: array.count)
         let garbage = Array(#"0"}],"x":[1"#.utf8)
         for index in 0..<slack {
             unsafe self.space[array.count + index] = garbage[(array.count + index) % garbage.count]

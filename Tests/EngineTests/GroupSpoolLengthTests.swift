@@ -1,6 +1,7 @@
 import ConnectorKit
 import CoreTypes
 import EngineTestKit
+import SeedKit
 import Testing
 
 @testable import Engine

@@ -1,11 +1,12 @@
 import CoreTypes
 import EngineTestKit
+import SeedKit
 import Testing
 
 @testable import Engine
 
 @Suite struct GroupSpoolTests {
-    @Test(arguments: 0..<UInt64(20))
+    @Test(arguments: Seeds.first(7))
     func `values are returned in order each time the spool is rewound`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let isLarge = random.chance(percent: 60)

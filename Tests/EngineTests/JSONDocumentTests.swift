@@ -2,6 +2,7 @@ import ConnectorKit
 import CoreTypes
 import EngineTestKit
 import JobPlan
+import SeedKit
 import Testing
 
 @testable import Engine

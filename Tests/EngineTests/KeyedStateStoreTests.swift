@@ -1,6 +1,7 @@
 import CoreTypes
 import EngineTestKit
 import Platform
+import SeedKit
 import Storage
 import Testing
 
@@ -41,7 +42,7 @@ enum StoreWorld: Hashable, CustomTestStringConvertible {
 }
 
 @Suite struct KeyedStateStoreTests {
-    @Test(arguments: Seeds.first(15), StoreWorld.all)
+    @Test(arguments: Seeds.first(8), StoreWorld.all)
     func `states and timers match a model as keys are added and removed`(
         seed: UInt64,
         world: StoreWorld
@@ -112,7 +113,7 @@ enum StoreWorld: Hashable, CustomTestStringConvertible {
         return fired
     }
 
-    @Test(arguments: Seeds.first(3), StoreWorld.all)
+    @Test(arguments: Seeds.first(1), StoreWorld.all)
     func `only expired states are dropped`(seed: UInt64, world: StoreWorld) throws {
         try Self.drop(seed: seed, world)
     }

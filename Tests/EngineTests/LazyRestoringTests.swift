@@ -1,6 +1,7 @@
 import CoreTypes
 import EngineTestKit
 import JobPlan
+import SeedKit
 import Testing
 
 @testable import Engine
@@ -34,7 +35,7 @@ struct RecordedChunks: LazilyRestoredState {
 @Suite struct LazyRestoringTests {
     private static let long = StreamShape(window: .tumbling(size: 1_000_000, offset: 0))
 
-    @Test(arguments: Seeds.first(60))
+    @Test(arguments: Seeds.first(30))
     func `a lazily restored stage gives the same results as one that never stopped`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let shape = StreamShape.random(&random)

@@ -2,6 +2,7 @@ import CoreTypes
 import EngineTestKit
 import FluentSyntax
 import JobPlan
+import SeedKit
 import Testing
 
 @testable import Engine
@@ -53,7 +54,7 @@ import Testing
 
     // MARK: Ranks
 
-    @Test(arguments: Seeds.first(60))
+    @Test(arguments: Seeds.first(30))
     func `the number found for a rank matches a stable sort`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         let range = [3, 1_000, 1 << 40][random.next(in: 0..<3)]

@@ -1,5 +1,6 @@
 import CoreTypes
 import EngineTestKit
+import SeedKit
 import Testing
 
 @testable import Engine
@@ -10,7 +11,7 @@ import Testing
         var note = 0
     }
 
-    @Test(arguments: Seeds.first(30))
+    @Test(arguments: Seeds.first(10))
     func `slices stay sorted and searchable through insertions, changes and removals`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         var slices = OrderedSlices<Entry>()

@@ -1,6 +1,7 @@
 import ConnectorKit
 import CoreTypes
 import EngineTestKit
+import SeedKit
 import Testing
 
 @testable import Engine
@@ -17,7 +18,7 @@ import Testing
         "(window (sliding-window 3000 1000) (group-by :ts (aggregate :sum (sum :x) :pages (count-distinct :page))))",
     ]
 
-    @Test(arguments: Seeds.first(140))
+    @Test(arguments: Seeds.first(70))
     func `kernels give the same results as the machine processing lines one by one`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let window = Self.windows[Int(seed) % Self.windows.count]

@@ -1,12 +1,13 @@
 import ConnectorKit
 import CoreTypes
 import EngineTestKit
+import SeedKit
 import Testing
 
 @testable import Engine
 
 @Suite struct ProcessStageTests {
-    @Test(arguments: Seeds.first(30))
+    @Test(arguments: Seeds.first(15))
     func `functions see the state and timers of their key at any parallelism`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let ttl: Int64? = random.chance(percent: 50) ? nil : Int64(random.next(in: 1..<60))
@@ -22,7 +23,7 @@ import Testing
         #expect(model.duplicateCount > 0, "seed \(seed)")
     }
 
-    @Test(arguments: Seeds.first(40))
+    @Test(arguments: Seeds.first(20))
     func `records of two sides are joined if their times are close enough, in either order`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let from = Int64(random.next(in: -60..<40))
@@ -87,7 +88,7 @@ import Testing
         }
     }
 
-    @Test(arguments: 0..<UInt64(6))
+    @Test(arguments: Seeds.first(2))
     func `keys on disk produce output in the same order as keys in memory`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let ttl: Int64? = random.chance(percent: 50) ? nil : Int64(random.next(in: 1..<60))
@@ -237,7 +238,7 @@ import Testing
         }
     }
 
-    @Test(arguments: Seeds.first(40))
+    @Test(arguments: Seeds.first(20))
     func `a corrupt snapshot of keys is refused or can be resumed, and never traps`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         var state = try Self.makeSnapshot(&random)

@@ -2,13 +2,14 @@ import ConnectorKit
 import CoreTypes
 import EngineTestKit
 import FluentSyntax
+import SeedKit
 import Testing
 
 @testable import Engine
 
 /// Tests the slices of a rolling window, which may consist of several tables whose values have not been deduplicated.
 @Suite struct SliceLayerTests {
-    @Test(arguments: Seeds.first(60))
+    @Test(arguments: Seeds.first(30))
     func `distinct values are counted once however their slices arrive, are stored and are merged`(
         seed: UInt64
     ) throws {

@@ -1,6 +1,7 @@
 import ConnectorKit
 import CoreTypes
 import EngineTestKit
+import SeedKit
 import Testing
 import WireFormat
 
@@ -29,7 +30,7 @@ import WireFormat
         #expect(firstDifference(merged, expected.map(\.payload)) == nil, "replay with seed \(seed)")
     }
 
-    @Test(arguments: 0..<UInt64(6))
+    @Test(arguments: Seeds.first(2))
     func `rows of any size round-trip across block boundaries`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let memory = KeyMemory()

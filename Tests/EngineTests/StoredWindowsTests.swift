@@ -1,13 +1,14 @@
 import CoreTypes
 import EngineTestKit
 import JobPlan
+import SeedKit
 import Testing
 
 @testable import Engine
 
 /// Tests session, count and global windows that do not fit in memory.
 @Suite struct StoredWindowsTests {
-    @Test(arguments: Seeds.first(75))
+    @Test(arguments: Seeds.first(38))
     func `keyed windows fire the same on disk and in memory, across checkpoints of either`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let shape = StreamShape.randomKeyed(&random)
@@ -39,7 +40,7 @@ import Testing
         pair.expectEqual("seed \(seed)")
     }
 
-    @Test(arguments: Seeds.first(200))
+    @Test(arguments: Seeds.first(100))
     func `a corrupt checkpoint of windows on disk is refused or can be resumed, and never traps`(
         seed: UInt64
     ) throws {

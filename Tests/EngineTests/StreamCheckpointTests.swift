@@ -1,6 +1,7 @@
 import CoreTypes
 import EngineTestKit
 import JobPlan
+import SeedKit
 import Testing
 
 @testable import Engine
@@ -14,7 +15,7 @@ import Testing
         var results: [FiredResult] = []
     }
 
-    @Test(arguments: Seeds.first(20))
+    @Test(arguments: Seeds.first(10))
     func `a checkpoint in the middle of a block includes the records before it`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let shape = StreamShape.random(&random)
@@ -44,7 +45,7 @@ import Testing
         #expect(again.takeResults() == after, "seed \(seed)")
     }
 
-    @Test(arguments: Seeds.first(50))
+    @Test(arguments: Seeds.first(25))
     func `records read while a checkpoint is written are included only in the next one`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let shape = StreamShape.random(&random)

@@ -1,11 +1,12 @@
 import CoreTypes
 import EngineTestKit
+import SeedKit
 import Testing
 
 @testable import Engine
 
 @Suite struct TournamentTreeTests {
-    @Test(arguments: Seeds.first(20))
+    @Test(arguments: Seeds.first(10))
     func `the smallest time matches a linear search, and the first of equal times wins`(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         var tree = TournamentTree()

@@ -1,12 +1,13 @@
 import CoreTypes
 import EngineTestKit
 import JobPlan
+import SeedKit
 import Testing
 
 @testable import Engine
 
 @Suite struct TriggerTests {
-    @Test(arguments: Seeds.first(60))
+    @Test(arguments: Seeds.first(30))
     func `early and late firings match a model across checkpoints`(
         seed: UInt64
     ) throws {

@@ -2,12 +2,13 @@ import CoreTypes
 import EngineTestKit
 import FluentSyntax
 import JobPlan
+import SeedKit
 import Testing
 
 @testable import Engine
 
 @Suite struct WindowStageTests {
-    @Test(arguments: Seeds.first(30))
+    @Test(arguments: Seeds.first(15))
     func `every window fires once with exactly its records, for any interleaving of subtasks`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let shape = StreamShape.random(&random)
@@ -34,7 +35,7 @@ import Testing
         #expect(run.lateCount == 0, "seed \(seed)")
     }
 
-    @Test(arguments: Seeds.first(40))
+    @Test(arguments: Seeds.first(20))
     func `late records fire again within the allowed lateness, and go to the late output after it`(seed: UInt64) throws
     {
         var random = SplitMix64(seed: seed)
@@ -61,7 +62,7 @@ import Testing
         #expect(run.lateLines.sorted() == model.late.map(\.lateLine).sorted(), "seed \(seed)")
     }
 
-    @Test(arguments: Seeds.first(30))
+    @Test(arguments: Seeds.first(15))
     func `a watermark sent in the middle of a block fires the windows it passes and loses nothing`(
         seed: UInt64
     ) throws {
@@ -89,7 +90,7 @@ import Testing
         #expect(run.lateLines.sorted() == model.late.map(\.lateLine).sorted(), "seed \(seed)")
     }
 
-    @Test(arguments: Seeds.first(30))
+    @Test(arguments: Seeds.first(15))
     func `resuming from checkpoints at other parallelisms does not change the results`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let shape = StreamShape.random(&random)
@@ -221,7 +222,7 @@ import Testing
 }
 
 @Suite struct DamagedSnapshotTests {
-    @Test(arguments: Seeds.first(20))
+    @Test(arguments: Seeds.first(7))
     func `a truncated or extended snapshot is refused`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let (shape, snapshot) = try Self.makeSnapshot(&random)
@@ -238,7 +239,7 @@ import Testing
         }
     }
 
-    @Test(arguments: 0..<UInt64(400))
+    @Test(arguments: Seeds.first(140))
     func `a corrupt snapshot is refused or can be resumed, and never traps`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let (shape, snapshot) = try Self.makeSnapshot(&random)

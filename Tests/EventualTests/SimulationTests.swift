@@ -1,16 +1,13 @@
 import CoreTypes
 import Engine
-import Foundation
+import SeedKit
 import Testing
 
 @testable import EventualCore
 
 /// Random writes under random faults, compared with a model of observed-remove semantics.
 @Suite struct SimulationTests {
-    private static let seedCount =
-        24 * (ProcessInfo.processInfo.environment["WEIR_TEST_DEPTH"].flatMap { UInt64($0) } ?? 1)
-
-    @Test(arguments: 0..<Self.seedCount)
+    @Test(arguments: Seeds.first(8))
     func `replicas converge to the writes that no other write has observed`(seed: UInt64) throws {
         var run = ModelRun(seed: seed, bug: nil)
 

@@ -1,4 +1,5 @@
 import FluentSyntax
+import SeedKit
 import Testing
 
 @Suite struct FormatterTests {
@@ -66,7 +67,7 @@ import Testing
         )
     }
 
-    @Test(arguments: 0..<40)
+    @Test(arguments: Seeds.first(14))
     func `formatting any program keeps its tree and is idempotent`(block: UInt64) throws {
         for seed in block * 50..<block * 50 + 50 {
             var generator = ProgramGenerator(seed: seed)

@@ -1,10 +1,11 @@
 import CoreTypes
 import FluentSyntax
+import SeedKit
 import Testing
 
 /// Tests that reading, checking, rendering and formatting terminate for any input.
 @Suite struct RandomTextTests {
-    @Test(arguments: 0..<10)
+    @Test(arguments: Seeds.first(4))
     func `random bytes cause no crash`(block: UInt64) {
         for seed in block * 15..<block * 15 + 15 {
             var random = SplitMix64(seed: seed)

@@ -1,4 +1,5 @@
 import CoreTypes
+import SeedKit
 import Testing
 
 @testable import GossipCore
@@ -28,7 +29,7 @@ import Testing
         #expect(others.isEmpty, "seed \(seed)")
     }
 
-    @Test(arguments: 0..<UInt64(10))
+    @Test(arguments: Seeds.first(4))
     func `ten percent message loss makes no member unreachable`(seed: UInt64) {
         var world = GossipWorld(count: 8, seed: seed)
         world.run(until: 10_000)

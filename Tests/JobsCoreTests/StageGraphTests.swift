@@ -1,4 +1,5 @@
 import CoreTypes
+import SeedKit
 import Testing
 
 @testable import JobsCore
@@ -7,7 +8,7 @@ import Testing
 struct StageGraphTests {
     private static let workers = (0..<3).map { WorkerID(place: $0, incarnation: 1) }
 
-    @Test(arguments: [UInt64(0), 1000, 2000, 3000])
+    @Test(arguments: Seeds.first(2).map { $0 * 1_000 })
     func `under any losses, every stage of a random graph gets each of its inputs once`(firstSeed: UInt64) {
         var (lossCount, copyCount, subtaskCopyCount, foundCount, recomputedCount) = (0, 0, 0, 0, 0)
 

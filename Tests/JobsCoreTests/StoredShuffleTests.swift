@@ -1,4 +1,5 @@
 import CoreTypes
+import SeedKit
 import Testing
 
 @testable import JobsCore
@@ -8,7 +9,7 @@ struct StoredShuffleTests {
     private static let lost = JobFailure(.transient, message: "worker 0 was terminated by signal 9 (Killed)")
     private static let workers = [WorkerID(place: 0, incarnation: 1), WorkerID(place: 1, incarnation: 1)]
 
-    @Test(arguments: [UInt64(0), 1000, 2000, 3000])
+    @Test(arguments: Seeds.first(2).map { $0 * 1_000 })
     func `under any losses, every subtask after the shuffle gets every split once`(firstSeed: UInt64) {
         var (lossCount, copyCount, reduceCopyCount, foundCount, rereadCount) = (0, 0, 0, 0, 0)
 

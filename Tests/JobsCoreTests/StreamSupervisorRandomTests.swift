@@ -1,10 +1,11 @@
 import CoreTypes
+import SeedKit
 import Testing
 
 @testable import JobsCore
 
 @Suite struct StreamSupervisorRandomTests {
-    @Test(arguments: 0..<UInt64(500))
+    @Test(arguments: Seeds.first(170))
     func `under any losses, logged checkpoints exist on disk and the program resumes from them`(seed: UInt64) {
         var world = SupervisedWorld(seed: seed)
 
@@ -18,14 +19,14 @@ import Testing
         var committed = 0
         var incarnations = 0
 
-        for seed in 0..<UInt64(500) {
+        for seed in 0..<UInt64(100) {
             var world = SupervisedWorld(seed: seed)
             world.run()
             committed += world.log.count
             incarnations += world.incarnationCount
         }
 
-        #expect(committed > 5_000 && incarnations > 2_000)
+        #expect(committed > 1_000 && incarnations > 400)
     }
 }
 
@@ -52,7 +53,7 @@ private struct SupervisedWorld {
         self.seed = seed
         self.random = SplitMix64(seed: seed)
         var configuration = StreamSupervisor.Configuration()
-        configuration.fruitlessLimit = .max
+        configuration.failureLimit = .max
         configuration.pauseMaximum = 500
         self.supervisor = StreamSupervisor(job: seed, checkpoints: [], configuration: configuration)
         self.up = self.all

@@ -3,6 +3,7 @@ import FluentSyntax
 import Foundation
 import JobExecution
 import JobsCore
+import SeedKit
 import Testing
 
 @testable import ProgramRuntime
@@ -50,7 +51,7 @@ import Testing
         return try simulation.run(settings, expecting: try simulation.undisturbedLines())
     }
 
-    @Test(arguments: 0..<UInt64(40))
+    @Test(arguments: Seeds.first(14))
     func `word counts are correct despite injected failures`(seed: UInt64) throws {
         let directory = try Directory(Self.files)
         let simulation = try Self.simulation(
@@ -69,7 +70,7 @@ import Testing
         #expect(try FileManager.default.contentsOfDirectory(atPath: directory.path).count == Self.files.count)
     }
 
-    @Test(arguments: 0..<UInt64(20))
+    @Test(arguments: Seeds.first(7))
     func `rejected records are also written exactly once`(seed: UInt64) throws {
         let directory = try Directory(Self.files)
         let simulation = try Self.simulation(

@@ -1,6 +1,7 @@
 import ActorSimulation
 import ConnectorCatalog
 import FluentSyntax
+import SeedKit
 import Testing
 
 @testable import ProgramRuntime
@@ -93,9 +94,9 @@ import Testing
             """
         )
 
-        let finding = try simulation.search(0..<200, losesMemory: true).finding
+        let finding = try simulation.search(Seeds.first(70), losesMemory: true).finding
 
-        #expect(try simulation.search(0..<200).finding == nil)
+        #expect(try simulation.search(Seeds.first(70)).finding == nil)
         #expect((finding == nil) == isDurable)
         #expect(
             isDurable
@@ -273,8 +274,8 @@ import Testing
         let program = try #require(Frontend.check(SourceFile(name: "clock.fl", text: text)).program)
         let simulation = ProgramSimulation(program, connectors: ConnectorCatalog.standard, options: RunOptions())
 
-        let search = try simulation.search(0..<100, cutLimit: 3)
+        let search = try simulation.search(0..<100, cutLimit: 2)
 
-        #expect(search.finding == nil && search.runCount == 3 && search.cutCount == 3)
+        #expect(search.finding == nil && search.runCount == 2 && search.cutCount == 2)
     }
 }

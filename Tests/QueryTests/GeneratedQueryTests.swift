@@ -9,6 +9,7 @@ import QueryEngine
 import QueryExecution
 import QueryPlan
 import SQLBinder
+import SeedKit
 import Storage
 import Synchronization
 import Testing
@@ -63,10 +64,10 @@ import WorkerService
         }
     }
 
-    @Test(arguments: 0..<4)
+    @Test(arguments: Seeds.first(2).map { Int($0) })
     func `a query that loses workers and their disks returns the recorded result`(share: Int) throws {
         var lostCount = 0
-        for (seed, query) in try RecordedQuery.share(share, of: 12).enumerated() {
+        for (seed, query) in try RecordedQuery.share(share % 12, of: 12).enumerated() {
             let variant = Variant(parallelism: 3, estimateScale: share % 2 == 0 ? 1e4 : 1e7)
             let (sink, entropy) = (KeptSink(insteadOf: "result"), CountingEntropy())
             let scratch = try LocalScratchSpace().makeDirectory(in: "/tmp")

@@ -1,16 +1,14 @@
 import CoreTypes
-import Foundation
+import SeedKit
 import Testing
 
 @testable import RowState
 
 @Suite struct ModelTests {
-    static let seedCount = 24 * (Int(ProcessInfo.processInfo.environment["WEIR_TEST_DEPTH"] ?? "") ?? 1)
-
-    @Test(arguments: 0..<seedCount) func `stores agree with dictionaries across checkpoints and rescaling`(
-        seed: Int
+    @Test(arguments: Seeds.first(12)) func `stores agree with dictionaries across checkpoints and rescaling`(
+        seed: UInt64
     ) throws {
-        let run = ModelRun(seed: seed)
+        let run = ModelRun(seed: Int(seed))
         for _ in 0..<3000 { try run.step() }
         try run.compareAll()
     }

@@ -2,6 +2,7 @@ import CoreTypes
 import Environment
 import Foundation
 import Platform
+import SeedKit
 import Testing
 
 @testable import Storage
@@ -80,7 +81,7 @@ import Testing
         #expect(try state.isWhole(in: try StoreWorld([state]).store))
     }
 
-    @Test(arguments: 0..<UInt64(8))
+    @Test(arguments: Seeds.first(3))
     func `a crash during removal leaves no partial checkpoint, and does not damage others`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let states = TestState.series(4, &random)

@@ -1,5 +1,6 @@
 import Columns
 import Expressions
+import SeedKit
 import StreamQuery
 import Testing
 
@@ -15,7 +16,7 @@ import Testing
             [.count], [.sum, .leastNote, .filteredSum], [.distinctNotes, .sum, .distinctSum],
             [.median, .distinctNotes, .orderedNotes], [],
         ]
-        for seed in Scenario.seeds(64) {
+        for seed in Seeds.first(64) {
             var scenario = Scenario(seed: seed)
             let (size, slide) = seed % 16 == 15 ? shapes[[5, 6, 0, 2][Int(seed / 16 % 4)]] : scenario.pick(shapes)
             let window = TimeWindow(size: size, slide: slide, offset: scenario.pick([0, 1, -2_500]))
@@ -56,7 +57,7 @@ import Testing
     }
 
     @Test func `sessions equal a recomputation`() throws {
-        for seed in Scenario.seeds(30) {
+        for seed in Seeds.first(30) {
             var scenario = Scenario(seed: seed)
             let gap = scenario.pick([Int64(1), 500, 1_000, 2_500, 20_000])
             let stage = Scenario.stage(
@@ -104,7 +105,7 @@ import Testing
     @Test(arguments: [StreamJoinStep.Kind.inner, .left, .right, .full, .semi, .anti, .mark])
     func `interval and window joins equal a recomputation`(kind: StreamJoinStep.Kind) throws {
         let output = kind == .semi || kind == .anti ? [0, 1, 2, 3] : kind == .mark ? [0, 1, 2, 3, 8] : Array(0..<8)
-        for seed in Scenario.seeds(16) {
+        for seed in Seeds.first(16) {
             var scenario = Scenario(seed: seed &* 7 &+ UInt64("\(kind)".utf8.reduce(0, &+)))
             let range =
                 seed % 3 == 0
@@ -191,7 +192,7 @@ import Testing
     }
 
     @Test func `window ranks equal a recomputation`() throws {
-        for seed in Scenario.seeds(32) {
+        for seed in Seeds.first(32) {
             var scenario = Scenario(seed: seed)
             let (keys, function) = (
                 scenario.pick([[0], []]), scenario.pick([RankStep.Function.rowNumber, .rank, .denseRank])
@@ -234,7 +235,7 @@ import Testing
     }
 
     @Test func `first rows equal a recomputation`() throws {
-        for seed in Scenario.seeds(24) {
+        for seed in Seeds.first(24) {
             var scenario = Scenario(seed: seed)
             let (keys, hasTime) = seed % 4 == 0 ? ([0, 1, 2, 3], false) : (scenario.pick([[0], [0, 2], []]), true)
             let stage = Scenario.stage(

@@ -1,6 +1,7 @@
 import Columns
 import Expressions
 import QueryEngine
+import SeedKit
 import StreamOperators
 import StreamQuery
 import Testing
@@ -84,7 +85,7 @@ import Testing
     }
 
     @Test func `window functions equal those of a batch query`() throws {
-        for seed in Scenario.seeds(64) {
+        for seed in Seeds.first(64) {
             var scenario = Scenario(seed: seed)
             let (keys, isSmall) = (scenario.pick([[0], [0], []]), seed % 32 != 31)
             let calls = (0..<scenario.pick([1, 1, 4])).map { _ in Self.randomCall(&scenario, isSmall: isSmall) }

@@ -1,7 +1,6 @@
 import Columns
 import CoreTypes
 import Expressions
-import Foundation
 import StreamQuery
 import Testing
 
@@ -21,10 +20,6 @@ struct Scenario {
     static let (key, time, value, note) = (column(0), column(1), column(2), column(3))
 
     static func column(_ index: Int) -> Expressions.Expression { .column(index, self.types[index % 4]) }
-
-    static func seeds(_ count: Int) -> Range<UInt64> {
-        0..<UInt64(count * (ProcessInfo.processInfo.environment["WEIR_TEST_DEPTH"].flatMap { Int($0) } ?? 1))
-    }
 
     static func stage(
         _ operation: StreamOperation,

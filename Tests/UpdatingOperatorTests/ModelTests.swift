@@ -1,6 +1,7 @@
 import Columns
 import Expressions
 import QueryEngine
+import SeedKit
 import StreamQuery
 import Testing
 
@@ -17,7 +18,7 @@ func less(_ left: Int, _ right: Int, _ type: SQLType = .integer) -> Expression {
 
 @Suite struct ModelTests {
     @Test func `encoded rows decode exactly and sort as their values do`() throws {
-        for seed in seeds(60) {
+        for seed in Seeds.first(60) {
             var source = RandomChanges(seed: seed)
             let types = source.types(3)
             let orders = types.map { _ in
@@ -42,7 +43,7 @@ func less(_ left: Int, _ right: Int, _ type: SQLType = .integer) -> Expression {
     }
 
     @Test func `a truncated row is an error, and a changed one never crashes`() throws {
-        for seed in seeds(60) {
+        for seed in Seeds.first(60) {
             var source = RandomChanges(seed: seed)
             let types = source.types(4)
             let codec = RowCodec(types, orders: [KeyOrder(isDescending: true)])
@@ -65,7 +66,7 @@ func less(_ left: Int, _ right: Int, _ type: SQLType = .integer) -> Expression {
     }
 
     @Test func `aggregates equal the batch result after every flush`() throws {
-        for seed in seeds(90) {
+        for seed in Seeds.first(90) {
             var source = RandomChanges(seed: seed)
             let types =
                 source.types(3) + [
@@ -150,7 +151,7 @@ func less(_ left: Int, _ right: Int, _ type: SQLType = .integer) -> Expression {
     }
 
     @Test func `joins equal a nested loop after every flush`() throws {
-        for seed in seeds(112) {
+        for seed in Seeds.first(112) {
             var source = RandomChanges(seed: seed)
             let kinds: [StreamJoinStep.Kind] = [.inner, .left, .right, .full, .semi, .anti, .mark]
             let (kind, types, isSelfJoin) = (kinds[Int(seed % 7)], source.types(3) + [.integer], source.number(5) == 0)
@@ -202,7 +203,7 @@ func less(_ left: Int, _ right: Int, _ type: SQLType = .integer) -> Expression {
     }
 
     @Test func `ranks equal a sort after every flush`() throws {
-        for seed in seeds(120) {
+        for seed in Seeds.first(120) {
             var source = RandomChanges(seed: seed)
             let types = source.types(4)
             let order = source.pick([[], [2], [2], [3, 0]]).map {
@@ -257,7 +258,7 @@ func less(_ left: Int, _ right: Int, _ type: SQLType = .integer) -> Expression {
     }
 
     @Test func `unchecked changes are normalised to those of a table`() throws {
-        for seed in seeds(30) {
+        for seed in Seeds.first(30) {
             var source = RandomChanges(seed: seed)
             let (types, replaces) = (source.types(3), seed % 2 == 0)
             let keys = replaces ? [2, 0] : [0, 1, 2]
@@ -284,7 +285,7 @@ func less(_ left: Int, _ right: Int, _ type: SQLType = .integer) -> Expression {
     }
 
     @Test func `a sink emits the net change of each key, however the changes are ordered`() throws {
-        for seed in seeds(30) {
+        for seed in Seeds.first(30) {
             var source = RandomChanges(seed: seed)
             let (types, mode) = (
                 source.types(3),

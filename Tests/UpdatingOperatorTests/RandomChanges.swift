@@ -1,13 +1,7 @@
 import Columns
 import CoreTypes
-import Foundation
 import StreamOperators
 import StreamQuery
-
-/// Returns the first `count` seeds, or more if `WEIR_TEST_DEPTH` is set.
-func seeds(_ count: UInt64) -> Range<UInt64> {
-    0..<count * (ProcessInfo.processInfo.environment["WEIR_TEST_DEPTH"].flatMap { UInt64($0) } ?? 1)
-}
 
 extension SQLType {
     static let wide = SQLType.decimal(precision: 38, scale: 2)
