@@ -9,8 +9,7 @@ FILTER ?=
 RUN    ?= run jobs/word-count/job.fl --overwrite
 NAME   ?=
 FUZZ_SECONDS ?= 60
-SIMULATED_SECONDS ?= 60
-FRESH_SECONDS ?= 20
+FRESH_SECONDS ?= 60
 DEPTH ?= 1
 PROGRAMS ?= 100000
 SEED   ?= 0
@@ -27,10 +26,16 @@ SWIFT_FILES := Sources Tests connectors examples Fuzz Package.swift
 # `weir --version` prints this commit.
 export WEIR_COMMIT := $(shell [[ ! -e .git ]] || git describe --always --dirty --exclude='*')
 
-RELEASE := .build-release
-BUILD := scripts/swift-build -c release --scratch-path $(RELEASE)
-WEIR := $(RELEASE)/release/weir
-SIMULATE := $(RELEASE)/release/simulate
+# `make test` and `make verify` use the test build, which optimises fewer modules. WEIR_BUILD=release overrides that.
+ifndef WEIR_BUILD
+WEIR_BUILD := $(if $(filter-out test verify,$(MAKECMDGOALS)),release,test)
+endif
+export WEIR_BUILD
+
+OUTPUT := .build-$(WEIR_BUILD)
+BUILD := scripts/swift-build -c release --scratch-path $(OUTPUT)
+WEIR := $(OUTPUT)/release/weir
+SIMULATE := $(OUTPUT)/release/simulate
 
 .DEFAULT_GOAL := help
 .PHONY: help setup test-broker build demo test verify lint layers test-jobs oracle fix fuzz bench flamegraph
@@ -60,7 +65,7 @@ uninstall:       ## Remove the installed files (PREFIX=/usr/local DESTDIR=)
 
 package: build   ## Build a Debian package and an archive for other systems in .build-release/package/
 	@scripts/setup --package
-	scripts/package $(WEIR) $(RELEASE)/package
+	scripts/package $(WEIR) $(OUTPUT)/package
 
 .PHONY: example
 example: setup   ## Build the package in examples/connector (as slow as building Weir) and run its job
@@ -86,8 +91,8 @@ TEST = WEIR_TEST_DEPTH=$(DEPTH) scripts/run-tests $(1)/weirPackageTests.xctest '
 build-tests: setup
 	$(BUILD) --build-tests
 
-test: test-broker build-tests ## Run the tests (FILTER='part of a test name'; DEPTH=10 runs ten times as many random cases)
-	$(call TEST,$(RELEASE)/release)
+test: test-broker build-tests ## Run the tests (FILTER='part of a test name'; DEPTH=10 for more seeds; WEIR_BUILD=release)
+	$(call TEST,$(OUTPUT)/release)
 
 .PHONY: test-target
 test-target: setup ## Run the tests of one target in an incremental debug build (NAME=RaftCore FILTER='part of a test name')
@@ -144,63 +149,83 @@ layers:          ## Check that imports respect the layers
 NIGHT_FUZZ := History Messages
 
 # The commit selects the part that `make verify` runs, so successive commits cover all parts and a rerun repeats one.
-PARTS := 1 2 3 4 5
+PARTS := 1 2 3 4 5 6 7 8 9 10 11 12
 PART ?= $(shell echo $$((0x$$(git rev-parse --short=7 HEAD 2>/dev/null || echo 0) % $(words $(PARTS)) + 1)))
 
 .PHONY: verify-full verify-binary build-tests $(PARTS:%=verify-part-%)
 .NOTPARALLEL:
 # The checks of the binary mostly wait, so the tests are compiled meanwhile. `-o` keeps two builds from running at once.
-verify:          ## Run the CI checks: all tests, and one part of the long checks (PART=1 to 5)
+# Part 1 runs last, because its simulator is built with the tests.
+verify:          ## Run the CI checks: all tests, and one part of the long checks (PART=1 to 12)
 	@scripts/setup
-	@scripts/overlap 'test-broker sql-tools lint layers' '-o setup build $(if $(filter 1,$(PART)),simulator)'
-	@scripts/overlap build-tests '-o build -o simulator verify-binary verify-part-$(PART)'
-	@$(MAKE) --no-print-directory -o build-tests test
+	@scripts/overlap 'test-broker sql-tools lint layers' '-o setup build'
+	@scripts/overlap build-tests '-o build verify-binary $(filter-out verify-part-1,verify-part-$(PART))'
+	@$(MAKE) --no-print-directory -o build -o build-tests -o simulator test $(filter verify-part-1,verify-part-$(PART))
 	@echo 'verify: passed, with part $(PART) of the long checks'
 
-verify-full: lint layers test verify-binary chaos-sql $(PARTS:%=verify-part-%) ## Run all tests and all long checks
+verify-full: DEPTH = 3
+verify-full: lint layers test verify-binary test-jobs check-sql chaos-sql $(PARTS:%=verify-part-%) ## Run all tests and all long checks on the release build
+	scripts/simulate $(SIMULATE) --first $$(date +%s%N) --seconds $(FRESH_SECONDS) --seeds 1000000
 	scripts/test-replacement $(WEIR)
 	@FUZZ_BUILD=debug FUZZ_SKIP='$(NIGHT_FUZZ)' $(MAKE) --no-print-directory fuzz
 
 verify-binary: build test-broker sql-tools
-	scripts/test-jobs $(WEIR)
+	scripts/test-jobs $(WEIR) --quick
 	scripts/test-end-to-end $(WEIR)
 	$(SQL_PYTHON) scripts/check-sql $(WEIR) --suites $(SUITES) --only 'generated|tpch|tpcds' --seeds 6-7
 	scripts/check-released $(WEIR)
 	scripts/check-offers $(WEIR)
 	$(if $(WEIR_RELEASED),scripts/upgrade-cluster $(WEIR_RELEASED) $(WEIR))
 
-verify-part-1: build simulator
-	scripts/simulate $(SIMULATE) --first 0 --seconds $(SIMULATED_SECONDS) --seeds 1000000
-	scripts/simulate $(SIMULATE) --first $$(date +%s%N) --seconds $(FRESH_SECONDS) --seeds 1000000
-	scripts/chaos-cluster $(WEIR) --nodes 5 --faults 10 --network auto
+# Each part takes about a minute of processor time in the test build.
+$(PARTS:%=verify-part-%): build test-broker
 
-verify-part-2: build
+verify-part-1: simulator
+	scripts/simulate $(SIMULATE) --first 0 --seeds $$((500 * $(DEPTH)))
+
+verify-part-2:
+	scripts/chaos-cluster $(WEIR) --nodes 5 --faults 10 --network auto
+	scripts/eval-cluster $(WEIR)
+
+verify-part-3:
 	scripts/chaos-actors $(WEIR) --faults 5 --tokens 500 --hops 10 --network auto
 	scripts/guarantees-actors $(WEIR)
-	scripts/actors-cluster $(WEIR)
-	scripts/eval-cluster $(WEIR)
 	scripts/demo-shop $(WEIR) --port 0 --kills 3
 
-verify-part-3: build test-broker
+verify-part-4:
+	scripts/actors-cluster $(WEIR)
+	scripts/chaos-data $(WEIR) --faults 8
+
+verify-part-5:
 	scripts/chaos-stream $(WEIR) --kills 5 --events 10000 --seed 1
 	scripts/chaos-cluster-stream $(WEIR) --kills 5 --events 6000 --workers 3
+
+verify-part-6:
 	scripts/savepoint-cluster $(WEIR)
+
+verify-part-7:
 	scripts/rebalance-cluster $(WEIR) --stay 5
+	scripts/chaos-jobs $(WEIR) --jobs 4 --mib 128
+	scripts/trace-cluster $(WEIR)
 	scripts/check-example
 
-verify-part-4: build test-broker
-	scripts/chaos-jobs $(WEIR) --jobs 4 --mib 128
+verify-part-8:
 	scripts/files-cluster $(WEIR)
-	scripts/trace-cluster $(WEIR)
 	@scripts/setup --browser && scripts/test-dashboard $(WEIR)
 	scripts/test-service-pages $(WEIR)
+
+verify-part-9:
 	scripts/soak $(WEIR) --seconds 60
 
-verify-part-5: build test-broker check-sql
+verify-part-10:
+	scripts/chaos-store $(WEIR)
+
+verify-part-11: sql-tools
+	$(SQL_PYTHON) scripts/check-sql $(WEIR) --suites $(SUITES) --only generated
+
+verify-part-12: sql-tools
 	$(SQL_PYTHON) scripts/bench-nexmark $(WEIR) --only check --events 50000
 	scripts/chaos-sql-stream $(WEIR) --kills 4 --seed 1
-	scripts/chaos-store $(WEIR)
-	scripts/chaos-data $(WEIR) --faults 8
 	scripts/chaos-eventual $(WEIR) --faults 3
 
 test-jobs: build ## Run the golden jobs with the release binary (NAME=word-count selects one)
@@ -252,7 +277,7 @@ bench-eventual: build ## Benchmark calls per second on eventually consistent dat
 
 oracle: setup    ## Compare interpreter, VM and kernels on generated programs (PROGRAMS=100000 SEED=0 KIND=programs or maps, STRESS=1)
 	$(BUILD) --product oracle
-	scripts/oracle $(RELEASE)/release/oracle --programs $(PROGRAMS) --seed $(SEED) --kind $(KIND) $(if $(STRESS),--stress)
+	scripts/oracle $(OUTPUT)/release/oracle --programs $(PROGRAMS) --seed $(SEED) --kind $(KIND) $(if $(STRESS),--stress)
 
 simulate: simulator ## Simulate a cluster with one seed and print its events (SEED=42; WHAT=data or the name of a planted bug)
 	$(SIMULATE) show $(SEED) $(or $(WHAT),$(BUG))
