@@ -10,7 +10,7 @@ internal import Synchronization
 final class StoredGroups: GroupAccess {
     private let node: ClusterNode
 
-    /// Opens or creates the directory; `warn` receives the node's log.
+    /// Opens or creates the directory, and passes any warnings to `warn`.
     init(directory: String, warn: @escaping @Sendable (String) -> Void) throws(ClusterError) {
         self.node = ClusterNode(configuration: .alone(in: directory), services: [.raftKV], log: warn)
         do throws(ClusterError) {
