@@ -93,7 +93,7 @@ class CircuitBreakers(harness.WithDirectory):
     def test_a_handler_that_times_out_is_a_failure_of_its_breaker(self):
         lines = self.printed(PAYMENTS + """
             (define-circuit-breaker b :failure-threshold 1)
-            (define-service front :timeout 50 :operations {:go (lambda () (with-circuit-breaker b (await (? (actor silent) (ask)))))})
+            (define-service front :timeout 1000 :operations {:go (lambda () (with-circuit-breaker b (await (? (actor silent) (ask)))))})
             (println (kind (lambda () (remote-call "front/go"))) (circuit-state b))""")
         self.assertEqual(lines, ["timeout :open"])
 
@@ -101,7 +101,8 @@ class CircuitBreakers(harness.WithDirectory):
 class HealthChecks(harness.WithDirectory):
     def test_false_nil_an_error_and_a_timeout_are_failures(self):
         bodies = ["(cluster:node-count)", "false", "nil", '(throw "x")', "(spin)"]
-        checks = "".join(f"(define-health-check c{n} :timeout 200 (lambda () {body}))" for n, body in enumerate(bodies))
+        timeouts = [20_000] * 4 + [200]
+        checks = "".join(f"(define-health-check c{n} :timeout {timeouts[n]} (lambda () {body}))" for n, body in enumerate(bodies))
         lines = self.printed("(define (spin) (spin))" + checks + "(println (map health-status [c0 c1 c2 c3 c4]))")
         self.assertEqual(lines, ["[true false false false false]"])
 

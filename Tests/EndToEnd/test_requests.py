@@ -175,6 +175,10 @@ class Requests(harness.WithDirectory):
 
     def test_connections_beyond_the_limit_are_503(self):
         held = [serving.connect(self.running.address("small")) for _ in range(4)]
+        for connection in held:
+            # The response shows that the connection has been admitted.
+            connection.sendall(b"GET / HTTP/1.1\r\n\r\n")
+            connection.recv(1_000)
         serving.eventually(lambda: self.ask("GET", "/", service="small").status == 503, "a connection is refused")
         for connection in held:
             connection.close()

@@ -372,7 +372,7 @@ class Cluster(WithCluster):
         text = f"COPY ({REVENUE.format(self.directory)}) TO $output"
         job = self.submit("revenue.sql", text, "-D", f"output={self.directory}/revenue.csv")
         manager = nodes.manager_of(self.nodes, job)
-        nodes.wait_until(lambda: nodes.workers_of([manager]), "a worker starts")
+        serving.eventually(lambda: nodes.workers_of([manager]), "a worker starts")
 
         manager.kill()
         self.weir("job", job, "--wait")

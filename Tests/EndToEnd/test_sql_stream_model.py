@@ -204,7 +204,7 @@ class StreamModel(harness.WithDirectory):
         world = self.world(2)
         world.write_program()
         world.append(20)
-        options = ["--quiet", "--parallelism", "3", "--until-idle", "1s", "--drain"]
+        options = ["--quiet", "--parallelism", "3", "--until-idle", "4s", "--drain"]
         with subprocess.Popen([harness.WEIR, "run", "job.sql", *options], cwd=world.folder, stderr=subprocess.DEVNULL) as process:
             for _ in range(50):
                 world.append(4)

@@ -13,6 +13,7 @@ import time
 
 import harness
 import nodes
+import serving
 
 ARCHIVES = harness.ROOT / "Tests/Released/joins"
 START = 1_700_000_000_000
@@ -28,12 +29,19 @@ def append(folder, side, events, padding=""):
         file.writelines(json.dumps({"id": id, "key": key, "ts": START + at, "padding": padding}) + "\n" for id, key, at in events)
 
 
-def run(folder, *options, failpoint=None):
+def run(folder, *options):
     command = [harness.WEIR, "run", "join.fl", "--state", "state", "--resume", "--until-idle", "100ms", *map(str, options)]
-    environment = os.environ | ({"WEIR_FAILPOINT": failpoint} if failpoint else {})
-    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=120, env=environment)
-    assert done.returncode == (-signal.SIGKILL if failpoint else 0), done.stderr
+    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=120)
+    assert done.returncode == 0, done.stderr
     return done.stderr
+
+
+def kill_at_second_checkpoint(folder, *options):
+    """There is no --until-idle, because it could end the stream before a slow first checkpoint is complete."""
+    command = [harness.WEIR, "run", "join.fl", "--state", "state", "--resume", "--checkpoint-interval", "10ms", *options]
+    environment = os.environ | {"WEIR_FAILPOINT": "manifest-written:2"}
+    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=120, env=environment)
+    assert done.returncode == -signal.SIGKILL, done.stderr
 
 
 def written(folder):
@@ -85,7 +93,9 @@ class StreamJoins(harness.WithDirectory):
         append(folder, "left", [(n, "hot", 10 * (n ^ 5)) for n in range(5_000)], "x" * 4_000)
         self.assertIn("spilled", run(folder, "--parallelism", 2, "--memory", "64MiB"))
         append(folder, "left", [(n, "hot", 10 * (n ^ 5)) for n in range(5_000, 6_000)], "x" * 4_000)
-        run(folder, "--memory", "64MiB", "--checkpoint-interval", "10ms", "--unaligned-after", "1ms", failpoint="manifest-written:2")
+        kill_at_second_checkpoint(folder, "--memory", "64MiB", "--unaligned-after", "1ms")
+        # The checkpoint may be unaligned, in which case it can be restored only at its own parallelism.
+        run(folder, "--memory", "64MiB")
         run(folder, "--parallelism", 3, "--memory", "64MiB")
         append(folder, "right", [(n, "hot", 500 * n) for n in range(1, 120)])
         run(folder)
@@ -96,18 +106,22 @@ class StreamJoins(harness.WithDirectory):
 
 class IdleSources(harness.WithDirectory):
     def test_the_output_of_a_keyed_stage_is_not_late_after_an_idle_period(self):
-        program = self.write("idle.fl", """(define-stream-processor counts :source (distributed-files "events.jsonl" :follow true)
+        program = """(define-stream-processor counts :source (distributed-files "events.jsonl" :follow true)
           :time :ts :watermark (bounded-out-of-orderness 0) :idle-after "20 ms"
           (process :key (on-event (lambda (event) (emit event))))
-          (window (tumbling-window 1000) (group-by :padding (aggregate :count (count)))))""")
+          (window (tumbling-window 1000) (group-by :padding (aggregate :count (count)))))"""
         append(self.directory, "events", [(0, 0, 0)])
-        command = [harness.WEIR, "run", program, "--parallelism", "4", "--until-idle", "1500ms", "--drain"]
-        with subprocess.Popen(command, cwd=self.directory, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as stream:
-            for first in [1, 201]:
-                time.sleep(0.7)
-                append(self.directory, "events", [(n, n % 50, 100 * n) for n in range(first, first + 200)])
-            output, notes = stream.communicate(timeout=60)
-        self.assertEqual(sum(json.loads(line)["count"] for line in output.splitlines()), 401, notes)
+        running = self.serve(program, "--parallelism", "4", "--drain", "--quiet")
+
+        def total():
+            return sum(json.loads(line)["count"] for line in running.log.split("\n")[:-1] if line.startswith("{"))
+
+        for first in [1, 201]:
+            time.sleep(0.7)
+            append(self.directory, "events", [(n, n % 50, 100 * n) for n in range(first, first + 200)])
+        serving.eventually(lambda: total() >= 400, "all windows but the last are closed")
+        running.stop()
+        self.assertEqual(total(), 401, running.log)
 
 
 def record(folder, name):

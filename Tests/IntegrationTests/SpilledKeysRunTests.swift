@@ -40,7 +40,7 @@ import Testing
             let process = try WeirProcess(arguments, in: self.folder, environment: ["TMPDIR": self.scratch])
             let known = self.manifests()
             try process.wait(until: "a checkpoint is complete and a database exists") {
-                self.manifests().count > known.count && !(self.folder.names(in: "scratch") ?? []).isEmpty
+                !self.manifests().isSubset(of: known) && !(self.folder.names(in: "scratch") ?? []).isEmpty
             }
             process.send(SIGKILL)
             _ = try process.wait()

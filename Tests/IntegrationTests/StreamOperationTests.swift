@@ -146,7 +146,9 @@ import Testing
     func `a stream that is killed at a failpoint resumes with correct results`(point: String) throws {
         let events = ShopEvents(count: 10_000, seed: 3)
         try self.folder.write(events.lines, to: "in/events.jsonl")
-        try self.writeSlowJob(stepsPerRecord: 500)
+        // The second half is slow enough that the input outlasts two checkpoints on a slow disk.
+        let steps = "(filter (lambda (e) (spin (if (< (get e :ts) \(events.events[5_000].time)) 500 5000))))"
+        try self.folder.write(SlowFunction.definition + ShopEvents.program(steps: steps), to: "job.fl")
         let often = ["--state", "state", "--checkpoint-interval", "20ms", "--retained-checkpoints", "1"]
         for _ in 0..<2 {
             let run = ["run", "job.fl"] + often + self.resuming
