@@ -25,6 +25,14 @@ import Testing
         return nil
     }
 
+    @Test mutating func `an open circuit is kept in preference to closed ones`() throws {
+        var breakers = ["a": self.breaker, "z": self.breaker]
+        try self.open()
+        breakers["m"] = self.breaker
+
+        #expect(Array(CircuitBreaker.worthKeeping(breakers, count: 1).keys) == ["m"])
+    }
+
     @Test mutating func `a success resets the consecutive failures`() throws {
         for failure in ["no", nil, "no"] { try self.call(at: 0, failure: failure) }
 

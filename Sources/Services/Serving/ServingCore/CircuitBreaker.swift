@@ -80,6 +80,15 @@ package struct CircuitBreaker: Sendable {
         return isInTime
     }
 
+    /// Returns at most `count` breakers, preferring open circuits and then those with the most failures.
+    package static func worthKeeping(_ breakers: [String: CircuitBreaker], count: Int) -> [String: CircuitBreaker] {
+        let ranked = breakers.sorted { first, second in
+            (first.value.lastOpening ?? .min, first.value.failureCount, first.key)
+                > (second.value.lastOpening ?? .min, second.value.failureCount, second.key)
+        }
+        return Dictionary(uniqueKeysWithValues: ranked.prefix(count).map { ($0.key, $0.value) })
+    }
+
     private var timeoutText: String {
         "the call took longer than \(TimeSpan.text(of: self.settings.timeoutMilliseconds))"
     }

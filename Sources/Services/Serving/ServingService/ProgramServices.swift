@@ -242,7 +242,9 @@ package final class ProgramServices: TaskHosting {
     ) throws(Failure) -> Result {
         try self.breakers.withLock { breakers throws(Failure) in
             // Only a program that creates circuit breakers dynamically can reach the limit.
-            if breakers.count >= Self.breakerLimit { breakers = [:] }
+            if breakers.count >= Self.breakerLimit, breakers[settings.name] == nil {
+                breakers = CircuitBreaker.worthKeeping(breakers, count: Self.breakerLimit / 2)
+            }
             var breaker =
                 breakers[settings.name] ?? CircuitBreaker(settings, firstNumber: Int64(SystemEntropy().next() >> 8))
             defer { breakers[settings.name] = breaker }
