@@ -5,6 +5,8 @@ package protocol FileSource: Source {
 }
 
 /// A file that any thread can read at any offset.
+///
+/// It may hold a file descriptor until it is released.
 package protocol RandomAccessFile: Sendable {
     var byteCount: Int64 { get }
 

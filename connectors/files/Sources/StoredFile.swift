@@ -1,24 +1,24 @@
 package import ConnectorKit
 
-/// A file that supports random access to its raw bytes.
-///
-/// The file is opened for each read, so that a table of many files needs no descriptors between reads.
-struct StoredFile: RandomAccessFile {
-    private let path: String
+/// An open file that supports random access to its raw bytes.
+final class StoredFile: RandomAccessFile {
+    private let file: OpenFile
     private let status: FileStatus
 
     init(_ path: String) throws(ConnectorError) {
         let file = try SplitOpening.open(path)
         do { self.status = try file.status() } catch { throw error.error("read '\(path)'") }
-        self.path = path
+        self.file = file
     }
 
     var byteCount: Int64 { self.status.size }
 
     func read(at offset: Int64, into buffer: UnsafeMutableRawBufferPointer) throws(ConnectorError) {
-        let file = try SplitOpening.open(self.path)
-        try unsafe file.fill(buffer, at: offset)
-        guard (try? file.status()) == self.status else { throw ConnectorError.changed(self.path, "was modified") }
+        try unsafe self.file.fill(buffer, at: offset)
+        // A replaced or relinked file keeps its contents, so only a write is an error.
+        guard let current = try? self.file.status(), current.size == self.status.size,
+            current.modifiedNanoseconds == self.status.modifiedNanoseconds
+        else { throw ConnectorError.changed(self.file.path, "was modified") }
     }
 }
 

@@ -1,4 +1,5 @@
 import ConnectorKit
+import Foundation
 import Testing
 
 @testable import FilesConnector
@@ -18,5 +19,14 @@ import Testing
         #expect(throws: ConnectorError.self) { try self.text(of: file, at: 4, count: 3) }
         _ = try directory.write("another text", to: "file")
         #expect(throws: ConnectorError.self) { try self.text(of: file, at: 2, count: 3) }
+    }
+
+    @Test func `a file that is replaced by a rename keeps its contents`() throws {
+        let directory = TemporaryDirectory()
+        let file = try StoredFile(directory.write("abcdef", to: "file"))
+
+        try #require(unsafe rename(directory.write("another text", to: "new"), directory.file("file")) == 0)
+
+        #expect(try self.text(of: file, at: 2, count: 3) == "cde")
     }
 }
