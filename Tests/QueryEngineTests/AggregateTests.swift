@@ -81,6 +81,21 @@ struct AggregateTests {
         #expect(spill.writtenBytes > 0 && spill.storedBytes == 0)
     }
 
+    @Test(arguments: [([12_000, 0, 6_000], 18_000), ([0, 0, 0], 6_000)])
+    func `sorted runs in any order yield one partial state for each key`(starts: [Int], keyCount: Int) throws {
+        let step = AggregateStep(keys: [.column(0, .bigint)], calls: [try Model.call("count")])
+        let states = SortSample.Output()
+        let partial = try PartialAggregate(step, SortSample.context(tableBytes: nil), states)
+
+        for first in starts.flatMap({ stride(from: $0, to: $0 + 6_000, by: 1_000) }) {
+            try partial.consume(ColumnBatch([.computed(.int64, count: 2_000) { first + $0 / 2 }], count: 2_000))
+        }
+        try partial.flush()
+
+        #expect(states.rows.count == keyCount)
+        #expect(Set(states.rows.map { $0[1] }) == [.int64(Int64(36_000 / keyCount))])
+    }
+
     @Test func `keys whose tags collide remain different groups`() {
         // Among 200,000 keys, several pairs share their 32-bit tag.
         let table = makeGroupTable([.double])

@@ -12,6 +12,15 @@ package protocol GroupTable: AnyObject {
     ///
     /// Returns nil if there are no grouping keys, in which case all rows are in group 0.
     func groups(of keys: ColumnBatch) -> Selection?
+
+    /// Returns whether a batch would end the ascending order of the table's keys, and seems to contain only new keys.
+    ///
+    /// That happens if the splits of sorted data are read out of order.
+    func isOtherSortedRun(_ keys: ColumnBatch) -> Bool
+}
+
+extension GroupTable {
+    package func isOtherSortedRun(_ keys: ColumnBatch) -> Bool { false }
 }
 
 /// Returns an empty group table of the most efficient kind for the given key storage types.
@@ -202,6 +211,21 @@ private final class IntegerGroupTable: GroupTable {
         }
         (runs.count, heads.count) = (key.count, last + 1)
         return heads.count == key.count ? self.find(key) : self.find(heads).selecting(runs)
+    }
+
+    func isOtherSortedRun(_ keys: ColumnBatch) -> Bool {
+        let (values, stored, sampleCount) = (keys.columns[0].int64s, self.stored.cells, 8)
+        guard self.isAscending, self.count > 0, values[0] < stored[self.count - 1] else { return false }
+        // The first and the last key are not sampled, because adjacent splits may share them.
+        return (1...sampleCount).allSatisfy { sample in
+            let key = values[sample * keys.count / (sampleCount + 1)]
+            var (low, high) = (0, self.count - 1)
+            while low < high {
+                let middle = (low + high) / 2
+                if stored[middle] < key { low = middle + 1 } else { high = middle }
+            }
+            return stored[low] != key
+        }
     }
 
     /// Assigns group IDs on the fast path for ascending keys, or returns nil if the keys are out of order.

@@ -15,6 +15,9 @@ package final class PartialAggregate: BatchConsumer {
     /// in the trial.
     private static let bypassFactor = 16
 
+    /// The number of groups from which a table of ascending keys is emitted at the end of its sorted run.
+    private static let sortedGroupMinimum = 4 << 10
+
     private let layout: AggregateLayout
     private let keyTypes: [SQLType]
     private let keys: Evaluator
@@ -51,6 +54,8 @@ package final class PartialAggregate: BatchConsumer {
             let states = try self.rowStates.evaluate(batch)
             return try self.next.consume(ColumnBatch(keys.columns + states.columns, count: batch.count))
         }
+        // A table of ascending keys needs no hashing, so it is cheaper to start another than to merge unrelated keys.
+        if self.table.count >= Self.sortedGroupMinimum, self.table.isOtherSortedRun(keys) { try self.emit() }
         let states = try self.rowStates.evaluateNarrow(batch)
         let wasOnTrial = self.table.count < Self.trialGroupCount
         let groups = self.table.groups(of: keys)
