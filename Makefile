@@ -112,7 +112,7 @@ bench-services: build ## Benchmark services against nginx, Node, etcd and Erlang
 	@scripts/setup --bench-cluster
 	scripts/bench-services $(WEIR) $(if $(FILTER),--filter '$(FILTER)')
 
-.PHONY: sql-tools check-sql chaos-sql chaos-sql-stream bench-sql bench-nexmark
+.PHONY: sql-tools check-sql check-sql-memory chaos-sql chaos-sql-stream bench-sql bench-nexmark
 SQL_PYTHON := .build/sql/bin/python
 sql-tools:
 	@scripts/setup --sql
@@ -120,6 +120,9 @@ sql-tools:
 check-sql: build sql-tools ## Compare SQL results with DuckDB's, and run the suites in SUITES (SQL_SEEDS=0-999 generates more queries)
 	$(SQL_PYTHON) scripts/check-sql $(WEIR) --suites $(SUITES) $(if $(SQL_SEEDS),--seeds $(SQL_SEEDS))
 	$(if $(wildcard $(SUITES)/parquet),$(SQL_PYTHON) scripts/check-parquet $(WEIR) $(SUITES)/parquet)
+
+check-sql-memory: build ## Check the peak memory and the results of queries whose data is far larger than --memory
+	scripts/check-sql-memory $(WEIR)
 
 chaos-sql: build sql-tools ## Run the TPC-H queries in SUITES on three nodes, and kill a node during each (QUERIES=03,18 selects some)
 	$(if $(wildcard $(SUITES)/tpch),$(SQL_PYTHON) scripts/chaos-sql $(WEIR) --suites $(SUITES) --queries '$(QUERIES)')
@@ -164,7 +167,7 @@ verify:          ## Run the CI checks: all tests, and one part of the long check
 	@echo 'verify: passed, with part $(PART) of the long checks'
 
 verify-full: DEPTH = 3
-verify-full: lint layers test verify-binary test-jobs check-sql chaos-sql $(PARTS:%=verify-part-%) ## Run all tests and all long checks on the release build
+verify-full: lint layers test verify-binary test-jobs check-sql check-sql-memory chaos-sql $(PARTS:%=verify-part-%) ## Run all tests and all long checks on the release build
 	scripts/simulate $(SIMULATE) --first $$(date +%s%N) --seconds $(FRESH_SECONDS) --seeds 1000000
 	scripts/test-replacement $(WEIR)
 	@FUZZ_BUILD=debug FUZZ_SKIP='$(NIGHT_FUZZ)' $(MAKE) --no-print-directory fuzz

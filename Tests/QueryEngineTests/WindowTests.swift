@@ -75,21 +75,21 @@ struct WindowTests {
         }
     }
 
-    @Test(arguments: 0..<24) func `sliding aggregates agree with the model if frames span many blocks`(seed: Int) throws
-    {
+    @Test(arguments: 0..<24) func `aggregates agree with the model if frames span many blocks`(seed: Int) throws {
         var random = SplitMix64(seed: UInt64(seed))
         let sample = SortSample(seed: random.next(), count: 70)
         let key = SortKey(SortSample.plain, isDescending: seed % 2 == 0)
         var window = WindowSpecification(partition: seed % 3 == 0 ? [SortSample.flag] : [], order: [key], calls: [])
-        for call in try Model.distributiveCalls() where random.next(in: 0..<3) == 0 {
+        for call in try Model.distributiveCalls() + Model.holisticCalls() where random.next(in: 0..<3) == 0 {
             var windowCall = WindowCall(call)
             windowCall.unit = [.rows, .range, .groups][random.next(in: 0..<3)]
             windowCall.start = try Self.bound(windowCall.unit, key, &random, reach: 25)
             windowCall.end = try Self.bound(windowCall.unit, key, &random, reach: 25)
             window.calls.append(windowCall)
         }
+        let batches = SortSample.batches(sample.rows, size: 16)
 
-        let actual = try Self.run(window, SortSample.batches(sample.rows, size: 16), blockRows: 1 + seed % 5)
+        let actual = try Self.run(window, batches, tableBytes: seed % 4 < 2 ? 64 : 20_000, blockRows: 1 + seed % 5)
 
         #expect(SortSample.difference(actual, WindowModel.results(window, sample.rows)) == nil)
     }

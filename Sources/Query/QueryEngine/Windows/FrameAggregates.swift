@@ -62,106 +62,19 @@ final class RunningAggregate: WindowFunction {
     }
 }
 
-/// A quantile over sliding window frames, which tracks the ranks of the current frame's values in a Fenwick tree.
-final class SlidingQuantile: WindowFunction {
-    private let output: RowCursor
-
-    init(
-        _ quantile: Quantile,
-        _ state: AggregateState,
-        _ values: HeldRows,
-        _ frames: FrameCursor,
-        _ boundaries: WindowBoundaries
-    ) {
-        let order = KeyOrder(isDescending: state.kind == .sortedValues(isDescending: true))
-        self.output = frames.results(state.types[0], of: values, boundaries.context) { frames, values in
-            let sorted = RadixSort.order(values.columns, [order], count: values.count)
-            defer { extendLifetime((sorted, values)) }
-            let (rows, nulls) = (sorted.rows, values.columns[0].nullFlags)
-            var (ranks, tree) = ([Int](repeating: 0, count: values.count), FenwickTree(count: values.count))
-            for rank in ranks.indices { ranks[Int(rows[rank])] = rank }
-            var (held, counts, picks) = (0..<0, [Int](), [Int]())
-            for frame in frames {
-                for row in held.upperBound..<frame.upperBound where nulls?[row] != 1 { tree.add(1, at: ranks[row]) }
-                for row in held.lowerBound..<frame.lowerBound where nulls?[row] != 1 { tree.add(-1, at: ranks[row]) }
-                held = frame
-                let places = quantile.places(among: tree.total)
-                counts.append(tree.total)
-                picks.append(tree.total == 0 ? -1 : Int(rows[tree.index(ofPlace: places.lower)]))
-                picks.append(tree.total == 0 ? -1 : Int(rows[tree.index(ofPlace: places.upper)]))
-            }
-            return quantile.results(pairs: values.columns[0].gatheredOrNull(Selection(rows: picks)), counts: counts)
-        }
-    }
-
-    func results(for batch: ColumnBatch, at position: Int) throws(QueryError) -> Column {
-        try self.output.rows(position..<position + batch.count).columns[0]
-    }
-}
-
-/// A multiset of indexes that finds its k-th smallest element in logarithmic time.
-private struct FenwickTree {
-    private var sums: [Int]
-    private(set) var total = 0
-
-    init(count: Int) {
-        self.sums = Array(repeating: 0, count: count + 1)
-    }
-
-    mutating func add(_ amount: Int, at index: Int) {
-        self.total += amount
-        var node = index + 1
-        while node < self.sums.count {
-            self.sums[node] += amount
-            node += node & -node
-        }
-    }
-
-    func index(ofPlace place: Int) -> Int {
-        var (node, remaining, step) = (0, place, 1 << (Int.bitWidth - 1 - self.sums.count.leadingZeroBitCount))
-        while step > 0 {
-            if node + step < self.sums.count, self.sums[node + step] <= remaining {
-                node += step
-                remaining -= self.sums[node]
-            }
-            step /= 2
-        }
-        return node
-    }
-}
-
-extension FrameCursor {
-    /// Returns a cursor over results that are computed for a chunk of frames at a time.
-    ///
-    /// `compute` receives the rows that the frames span, and the frames as ranges of those rows.
-    fileprivate func results(
-        _ type: SQLType,
-        of rows: HeldRows,
-        _ context: OperatorContext,
-        _ compute: @escaping ([Range<Int>], ColumnBatch) throws(QueryError) -> Column
-    ) -> RowCursor {
-        let buffer = RowBuffer(rows, context)
-        return RowCursor([type.storage], context) { () throws(QueryError) in
-            let frames = try self.nextChunk()
-            guard !frames.isEmpty else { return nil }
-            let span = frames.extent
-            let column = try compute(
-                frames.map { $0.lowerBound - span.lowerBound..<$0.upperBound - span.lowerBound },
-                buffer.rows(span)
-            )
-            return ColumnBatch([column], count: frames.count)
-        }
-    }
-}
-
 /// An aggregate that is computed from scratch for each distinct frame, in time proportional to the total size of those
 /// frames.
 final class RecomputedAggregate: WindowFunction {
+    var batchRowLimit = ColumnBatch.rowLimit
     private let layout: AggregateLayout
-    private let states: RowBuffer
+    private let states: HeldRows
+    private let buffer: RowBuffer
     private let frames: FrameCursor
     private let isWholePartition: Bool
     private let context: OperatorContext
+
+    /// The size of the largest frame whose rows are kept in memory for the frames that overlap it.
+    private let bufferRows: Int
 
     /// The previous batch's last window frame and its result.
     private var last: (frame: Range<Int>, result: Column)
@@ -171,13 +84,15 @@ final class RecomputedAggregate: WindowFunction {
         _ states: HeldRows,
         _ frames: FrameCursor,
         isWholePartition: Bool,
-        _ context: OperatorContext
+        _ boundaries: WindowBoundaries
     ) {
         self.layout = layout
-        self.states = RowBuffer(states, context)
+        self.states = states
+        self.buffer = RowBuffer(states, boundaries.context)
+        self.bufferRows = boundaries.fittingRowCount(of: states)
         self.frames = frames
         self.isWholePartition = isWholePartition
-        self.context = context
+        self.context = boundaries.context
         self.last = (0..<0, Column(layout.calls[0].type.storage, [layout.calls[0].resultOfNoRows]))
     }
 
@@ -204,7 +119,7 @@ final class RecomputedAggregate: WindowFunction {
             try self.context.checkCancellation()
             // A whole-partition frame is read only once, but other frames may overlap, so their rows must be kept.
             let start = self.isWholePartition ? positions[0] : frames[groups[0]].lowerBound
-            let (held, base) = (try self.states.load(start..<max(start, (positions.max() ?? 0) + 1)), self.states.base)
+            let (held, base) = (try self.buffer.load(start..<max(start, (positions.max() ?? 0) + 1)), self.buffer.base)
             let rows = Selection(rows: positions.map { $0 - base })
             try states.merge(
                 held.columns.map { $0.gatheredOrNull(rows) },
@@ -214,6 +129,14 @@ final class RecomputedAggregate: WindowFunction {
             (positions, groups) = ([], [])
         }
         for (group, frame) in frames.enumerated() {
+            guard self.isWholePartition || frame.count <= self.bufferRows else {
+                if !positions.isEmpty { try merge() }
+                try RowCursor(self.states, self.context).read(frame) { batch, rows, _ throws(QueryError) in
+                    let groups = Selection(rows: Array(repeating: group, count: rows.count))
+                    try states.merge(batch[rows].columns, into: groups, groupCount: frames.count)
+                }
+                continue
+            }
             for position in frame.isEmpty ? -1..<0 : frame {
                 positions.append(position)
                 groups.append(group)

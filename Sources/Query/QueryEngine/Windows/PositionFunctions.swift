@@ -85,6 +85,9 @@ final class ValueFunction: WindowFunction {
     /// move backwards.
     private let buffer: RowBuffer?
 
+    /// The target position and the value for each row, if they have been computed in advance.
+    private var gathered: RowCursor?
+
     /// For `IGNORE NULLS`, cursors over the non-NULL counts at the lower bound, the upper bound and the current row.
     private let ranks: [RowCursor]
 
@@ -97,7 +100,7 @@ final class ValueFunction: WindowFunction {
     ) throws(QueryError) {
         let (arguments, context) = (Array(window.call.arguments.dropFirst()), boundaries.context)
         self.call = window.call
-        self.isShift = ["lag", "lead"].contains(window.call.function)
+        self.isShift = window.isShift
         self.arguments = try Evaluator(arguments)
         self.frames = frames
         self.partitions = boundaries.partitions()
@@ -106,18 +109,24 @@ final class ValueFunction: WindowFunction {
         self.ranks = ranks.map { ranks in (0..<3).map { _ in RowCursor(ranks, context) } } ?? []
     }
 
+    var hasVaryingOffset: Bool { self.buffer != nil }
+
+    /// Looks up the values for all rows in advance, so that no partition or frame has to fit in memory.
+    func gather(_ values: HeldRows, for batches: BatchSequence, _ boundaries: WindowBoundaries) throws(QueryError) {
+        let gather = ExternalGather(allowanceBytes: boundaries.sortBytes, boundaries.context)
+        var position = 0
+        while let batch = try batches() {
+            try boundaries.context.checkCancellation()
+            let rows = position..<position + batch.count
+            try gather.request(self.targets(of: rows, self.arguments.evaluate(batch).first).0, numbers: Array(rows))
+            position = rows.upperBound
+        }
+        self.gathered = try gather.finish(reading: values)
+    }
+
     func results(for batch: ColumnBatch, at position: Int) throws(QueryError) -> Column {
         let arguments = try self.arguments.evaluate(batch)
-        let limits =
-            self.isShift
-            ? try self.partitions.next(batch.count).map { $0.start..<$0.end } : try self.frames.next(batch.count)
-        let lower = try self.translate(limits.map(\.lowerBound), cursor: 0)
-        let upper = try self.translate(limits.map(\.upperBound), cursor: 1)
-        var targets = try self.targets(arguments.first, lower, upper, at: position)
-        for row in targets.indices where targets[row] != Self.unknown {
-            if targets[row] < lower[row] || targets[row] >= upper[row] { targets[row] = Self.outside }
-        }
-        let found = try self.values(at: targets, within: lower[0]..<upper[batch.count - 1])
+        let (targets, found) = try self.lookUp(position..<position + batch.count, arguments.first)
         guard arguments.count > 1 else { return found }
         var both = ColumnBuilder(found.storage, capacity: 2 * batch.count)
         both.append(found)
@@ -125,6 +134,26 @@ final class ValueFunction: WindowFunction {
         return both.column.gathered(
             Selection(rows: targets.indices.map { targets[$0] == Self.outside ? batch.count + $0 : $0 })
         )
+    }
+
+    private func lookUp(_ rows: Range<Int>, _ offsets: Column?) throws(QueryError) -> (targets: [Int], Column) {
+        if let columns = try self.gathered?.rows(rows).columns { return (columns[0].integers, columns[1]) }
+        let (targets, extent) = try self.targets(of: rows, offsets)
+        return (targets, try self.values(at: targets, within: extent))
+    }
+
+    /// Returns the position of the value that each of the next rows refers to, and a range that contains them.
+    private func targets(of rows: Range<Int>, _ offsets: Column?) throws(QueryError) -> ([Int], extent: Range<Int>) {
+        let limits =
+            self.isShift
+            ? try self.partitions.next(rows.count).map { $0.start..<$0.end } : try self.frames.next(rows.count)
+        let lower = try self.translate(limits.map(\.lowerBound), cursor: 0)
+        let upper = try self.translate(limits.map(\.upperBound), cursor: 1)
+        var targets = try self.targets(offsets, lower, upper, at: rows.lowerBound)
+        for row in targets.indices where targets[row] != Self.unknown {
+            if targets[row] < lower[row] || targets[row] >= upper[row] { targets[row] = Self.outside }
+        }
+        return (targets, lower[0]..<upper[rows.count - 1])
     }
 
     /// Returns the position of the row that each row refers to, which may be outside its partition or frame.

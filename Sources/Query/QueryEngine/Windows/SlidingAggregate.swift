@@ -10,6 +10,7 @@ final class SlidingAggregate: WindowFunction {
     private let storages: [Storage]
     private let frames: FrameCursor
     private let boundaries: WindowBoundaries
+    private let blockRows: Int
     private let heads: RowBuffer
     private let tails: RowBuffer
 
@@ -26,6 +27,9 @@ final class SlidingAggregate: WindowFunction {
         self.storages = states.storages
         self.frames = frames
         self.boundaries = boundaries
+        // Wide states need smaller blocks, but below the square root the blocks' totals would take more memory.
+        let (fitting, root) = (boundaries.fittingRowCount(of: states) / 2, Double(states.rowCount).squareRoot())
+        self.blockRows = min(boundaries.blockRows, max(fitting, Int(root), 1))
         self.heads = RowBuffer(states, boundaries.context)
         self.tails = RowBuffer(states, boundaries.context)
         self.totals = BatchBuilder(states.storages)
@@ -37,7 +41,7 @@ final class SlidingAggregate: WindowFunction {
 
     /// Returns the results of the next block of rows, or nil at the end.
     private func nextResults() throws(QueryError) -> ColumnBatch? {
-        let size = self.boundaries.blockRows
+        let size = self.blockRows
         let frames = try self.frames.next(atMost: size)
         guard !frames.isEmpty else { return nil }
         var (results, start) = (ColumnBuilder(self.scanner.layout.calls[0].type.storage, capacity: frames.count), 0)
@@ -58,7 +62,7 @@ final class SlidingAggregate: WindowFunction {
     /// Returns the results of frames that all contain the given blocks.
     private func results(of frames: [Range<Int>], skipping blocks: Range<Int>) throws(QueryError) -> Column {
         try self.boundaries.context.checkCancellation()
-        let (extent, size) = (frames.extent, self.boundaries.blockRows)
+        let (extent, size) = (frames.extent, self.blockRows)
         guard !blocks.isEmpty else {
             let base = extent.lowerBound
             return try self.slide(frames.map { $0.lowerBound - base..<$0.upperBound - base }, self.heads.rows(extent))
@@ -76,7 +80,7 @@ final class SlidingAggregate: WindowFunction {
         if blocks.lowerBound > self.firstTotal + self.totals.count {
             (self.totals, self.firstTotal) = (BatchBuilder(self.storages), blocks.lowerBound)
         }
-        let size = self.boundaries.blockRows
+        let size = self.blockRows
         for block in self.firstTotal + self.totals.count..<blocks.upperBound {
             self.totals.append(try self.total(of: self.tails.rows(block * size..<(block + 1) * size)))
         }

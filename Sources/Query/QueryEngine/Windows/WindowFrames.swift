@@ -11,9 +11,21 @@ struct WindowBoundaries {
     let partitionEnds: HeldRows
     let peerEnds: HeldRows
 
-    /// The number of rows in a block of a ``SlidingAggregate``.
+    /// The maximum number of rows in a block of a ``SlidingAggregate`` or an ``ExternalQuantile``.
     let blockRows: Int
+
+    /// The memory that one function call may use.
+    let allowanceBytes: Int
     let context: OperatorContext
+
+    /// The memory for each sort of a function call, which reads one sort while it fills the next.
+    var sortBytes: Int { self.allowanceBytes / 2 }
+
+    /// Returns how many of the given rows one call may keep in a ``RowBuffer``, with `extraBytes` for each.
+    func fittingRowCount(of rows: HeldRows, extraBytes: Int = 0) -> Int {
+        // Half of a buffer may be obsolete, and its capacity doubles when it grows.
+        self.allowanceBytes / (4 * (rows.byteCount / max(rows.rowCount, 1) + 1) + extraBytes)
+    }
 
     func partitions() -> SegmentCursor { SegmentCursor(RowCursor(self.partitionEnds, self.context)) }
     func peers() -> SegmentCursor { SegmentCursor(RowCursor(self.peerEnds, self.context)) }
@@ -128,6 +140,15 @@ final class FrameCursor {
         var frames: [Range<Int>] = []
         while self.position < end { frames += try self.next(min(end - self.position, ColumnBatch.rowLimit)) }
         return frames
+    }
+
+    /// Reads all remaining frames and returns the number of rows in the largest.
+    func largestSize() throws(QueryError) -> Int {
+        var size = 0
+        while self.position < self.rowCount {
+            size = try self.next(atMost: ColumnBatch.rowLimit).reduce(size) { max($0, $1.count) }
+        }
+        return size
     }
 
     /// Returns the frames of the next rows, or an empty array at the end.

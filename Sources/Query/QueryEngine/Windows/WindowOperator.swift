@@ -35,7 +35,8 @@ package final class WindowOperator {
     package func run(_ input: [HeldRows], into next: any BatchConsumer) throws(QueryError) {
         let sorted = try self.sorter.sort(input)
         let functions = try self.prepare(sorted)
-        let batches = try sorted.read(Array(self.types.indices))
+        let rowLimit = functions.reduce(ColumnBatch.rowLimit) { min($0, $1.batchRowLimit) }
+        let batches = try sorted.read(Array(self.types.indices), batchRowLimit: rowLimit)
         var position = 0
         while !next.isSatisfied, let batch = try batches() {
             try self.context.checkCancellation()
@@ -71,20 +72,32 @@ package final class WindowOperator {
             partitionEnds: try partitions.finish(),
             peerEnds: try peers.finish(),
             blockRows: self.blockRows,
+            allowanceBytes: self.context.memory.operatorBytes / max(inputs.count, 1),
             context: self.context
         )
-        return try inputs.map { input throws(QueryError) in try input.makeFunction(boundaries) }
+        return try inputs.map { input throws(QueryError) in
+            try input.makeFunction(boundaries) { () throws(QueryError) in try sorted.read(Array(self.types.indices)) }
+        }
     }
 }
 
 /// A window function that is evaluated over sorted rows.
 protocol WindowFunction: AnyObject {
+    /// The largest number of rows whose results fit in memory together.
+    var batchRowLimit: Int { get }
+
     /// Returns the results for the next batch, whose first row is at `position` among all rows.
     func results(for batch: ColumnBatch, at position: Int) throws(QueryError) -> Column
 }
 
+extension WindowFunction {
+    var batchRowLimit: Int { ColumnBatch.rowLimit }
+}
+
 extension WindowCall {
     package var isAggregate: Bool { AggregateFunctions.isAggregate(self.call.function) }
+
+    var isShift: Bool { ["lag", "lead"].contains(self.call.function) }
 
     var isRanking: Bool { !self.isAggregate && (self.call.arguments.isEmpty || self.call.function == "ntile") }
 
@@ -179,13 +192,29 @@ private final class WindowInput {
         try self.values.append(values, Selection(whereNotNull: values.columns[0]))
     }
 
-    func makeFunction(_ boundaries: WindowBoundaries) throws(QueryError) -> any WindowFunction {
+    /// Returns the function of the second pass, which may use `readRows` to read the sorted rows in advance.
+    func makeFunction(
+        _ boundaries: WindowBoundaries,
+        readRows: () throws(QueryError) -> BatchSequence
+    ) throws(QueryError) -> any WindowFunction {
         guard !self.window.isRanking else { return try RankingFunction(self.window.call, boundaries) }
         let (values, bounds) = (try self.values.finish(), try self.bounds.finish())
         let frames = FrameCursor(self.window, boundaries, encodedBounds: bounds)
+        // The largest frame is measured only if a frame of all rows would exceed the limit.
+        func frameSizeBound(limit: Int) throws(QueryError) -> Int {
+            guard boundaries.rowCount > limit else { return boundaries.rowCount }
+            var window = self.window
+            if window.isShift { (window.start, window.end) = (.unbounded, .unbounded) }
+            return try FrameCursor(window, boundaries, encodedBounds: bounds).largestSize()
+        }
         guard self.window.isAggregate else {
             let ranks = self.window.ignoresNulls ? try self.ranks.finish() : nil
-            return try ValueFunction(self.window, values, ranks: ranks, frames, boundaries)
+            let function = try ValueFunction(self.window, values, ranks: ranks, frames, boundaries)
+            let limit = boundaries.fittingRowCount(of: values)
+            if function.hasVaryingOffset, try frameSizeBound(limit: limit) > limit {
+                try function.gather(values, for: readRows(), boundaries)
+            }
+            return function
         }
         let layout = AggregateLayout([self.window.call])
         let isWholePartition = self.window.start == .unbounded && self.window.end == .unbounded
@@ -195,8 +224,19 @@ private final class WindowInput {
                 : SlidingAggregate(scanner, values, frames, boundaries)
         }
         if let quantile = try Quantile(self.window.call), !isWholePartition {
-            return SlidingQuantile(quantile, layout.states[0], values, frames, boundaries)
+            let order = KeyOrder(isDescending: layout.states[0].kind == .sortedValues(isDescending: true))
+            let limit = boundaries.fittingRowCount(of: values, extraBytes: SlidingQuantile.bytesPerRow)
+            return try frameSizeBound(limit: limit) > limit
+                ? ExternalQuantile(quantile, order, values, frames, boundaries)
+                : SlidingQuantile(quantile, order, values, frames, boundaries)
         }
-        return RecomputedAggregate(layout, values, frames, isWholePartition: isWholePartition, boundaries.context)
+        let function = RecomputedAggregate(layout, values, frames, isWholePartition: isWholePartition, boundaries)
+        if case .pieces = layout.states[0].kind, !isWholePartition {
+            // Each result contains all values of its frame.
+            let limit = boundaries.fittingRowCount(of: values)
+            let size = try frameSizeBound(limit: limit / ColumnBatch.rowLimit)
+            function.batchRowLimit = max(limit / max(size, 1), 1)
+        }
+        return function
     }
 }
