@@ -141,6 +141,7 @@ let cLibraries: [Target] = [
     cTarget("CColumnKernels", links: "m"),
     .target(name: "CLineEditor", path: "Sources/Base/C/CLineEditor"),
     cTarget("CCrypto", links: "crypto"),
+    cTarget("CDigests", links: "crypto"),
     cTarget("CTLS", links: "ssl", "crypto"),
     systemLibrary("CZstd", pkgConfig: "libzstd", debian: "libzstd-dev"),
     systemLibrary("CZlib", pkgConfig: "zlib", debian: "zlib1g-dev"),
@@ -179,8 +180,8 @@ let engine: [Target] = [
 ]
 
 let query: [Target] = [
-    target("Query/Columns", []),
-    target("Query/Expressions", ["CColumnKernels", "Columns", "CoreTypes", "RegularExpressions"]),
+    target("Query/Columns", ["CKernels"]),
+    target("Query/Expressions", ["CColumnKernels", "CDigests", "Columns", "CoreTypes", "RegularExpressions"]),
     target("Query/SQLSyntax", ["Columns", "CoreTypes"], isCold: true),
     target("Query/QueryPlan", ["Columns", "Expressions"]),
     target("Query/StreamQuery", ["Columns", "Expressions", "QueryPlan"]),

@@ -35,6 +35,11 @@ import Testing
             atan2(0, 1) + cos(0) + sin(0) => 1.0
             gcd(12, -18) + lcm(4, 6) => 18
             isnan('NaN'::double) => true
+            width_bucket(5.35, 0.024, 10.06, 5) => 3
+            width_bucket(3, 0, 10, 10) => 4
+            width_bucket(3, 10, 0, 10) => 8
+            width_bucket(10, 0, 10, 5) - width_bucket(-1, 0, 10, 5) => 6
+            width_bucket(1, 2, 2, 5) => !invalid-value
             random() < 1 AND random() <> random() => true
             """
         )
@@ -82,6 +87,12 @@ import Testing
             encode('hello', 'base64') || encode('\x00ff', 'hex') => aGVsbG8=00ff
             decode('aGVsbG8=', 'base64') => \x68656c6c6f
             decode('abc', 'hex') => !invalid-value
+            md5('abc') => 900150983cd24fb0d6963f7d28e17f72
+            sha1('abc') => a9993e364706816aba3e25717850c26c9cd0d89d
+            sha256('') => e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855
+            encode(sha256(decode('61', 'hex')), 'hex') = sha256('a') => true
+            gen_random_uuid() ~ '^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$' => true
+            gen_random_uuid() = gen_random_uuid() => false
             lenght('a') => !unknown-function
             length(1) => !wrong-arguments
             """#
@@ -160,6 +171,8 @@ import Testing
             date_bin('15 minutes', TIMESTAMP '2020-02-11 15:44:17', '2001-01-01 00:02:30') => 2020-02-11 15:32:30
             time_bucket(INTERVAL '5 months', DATE '2020-04-15') => 2020-01-01
             time_bucket(INTERVAL '0 s', TIMESTAMP '2020-04-15') => !invalid-value
+            age(TIMESTAMP '2001-04-10', TIMESTAMP '1957-06-13') = INTERVAL '43 years 9 months 27 days' => true
+            age(DATE '2024-01-31', TIMESTAMP '2024-03-01 01:00') = -INTERVAL '1 month 1 day 1 hour' => true
             last_day(DATE '1900-02-10') => 1900-02-28
             make_date(2020, 2, 29) => 2020-02-29
             make_date(2021, 2, 29) => !invalid-value

@@ -93,6 +93,16 @@ import WorkerService
         ("SELECT array_to_string(list_concat(tags, NULL, tags), '-') FROM t WHERE id > 2", "NULL| NULL| a-a|"),
         ("SELECT list_slice(list_value(1, 2, 3, 4, 5), 2, -2)[-1] + 1", "5|"),
         ("SELECT len(string_split('a,,b,', ',')), upper(str_split('aéb', '')[2]), len(list_value())", "4|É|0|"),
+        ("SELECT string_to_array('', ','), string_to_array('a,b', '')", #"[]|["a,b"]|"#),
+        ("SELECT string_to_array('a,,b', ','), string_to_array('ab', NULL)", #"["a","","b"]|["a","b"]|"#),
+        (
+            "SELECT regexp_split_to_array('a  bc', ' *'), regexp_split_to_array('1a2', '[0-9]')",
+            #"["a","b","c"]|["","a",""]|"#
+        ),
+        (
+            "SELECT regexp_extract_all('a1 b', '[a-z]([0-9])?', 1), upper(regexp_extract_all('ab', '.')[2])",
+            #"["1",null]|B|"#
+        ),
         ("SELECT list_extract(d.items, -1).price + 1 FROM docs WHERE id = 1", "11|"),
         ("SELECT id FROM t, unnest(tags) WHERE 2 / json_array_length(tags) = 1", "1| 1| 4| 4|"),
         ("SELECT t.id, n FROM t, unnest(tags) WITH ORDINALITY u(x, n), many m WHERE m.id = n AND m.id = t.id", "1|1|"),

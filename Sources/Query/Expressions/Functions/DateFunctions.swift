@@ -41,6 +41,7 @@ enum DateFunctions {
             .int64 { Self.bin($0, $0.int64(1)) }
         ),
         ScalarFunction("time_bucket", [.interval, .date], .date, [.fallible], .int64(Self.binDate)),
+        ScalarFunction("age", [.timestamp, .timestamp], .interval, [.fallible], .int128(Self.age)),
         ScalarFunction("last_day", [.date], .date, [], .int64 { Self.lastDay($0.int64(0)) }),
         ScalarFunction("last_day", [.timestamp], .date, [], .int64 { Self.lastDay(CivilDate.split($0.int64(0)).days) }),
     ]
@@ -155,6 +156,19 @@ enum DateFunctions {
             let count = (last - first - (max(start, end) - to < min(start, end) - from ? 1 : 0)) / months
             return start <= end ? count : -count
         }
+    }
+
+    /// Subtracts timestamps field by field, and borrows days from the month of the earlier one.
+    private static func age(_ row: Row) -> Int128? {
+        let (end, start) = (row.int64(0), row.int64(1))
+        let (later, earlier) = (CivilDate.split(max(start, end)), CivilDate.split(min(start, end)))
+        let (to, from) = (CivilDate(days: later.days), CivilDate(days: earlier.days))
+        var (months, days) = (12 * (to.year - from.year) + to.month - from.month, to.day - from.day)
+        var time = Int64(later.time) - Int64(earlier.time)
+        if time < 0 { (days, time) = (days - 1, time + Interval.dayMicroseconds) }
+        if days < 0 { (months, days) = (months - 1, days + from.daysInMonth) }
+        let sign: Int64 = end < start ? -1 : 1
+        return Interval(months: sign * months, days: sign * days, microseconds: sign * time)?.packed ?? row.overflow()
     }
 
     private static func bin(_ row: Row, _ timestamp: Int64) -> Int64? {

@@ -9,6 +9,7 @@ enum ListFunctions {
         ScalarFunction("list_concat", [.json], .json, [.variadic, .acceptsNull, .fallible], .text(Self.concatenate)),
         ScalarFunction("array_to_string", [.json, .text], .text, [.fallible], .text(Self.join)),
         ScalarFunction("string_split", [.text, .text], .json, [.fallible], .text(Self.split)),
+        ScalarFunction("string_to_array", [.text, .text], .json, [.acceptsNull, .fallible], .text(Self.splitFields)),
     ]
 
     /// Calls `body` with each element of an argument, and returns nil if the list is missing or is not an array.
@@ -107,8 +108,20 @@ enum ListFunctions {
         }
     }
 
+    /// Splits text by PostgreSQL's rules for empty and NULL arguments.
+    private static func splitFields(_ row: Row, _ output: inout TextWriter) -> Bool? {
+        guard !row.isNull(0) else { return nil }
+        guard row.text(0).count == 0 || (row.text(1).count == 0 && !row.isNull(1)) else {
+            return self.split(row, &output)
+        }
+        output.append("[")
+        if row.text(0).count > 0 { output.append(jsonString: row.text(0)) }
+        output.append("]")
+        return true
+    }
+
     private static func split(_ row: Row, _ output: inout TextWriter) -> Bool? {
-        let (text, separator) = (row.text(0), row.text(1))
+        let (text, separator) = (row.text(0), row.isNull(1) ? Bytes("") : row.text(1))
         var start = 0
         output.append("[")
         while start < text.count {

@@ -22,6 +22,20 @@ enum PatternFunctions {
         ),
         ScalarFunction("regexp_count", [.text, .text], .integer, [.options([1]), .fallible], .int64(Self.count)),
         ScalarFunction("regexp_extract", [.text, .text, .bigint], .text, Self.traits(flags: 3), .slice(Self.extract)),
+        ScalarFunction(
+            "regexp_extract_all",
+            [.text, .text, .bigint],
+            .json,
+            Self.traits(flags: 3),
+            .text(Self.extractAll)
+        ),
+        ScalarFunction(
+            "regexp_split_to_array",
+            [.text, .text, .text],
+            .json,
+            Self.traits(flags: 2),
+            .text(Self.split)
+        ),
         ScalarFunction("substring", [.text, .text], .text, [.options([1]), .fallible], .slice(Self.substring)),
         ScalarFunction(
             "regexp_replace",
@@ -97,13 +111,42 @@ enum PatternFunctions {
         return self.regex(row)?.forEachMatch(row, isRepeated: true) { _ in count += 1 } == true ? count : nil
     }
 
-    private static func extract(_ row: Row) -> Bytes? {
-        guard let regex = self.regex(row) else { return nil }
+    private static func captureGroup(_ row: Row, of regex: Regex) -> Int? {
         let group = row.count == 3 ? row.int(2) : 0
-        guard group >= 0, group <= regex.groupCount else {
-            return row.reject("the pattern has no capture group \(group)")
-        }
+        return group >= 0 && group <= regex.groupCount ? group : row.reject("the pattern has no capture group \(group)")
+    }
+
+    private static func extract(_ row: Row) -> Bytes? {
+        guard let regex = self.regex(row), let group = self.captureGroup(row, of: regex) else { return nil }
         return regex.find(row, from: 0).map { _ in row.text(0)[regex.group(group) ?? 0..<0] }
+    }
+
+    private static func extractAll(_ row: Row, _ output: inout TextWriter) -> Bool? {
+        guard let regex = self.regex(row), let group = self.captureGroup(row, of: regex) else { return nil }
+        output.append("[")
+        defer { output.append("]") }
+        return regex.forEachMatch(row, isRepeated: true) { _ in
+            if output.count > 1 { output.append(",") }
+            guard let range = regex.group(group) else { return output.append("null") }
+            output.append(jsonString: row.text(0)[range])
+        }
+    }
+
+    private static func split(_ row: Row, _ output: inout TextWriter) -> Bool? {
+        guard let regex = self.regex(row, flags: 2) else { return nil }
+        let text = row.text(0)
+        var start = 0
+        output.append("[")
+        let isComplete = regex.forEachMatch(row, isRepeated: true) { match in
+            // An empty match is no separator if it follows another match or is at either end of the text.
+            guard match.upperBound > start, match.lowerBound < text.count else { return }
+            output.append(jsonString: text[start..<max(start, match.lowerBound)])
+            output.append(",")
+            start = match.upperBound
+        }
+        output.append(jsonString: text.suffix(from: start))
+        output.append("]")
+        return isComplete
     }
 
     private static func substring(_ row: Row) -> Bytes? {

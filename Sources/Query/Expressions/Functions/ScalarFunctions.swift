@@ -11,7 +11,8 @@ package enum ScalarFunctions {
     /// The built-in functions that a user-defined function may override, because existing programs may use their names.
     package static let replaceableNames: Set<String> = Set(ListFunctions.all.map(\.name)).union([
         "date_format", "split_index", "timestampadd", "timestampdiff", "to_timestamp_ltz", "from_unixtime",
-        "unix_timestamp",
+        "unix_timestamp", "md5", "sha1", "sha256", "gen_random_uuid", "uuid", "age", "width_bucket",
+        "regexp_extract_all", "regexp_split_to_array",
     ])
 
     /// The overloads of each function, by canonical name.
@@ -21,14 +22,14 @@ package enum ScalarFunctions {
         grouping: [
             NumberFunctions.all, TextFunctions.all, PatternFunctions.all, DateParts.all, DateFunctions.all,
             DateFormatFunctions.all, JSONFunctions.all, ChoiceFunctions.all, NestedFunctions.all, FlinkFunctions.all,
-            ListFunctions.all,
+            ListFunctions.all, IdentifierFunctions.all,
         ].joined(),
         by: \.name
     )
 
     static let aliases: [String: String] = [
         "^": "power", "**": "power", "pow": "power", "ceiling": "ceil", "truncate": "trunc", "log10": "log",
-        "div": "//",
+        "div": "//", "uuid": "gen_random_uuid",
         "rand": "random", "char_length": "length", "character_length": "length", "len": "length",
         "substr": "substring", "trim": "btrim", "instr": "strpos", "lcase": "lower", "ucase": "upper",
         "prefix": "starts_with", "suffix": "ends_with", "unicode": "ascii", "ifnull": "coalesce",

@@ -9,6 +9,7 @@ extension Binder {
             "list_value", "list_extract list_element array_extract", "list_contains list_has array_contains array_has",
             "list_position list_indexof array_position", "list_slice array_slice", "string_split str_split",
             "list_concat list_cat array_concat array_cat", "array_to_string array_join", "array_length cardinality",
+            "string_to_array", "regexp_extract_all", "regexp_split_to_array",
         ].flatMap { (line: String) -> [(String, String)] in
             let names = line.split(separator: " ").map(String.init)
             return names.map { ($0, names[0]) }
@@ -45,7 +46,7 @@ extension Binder {
             self.setNestedType(of: list, toListOf: values.first?.type == .json ? nil : values.first)
             return list
         }
-        if function == "string_split" {
+        if function.hasPrefix("string_") || function.hasPrefix("regexp_") {
             let texts = try self.readingFields(arguments, syntax.operands, as: .text)
             _ = try self.containerCall(name, texts, at: range)
             let list = try Expression.makeCall(function, texts, at: range)
