@@ -1,4 +1,6 @@
-/// A block of heap memory that is freed when its last reference is released.
+internal import CKernels
+
+/// A block of memory that is freed when its last reference is released.
 ///
 /// It has ``padding`` accessible bytes after `byteCount`, so that kernels can use wide loads and stores.
 // SAFETY: a buffer is written by one thread before it is shared, and is only read afterwards.
@@ -6,17 +8,33 @@
 package final class Buffer: @unchecked Sendable {
     @inlinable package static var padding: Int { 64 }
 
+    /// The size from which a buffer uses huge pages, because page faults are slow and do not scale to several threads.
+    private static var hugeBytes: Int { 2 << 20 }
+
     @usableFromInline package let base: UnsafeMutableRawPointer
     @usableFromInline package let byteCount: Int
 
     /// Allocates a buffer, whose contents are undefined unless `isZeroed` is set.
     package init(byteCount: Int, isZeroed: Bool = false) {
-        unsafe self.base = .allocate(byteCount: byteCount + Self.padding, alignment: 16)
+        if byteCount < Self.hugeBytes {
+            unsafe self.base = .allocate(byteCount: byteCount + Self.padding, alignment: 16)
+        } else {
+            guard let base = unsafe weir_huge_allocate(byteCount + Self.padding) else {
+                fatalError("cannot allocate \(byteCount) bytes: the system is out of memory")
+            }
+            unsafe self.base = base
+        }
         self.byteCount = byteCount
         if isZeroed { unsafe self.base.initializeMemory(as: UInt8.self, repeating: 0, count: byteCount) }
     }
 
-    deinit { unsafe self.base.deallocate() }
+    deinit {
+        if self.byteCount < Self.hugeBytes {
+            unsafe self.base.deallocate()
+        } else {
+            unsafe weir_huge_free(self.base, self.byteCount + Self.padding)
+        }
+    }
 
     /// Returns a typed view of the buffer's contents.
     @inlinable package func cells<Element: BitwiseCopyable>(_: Element.Type = Element.self) -> Cells<Element> {

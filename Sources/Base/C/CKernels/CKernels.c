@@ -216,16 +216,20 @@ static const size_t cache_line_bytes = 64;
    as the zero page and then copied, with a TLB shootdown on every processor that runs one of our threads. */
 static const size_t populated_bytes = (size_t)32 << 20;
 
-/* Maps memory at a huge page boundary, so that the kernel can back it with huge pages. */
-static void *allocate_aligned(size_t bytes) {
+void *weir_huge_allocate(size_t bytes) {
+    /* The kernel uses huge pages only for aligned ranges. */
     char *memory = mmap(NULL, bytes + huge_page_bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (memory == MAP_FAILED) return NULL;
     size_t front = (huge_page_bytes - (uintptr_t)memory % huge_page_bytes) % huge_page_bytes;
     if (front > 0) munmap(memory, front);
     size_t page = 4096, end = front + (bytes + page - 1) / page * page;
     munmap(memory + end, bytes + huge_page_bytes - end);
+    /* If the kernel rejects the advice, only speed is affected. */
+    (void)madvise(memory + front, bytes, MADV_HUGEPAGE);
     return memory + front;
 }
+
+void weir_huge_free(void *memory, size_t bytes) { munmap(memory, bytes); }
 
 void *weir_table_allocate(size_t bytes) {
     void *table;
@@ -235,10 +239,9 @@ void *weir_table_allocate(size_t bytes) {
         return table == NULL ? NULL : memset(table, 0, rounded);
     }
     if (bytes >= huge_page_bytes) {
-        table = allocate_aligned(bytes);
+        /* Random access to small pages causes TLB misses. */
+        table = weir_huge_allocate(bytes);
         if (table == NULL) return NULL;
-        /* Random access to small pages causes TLB misses. If the kernel rejects the advice, only speed is affected. */
-        (void)madvise(table, bytes, MADV_HUGEPAGE);
     } else {
         table = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
         if (table == MAP_FAILED) return NULL;

@@ -46,6 +46,10 @@ typedef struct {
 } weir_lines;
 weir_lines weir_line_statistics(const uint8_t *base, size_t count);
 
+/* Maps zeroed memory, in huge pages if they are available. Returns NULL if memory is exhausted. */
+void *weir_huge_allocate(size_t bytes);
+void weir_huge_free(void *memory, size_t bytes);
+
 /* Allocates zeroed memory for a table, in huge pages if they are available. Returns NULL if memory is exhausted. */
 void *weir_table_allocate(size_t bytes);
 void weir_table_free(void *table, size_t bytes);
