@@ -55,9 +55,11 @@ struct TableSummary {
         return TableStatistics(rowCount: self.rowCount, columns: columns)
     }
 
+    private static let powersOfTen: [Double] = Leaf.powersOfTen.map { Double($0) }
+
     private static func unit(of type: SQLType) -> Double {
         type == .timestamp || type == .timestamptz
-            ? Double(Interval.dayMicroseconds) : Double(Leaf.powersOfTen[type.scale])
+            ? Double(Interval.dayMicroseconds) : Self.powersOfTen[type.scale]
     }
 
     mutating func add(_ footer: Footer, of file: any ByteRangeFile) throws(QueryError) {
