@@ -96,6 +96,17 @@ class Command(WithShop):
         for options in [[], ["--parallelism", "3", "--table-memory", "64B"], ["--workers", "2"]]:
             self.assertEqual(self.rows(REVENUE.format("."), *options), self.revenue)
 
+    def test_a_volatile_with_query_has_the_same_rows_for_every_outer_row(self):
+        for query in ["SELECT count(DISTINCT (SELECT u FROM a WHERE i >= 0)) AS n FROM range(10) t(i)",
+                      "SELECT count(DISTINCT b.u) AS n FROM range(10) t(i), LATERAL (SELECT u, i FROM a) b"]:
+            self.assertEqual(self.rows(f"WITH a AS (SELECT uuid() AS u) {query}"), ["n", "1"])
+
+    def test_a_volatile_subquery_is_evaluated_for_each_outer_row(self):
+        for subquery, count in [("(SELECT uuid() WHERE i >= 0)", 100), ("(SELECT max(uuid()) FROM range(2) r(k) WHERE k = i)", 100),
+                                ("EXISTS (SELECT 1 WHERE random() < 0.5 AND i >= 0)", 2)]:
+            query = f"SELECT count(DISTINCT {subquery}) AS n FROM (SELECT j / 100 AS i FROM range(100) t(j))"
+            self.assertEqual(self.rows(query), ["n", str(count)])
+
     def test_workers_see_views_and_tables_in_memory(self):
         text = """CREATE TABLE names (code TEXT, name TEXT); INSERT INTO names VALUES ('DE', 'Germany');
             CREATE VIEW named AS SELECT name FROM 'users.jsonl' JOIN names ON code = country;

@@ -7,6 +7,7 @@ internal import Expressions
 /// ``DomainJoin`` evaluates the subquery for all distinct outer values at once.
 struct Decorrelation {
     let shared: SharedPlans
+    var isStream = false
 
     func rewrite(_ plan: LogicalPlan) -> LogicalPlan {
         self.decorrelate(plan.mapInputs(self.rewrite)).placed(like: plan)
@@ -16,15 +17,20 @@ struct Decorrelation {
         guard case .join(let kind, let condition) = plan.operation, !self.shared.identifiers.isExhausted else {
             return plan
         }
-        let (left, right) = (plan.inputs[0], plan.inputs[1])
+        var left = plan.inputs[0]
+        let right = plan.inputs[1]
         let free = right.outerColumnIDs
-        let outer = left.columns.filter { free.contains($0.id) }
+        var outer = left.columns.filter { free.contains($0.id) }
         guard !outer.isEmpty else { return plan }
         let lifter = ConditionLifter(outer: Set(outer.map(\.id)), identifiers: self.shared.identifiers)
-        if let (inner, lifted) = lifter.lift(right) {
+        // A volatile subquery must be evaluated for each outer row, so its correlation cannot be pulled up.
+        let isPerRow = !self.isStream && right.isVolatile && left.outerColumnIDs.isEmpty
+        if !isPerRow, let (inner, lifted) = lifter.lift(right) {
             return left.joined(kind, inner, on: .all(lifted + condition.conjuncts))
         }
-        if kind == .inner || (kind == .left && condition == .always), let joined = lifter.joinOneRow(right, to: left) {
+        if kind == .inner || (kind == .left && condition == .always), !isPerRow || !right.hasVolatileInput,
+            let joined = lifter.joinOneRow(right, to: left)
+        {
             return joined.filtered(condition)
         }
         if kind == .inner, let joined = Self.unnest(right, over: left) { return joined.filtered(condition) }
@@ -32,6 +38,14 @@ struct Decorrelation {
             return LogicalPlan(.unnest(array, keepsEmpty: true), [left], columns: left.columns + right.columns)
         }
         let enclosing = left.outerColumnIDs
+        if isPerRow {
+            // The row number makes all outer rows distinct, so that the subquery is evaluated for each of them.
+            let number = self.shared.identifiers.makeColumn("row_number()", .bigint)
+            let calls = [WindowCall(AggregateCall("row_number", [], type: .bigint))]
+            let numbering = WindowSpecification(partition: [], order: [], calls: calls)
+            left = LogicalPlan(.window(numbering), [left], columns: left.columns + [number])
+            outer.append(number)
+        }
         // A plan that is itself correlated cannot be shared, so it is evaluated again to get the distinct outer values.
         let source = enclosing.isEmpty ? self.shared.share(left, as: "outer rows") : left
         let domain = enclosing.isEmpty || Self.needsGuard(right) ? source : Self.superset(of: left, without: enclosing)
@@ -66,6 +80,16 @@ struct Decorrelation {
 }
 
 extension LogicalPlan {
+    /// Whether any operator calls a volatile function, not counting those in shared plans.
+    var isVolatile: Bool {
+        self.expressions.contains(where: \.isVolatile) || self.inputs.contains(where: \.isVolatile)
+    }
+
+    /// Whether a volatile function is called below the computed columns at the top of the plan.
+    fileprivate var hasVolatileInput: Bool {
+        if case .extend = self.operation { self.input.hasVolatileInput } else { self.isVolatile }
+    }
+
     /// Whether this is the input of a `SELECT` without `FROM`.
     fileprivate var isSingleRow: Bool {
         if case .values(let rows) = self.operation { rows.count == 1 && self.columns.isEmpty } else { false }

@@ -20,12 +20,22 @@ struct Normaliser {
         for root in roots { self.countReferences(in: root) }
     }
 
-    private mutating func countReferences(in plan: LogicalPlan) {
+    /// Counts the references to shared plans, given the right sides of the joins that contain `plan`.
+    private mutating func countReferences(in plan: LogicalPlan, within sides: [LogicalPlan] = []) {
         if case .shared(let shared) = plan.operation {
-            self.referenceCounts[shared.id, default: 0] += 1
-            if self.referenceCounts[shared.id] == 1 { self.countReferences(in: shared.plan) }
+            let isFirst = self.referenceCounts[shared.id] == nil
+            // A correlated subquery is repeated for each outer row, and each repetition must see the same values.
+            let isRepeated = !self.isStream && shared.plan.isVolatile && sides.contains { !$0.outerColumnIDs.isEmpty }
+            self.referenceCounts[shared.id, default: 0] += isRepeated ? 2 : 1
+            if isFirst { self.countReferences(in: shared.plan, within: sides) }
         }
-        for input in plan.inputs { self.countReferences(in: input) }
+        for (index, input) in plan.inputs.enumerated() {
+            if case .join = plan.operation, index == 1 {
+                self.countReferences(in: input, within: sides + [input])
+            } else {
+                self.countReferences(in: input, within: sides)
+            }
+        }
     }
 
     /// Normalises a plan, and adds a `project` on top that fixes the column order.

@@ -17,7 +17,7 @@ package struct RewrittenStream {
         var normaliser = Normaliser(ordered, shared: shared, isStream: true)
         var plans = ordered.map { normaliser.positional($0) }
         shared.rewrite(&plans, with: FilterPushdown.rewriteInWrittenOrder)
-        shared.rewrite(&plans, with: Decorrelation(shared: shared).rewrite)
+        shared.rewrite(&plans, with: Decorrelation(shared: shared, isStream: true).rewrite)
         guard !identifiers.isExhausted else { return nil }
         shared.rewrite(&plans, with: FilterPushdown.rewriteInWrittenOrder)
         shared.rewrite(&plans, with: MarkLowering(shared: shared).rewrite)
