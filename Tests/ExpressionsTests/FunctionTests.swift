@@ -39,6 +39,9 @@ import Testing
             width_bucket(3, 0, 10, 10) => 4
             width_bucket(3, 10, 0, 10) => 8
             width_bucket(10, 0, 10, 5) - width_bucket(-1, 0, 10, 5) => 6
+            width_bucket(0.29, 0, 1, 100) => 30
+            width_bucket(19.99, 9.99, 29.99, 2) => 2
+            width_bucket(0e0, -1e308, 1e308, 10) => 6
             width_bucket(1, 2, 2, 5) => !invalid-value
             random() < 1 AND random() <> random() => true
             """
@@ -102,6 +105,8 @@ import Testing
     @Test func `patterns match as in PostgreSQL`() {
         ExpressionCases.check(
             #"""
+            regexp_extract('é', '\C') => !invalid-argument
+            'a\C' ~ '\\C' => true
             'PROMO BRUSHED' LIKE 'PROMO%' => true
             'a special long text of requests' LIKE '%special%requests%' => true
             'aba' LIKE 'ab%ba' => false

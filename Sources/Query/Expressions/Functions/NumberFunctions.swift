@@ -171,13 +171,6 @@ enum NumberFunctions {
         Self.real("power", of: { $0 == 0 && $1 < 0 ? .nan : pow($0, $1) }),
         Self.real("log", of: { $0 == 0 || $0 == 1 || $1 == 0 ? .nan : log10($1) / log10($0) }),
         ScalarFunction("pi", [], .double, [], .double { _ in .pi }),
-        ScalarFunction(
-            "width_bucket",
-            [.double, .double, .double, .bigint],
-            .integer,
-            [.fallible],
-            .int64(Self.bucket)
-        ),
         ScalarFunction("random", [], .double, [.volatile], .batch(Self.random)),
     ]
 
@@ -200,18 +193,6 @@ enum NumberFunctions {
         let (first, last) = (row.double(0), row.double(row.count - 1))
         guard result.isNaN else { return first.isFinite && last.isFinite ? row.overflow() : result }
         return first.isNaN || last.isNaN ? result : row.fail("the function is not defined for this value")
-    }
-
-    private static func bucket(_ row: Row) -> Int64? {
-        let (count, sign) = (row.int64(3), row.double(1) < row.double(2) ? 1.0 : -1.0)
-        let (value, low, high) = (sign * row.double(0), sign * row.double(1), sign * row.double(2))
-        guard count > 0, count < Int32.max else { return row.fail("the count must be from 1 to \(Int32.max - 1)") }
-        guard !value.isNaN, low < high, (Double(count) * (high - low)).isFinite else {
-            return row.fail("the value must be a number, and the bounds must be finite and different")
-        }
-        guard value >= low, value < high else { return value < low ? 0 : count + 1 }
-        // Multiplying first keeps a value on a boundary exact.
-        return min(Int64(Double(count) * (value - low) / (high - low)) + 1, count)
     }
 
     private static func random(_ call: FunctionCall) -> Column {

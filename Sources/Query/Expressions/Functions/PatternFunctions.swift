@@ -201,6 +201,14 @@ private final class Regex {
                 return nil
             }
         }
+        var isEscaped = false
+        for byte in pattern {
+            guard !isEscaped || byte != UInt8(ascii: "C") else {
+                _ = row.reject("\\C is not supported, because it can match part of a character") as Bool?
+                return nil
+            }
+            isEscaped = !isEscaped && byte == UInt8(ascii: "\\")
+        }
         do {
             self.expression = try RegularExpression(pattern: "(?\(lines)\(ignoresCase ? "i" : ""))".utf8 + pattern)
         } catch {

@@ -22,7 +22,7 @@ package enum ScalarFunctions {
         grouping: [
             NumberFunctions.all, TextFunctions.all, PatternFunctions.all, DateParts.all, DateFunctions.all,
             DateFormatFunctions.all, JSONFunctions.all, ChoiceFunctions.all, NestedFunctions.all, FlinkFunctions.all,
-            ListFunctions.all, IdentifierFunctions.all,
+            ListFunctions.all, IdentifierFunctions.all, BucketFunctions.all,
         ].joined(),
         by: \.name
     )
