@@ -89,7 +89,7 @@ final class RecomputedAggregate: WindowFunction {
         self.layout = layout
         self.states = states
         self.buffer = RowBuffer(states, boundaries.context)
-        self.bufferRows = boundaries.fittingRowCount(of: states)
+        self.bufferRows = max(boundaries.fittingRowCount(of: states), ColumnBatch.rowLimit)
         self.frames = frames
         self.isWholePartition = isWholePartition
         self.context = boundaries.context
