@@ -142,6 +142,15 @@ class Rotations(InDirectory):
 
 
 class Options(InDirectory):
+    def test_until_idle_does_not_expire_between_two_scans_of_a_growing_file(self):
+        self.append(text(0, 1))
+        (self.directory / "job.fl").write_text(stream())
+        command = [WEIR, "run", "job.fl", "--until-idle", "100ms", "--drain", "--quiet"]
+        with subprocess.Popen(command, cwd=self.directory, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True) as process:
+            first = process.stdout.readline()
+            self.append(text(1, 2))
+            self.assertEqual((first + process.stdout.read()).splitlines(), entries(0, 2))
+
     def test_from_latest_skips_only_what_exists_at_the_first_start(self):
         program = stream('"logs" :follow true :from \'latest')
         self.append(text(0, 10))

@@ -21,7 +21,7 @@ import Testing
         let following = FollowingRun(self.directory.file("*.log"))
 
         #expect(try following.read() == ["one", "two"])
-        #expect(following.areCaughtUp && following.areAtEnd)
+        #expect(following.areAtEnd)
         try self.append("ee\n\nfive\n", to: "a.log")
         try self.directory.write("six\n", to: ".b.log")
         #expect(try following.read() == ["three", "", "five"])
@@ -124,6 +124,19 @@ import Testing
         #expect(try following.read().sorted() == ["three", "two"])
     }
 
+    @Test func `a file is caught up only after a scan finds no new record`() throws {
+        try self.directory.write("", to: "a.log")
+        let following = FollowingRun(self.directory.file("*.log"))
+
+        let states = try ["", "one\n", "two\n", "", "thr", "ee\n", ""].map { text in
+            try self.append(text, to: "a.log")
+            _ = try following.read()
+            return following.areCaughtUp
+        }
+
+        #expect(states == [false, false, false, true, true, false, true])
+    }
+
     @Test func `a complete JSON object needs no trailing newline`() throws {
         try self.directory.write("{\"a\":\"}\"}", to: "a.json")
         try self.directory.write("{\"b\":{}", to: "b.json")
@@ -133,7 +146,7 @@ import Testing
         try self.append("\n", to: "a.json")
         try self.append("}\n\n", to: "b.json")
         #expect(try following.read() == ["{\"b\":{}}"])
-        #expect(following.areCaughtUp && following.areAtEnd)
+        #expect(following.areAtEnd)
     }
 
     @Test(arguments: ["{\n  \"a\": 1\n}\n", "[\n{\"a\":1}\n]"])

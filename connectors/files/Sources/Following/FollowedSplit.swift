@@ -16,6 +16,9 @@ struct FollowedSplit {
     var progress: Progress { didSet { self.checkpointName = nil } }
     var isPaused = false
 
+    /// The number of the last scan at the time that the file was first seen or last delivered a record.
+    var activeScan = 0
+
     /// The file's state as of the last scan, or nil before the first scan.
     private(set) var file: TrackedFile?
 

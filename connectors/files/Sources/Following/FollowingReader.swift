@@ -112,6 +112,7 @@ final class FollowingReader: FileStreamReader {
         for index in self.splits.indices {
             guard let number = self.snapshot.indexByName[self.splits[index].name] else { continue }
             let file = self.snapshot.files[number]
+            if self.splits[index].file == nil { self.splits[index].activeScan = self.snapshot.number }
             self.splits[index].update(file)
             guard index != self.current?.index else { continue }
             if file.state == .gone {
@@ -231,8 +232,10 @@ final class FollowingReader: FileStreamReader {
             cursor: cursor,
             anchor: self.cutter.anchor(before: cursor.offset, in: window)
         )
-        if hasRecords { self.runs.append(Run(index: open.index, before: before, window: window)) }
-        return hasRecords
+        guard hasRecords else { return false }
+        self.runs.append(Run(index: open.index, before: before, window: window))
+        self.splits[open.index].activeScan = self.snapshot.number
+        return true
     }
 
     private func drain(_ index: Int, _ file: TrackedFile, hasRest: Bool) {
@@ -286,7 +289,13 @@ final class FollowingReader: FileStreamReader {
         self.splits[split].isCaughtUp && split != self.current?.index ? self.splits[split].progress.position : nil
     }
 
-    func advance(of split: Int) -> SplitAdvance { self.endPosition(of: split) == nil ? .reading : .caughtUp }
+    /// Reports a file as caught up only after a later scan has found no new record.
+    ///
+    /// Otherwise an idle timeout could expire between two scans while the file is still growing.
+    func advance(of split: Int) -> SplitAdvance {
+        let isConfirmed = self.isRetired(split) || self.splits[split].activeScan < self.snapshot.number
+        return isConfirmed && self.endPosition(of: split) != nil ? .caughtUp : .reading
+    }
 
     /// Does nothing, because files have no consumer offsets to publish.
     func publish(_ positions: [StreamSplit]) {}
