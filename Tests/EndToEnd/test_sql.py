@@ -107,6 +107,18 @@ class Command(WithShop):
             query = f"SELECT count(DISTINCT {subquery}) AS n FROM (SELECT j / 100 AS i FROM range(100) t(j))"
             self.assertEqual(self.rows(query), ["n", str(count)])
 
+    def test_the_regression_functions_use_the_rows_without_nulls(self):
+        names = ["count", "avgx", "avgy", "sxx", "syy", "sxy", "slope", "intercept", "r2"]
+        query = f"""SELECT {", ".join(f"round(regr_{name}(y, x)::DOUBLE, 9)" for name in names)}
+            FROM (VALUES (1, 0, 1), (1, 2, 5), (1, 4, 3), (1, NULL, 9), (1, 9, NULL), (2, 1, 7), (3, NULL, 1), (4, 1, 2), (4, 3, 2)) t(k, x, y)
+            GROUP BY k ORDER BY k"""
+        self.assertEqual(self.rows(query)[1:], ["3.0,2.0,3.0,8.0,8.0,4.0,0.5,2.0,0.25", "1.0,1.0,7.0,0.0,0.0,0.0,,,", "0.0,,,,,,,,",
+                                                "2.0,2.0,2.0,2.0,0.0,0.0,0.0,2.0,1.0"])
+
+    def test_a_user_function_overrides_a_regression_function(self):
+        text = "CREATE FUNCTION regr_r2(a BIGINT) RETURNS BIGINT LANGUAGE fluent AS '(lambda (a) (+ a 1))'; SELECT regr_r2(1) AS n"
+        self.assertEqual(self.rows(text), ["n", "2"])
+
     def test_workers_see_views_and_tables_in_memory(self):
         text = """CREATE TABLE names (code TEXT, name TEXT); INSERT INTO names VALUES ('DE', 'Germany');
             CREATE VIEW named AS SELECT name FROM 'users.jsonl' JOIN names ON code = country;

@@ -33,6 +33,8 @@ import Testing
             exp(1000) => !overflow
             degrees(pi()) => 180.0
             atan2(0, 1) + cos(0) + sin(0) => 1.0
+            round(asinh(sinh(2)) + acosh(cosh(3)) + atanh(tanh(1)), 9) => 6.0
+            acosh(0) => !invalid-value
             gcd(12, -18) + lcm(4, 6) => 18
             isnan('NaN'::double) => true
             width_bucket(5.35, 0.024, 10.06, 5) => 3

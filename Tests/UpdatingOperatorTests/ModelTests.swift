@@ -120,7 +120,7 @@ func less(_ left: Int, _ right: Int, _ type: SQLType = .integer) -> Expression {
             try ["bit_and", "bit_or", "bit_xor"].map { try call($0, whole) }
             + ["bool_and", "bool_or"].map { try call($0, flag) }
         others += try ["stddev_samp", "stddev_pop", "var_samp", "var_pop", "median"].map { try call($0, real) }
-        others += try ["covar_samp", "covar_pop", "corr"].map { try call($0, real, real) }
+        others += try ["covar_samp", "covar_pop", "corr", "regr_count", "regr_avgx"].map { try call($0, real, real) }
         others += try ["quantile_cont", "quantile_disc"].map { try call($0, real, .literal(.double(0.25), .double)) }
         var ordered = try ["first", "last", "any_value", "string_agg", "json_agg"].map { try call($0, text) }
         // Without retractions, these functions follow the order of arrival.

@@ -11,16 +11,26 @@ package enum AggregateFunctions {
     /// Whether a lower-case name refers to a function that requires `OVER`.
     package static func isWindowFunction(_ name: String) -> Bool { self.windowFunctions[name] != nil }
 
+    /// The linear regression functions, which a user-defined function may override.
+    package static let regressionNames: Set<String> = [
+        "regr_count", "regr_avgx", "regr_avgy", "regr_sxx", "regr_syy", "regr_sxy", "regr_slope", "regr_intercept",
+        "regr_r2",
+    ]
+
+    /// The functions that are computed from the moments of two numbers.
+    static let bivariateNames = regressionNames.union(["covar_samp", "covar_pop", "corr"])
+
     /// The allowed argument counts for each aggregate function.
     static let aggregates: [String: ClosedRange<Int>] = {
         let unary = """
             sum avg min max any_value first last bool_and bool_or count_if bit_and bit_or bit_xor stddev_samp \
             stddev_pop var_samp var_pop json_agg median mode approx_count_distinct
             """
-        let binary = "covar_samp covar_pop corr arg_max arg_min quantile_cont quantile_disc"
+        let binary = "arg_max arg_min quantile_cont quantile_disc"
         var counts = ["count": 0...1, "string_agg": 1...2]
         for name in unary.split(separator: " ") { counts[String(name)] = 1...1 }
         for name in binary.split(separator: " ") { counts[String(name)] = 2...2 }
+        for name in bivariateNames { counts[name] = 2...2 }
         return counts
     }()
 
@@ -66,7 +76,7 @@ extension AggregateCall {
 
     /// The result of the aggregate function for an empty input.
     package var resultOfNoRows: Scalar {
-        ["count", "count_if", "approx_count_distinct"].contains(self.function) ? .int64(0) : .null
+        ["count", "count_if", "approx_count_distinct", "regr_count"].contains(self.function) ? .int64(0) : .null
     }
 }
 
@@ -106,8 +116,8 @@ private struct AggregateSignature {
             self.preserving([self.arguments[0].type == .integer ? self.arguments[0] : try self.argument(0, as: .bigint)]
             )
         case "stddev_samp", "stddev_pop", "var_samp", "var_pop": self.preserving([try self.argument(0, as: .double)])
-        case "covar_samp", "covar_pop", "corr":
-            self.preserving([try self.argument(0, as: .double), try self.argument(1, as: .double)])
+        case _ where AggregateFunctions.bivariateNames.contains(self.function):
+            self.call(try self.numberPair(), self.function == "regr_count" ? .bigint : .double)
         case "string_agg": try self.concatenation()
         case "json_agg": self.call(self.arguments, .json)
         case "median": self.preserving([try self.interpolated() ?? self.arguments[0]])
@@ -149,6 +159,10 @@ private struct AggregateSignature {
             throw self.mismatch(index, expected: expected)
         }
         return try self.cast(argument, to: type)
+    }
+
+    private func numberPair() throws(QueryError) -> [Expression] {
+        [try self.argument(0, as: .double), try self.argument(1, as: .double)]
     }
 
     private func mismatch(_ index: Int, expected: String) -> QueryError {

@@ -132,7 +132,7 @@ extension AggregateCall {
         case "bit_and", "bit_or": return state(.bitUnion(isInverted: self.function == "bit_and"), value)
         case "bit_xor": return state(.bitParity, value)
         case "stddev_samp", "stddev_pop", "var_samp", "var_pop": return state(.moments, value)
-        case "covar_samp", "covar_pop", "corr": return state(.comoments, self.arguments)
+        case _ where AggregateFunctions.bivariateNames.contains(self.function): return state(.comoments, self.arguments)
         case "approx_count_distinct": return state(.sketch, value)
         case "median", "quantile_cont", "quantile_disc", "mode":
             return state(.sortedValues(isDescending: self.order.first?.isDescending ?? false), value)

@@ -12,7 +12,7 @@ package enum ScalarFunctions {
     package static let replaceableNames: Set<String> = Set(ListFunctions.all.map(\.name)).union([
         "date_format", "split_index", "timestampadd", "timestampdiff", "to_timestamp_ltz", "from_unixtime",
         "unix_timestamp", "md5", "sha1", "sha256", "gen_random_uuid", "uuid", "age", "width_bucket",
-        "regexp_extract_all", "regexp_split_to_array",
+        "regexp_extract_all", "regexp_split_to_array", "asinh", "acosh", "atanh",
     ])
 
     /// The overloads of each function, by canonical name.

@@ -23,6 +23,7 @@ extension AggregateCall {
                 return isRoot ? variance.squareRoot() : variance
             }
         case "corr": return Self.correlations(states)
+        case _ where AggregateFunctions.regressionNames.contains(self.function): return self.regressions(states)
         case "approx_count_distinct":
             let sketches = states[0].texts
             return .computed(.int64, count: count) { SketchAccumulator.estimate(sketches.bytes(at: $0)) }
@@ -67,6 +68,28 @@ extension AggregateCall {
                 products[row]
                 / (square.isNormal ? square.squareRoot() : first[row].squareRoot() * second[row].squareRoot())
             return value > 1 ? 1 : value < -1 ? -1 : value
+        }
+    }
+
+    /// Returns a statistic of the least-squares line, whose dependent variable is the first argument.
+    private func regressions(_ states: [Column]) -> Column {
+        let (count, counts) = (states[0].count, states[0].doubles)
+        guard self.function != "regr_count" else { return .computed(.int64, count: count) { Int64(counts[$0]) } }
+        let fields = ["regr_avgy", "regr_syy", "regr_avgx", "regr_sxx", "regr_sxy"]
+        if let field = fields.firstIndex(of: self.function) {
+            let (values, nulls) = (states[field + 1].doubles, Column.flagBuffer(count: count) { counts[$0] == 0 })
+            return .computed(.double, count: count, nulls: nulls) { values[$0] }
+        }
+        let (meansY, squaresY) = (states[1].doubles, states[2].doubles)
+        let (meansX, squaresX, products) = (states[3].doubles, states[4].doubles, states[5].doubles)
+        let nulls = Column.flagBuffer(count: count) { counts[$0] == 0 || squaresX[$0] == 0 }
+        let (isSlope, isIntercept) = (self.function == "regr_slope", self.function == "regr_intercept")
+        return .computed(.double, count: count, nulls: nulls) { row -> Double in
+            let slope = products[row] / squaresX[row]
+            if isSlope { return slope }
+            if isIntercept { return meansY[row] - slope * meansX[row] }
+            let determination = squaresY[row] == 0 ? 1 : slope * (products[row] / squaresY[row])
+            return determination > 1 ? 1 : determination
         }
     }
 

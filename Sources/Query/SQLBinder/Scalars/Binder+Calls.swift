@@ -12,7 +12,7 @@ extension Binder {
 
     func call(_ call: CallSyntax, _ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Expression {
         let name = call.name.key
-        let isAggregate = AggregateFunctions.isAggregate(name)
+        let isAggregate = AggregateFunctions.isAggregate(name) && self.context.catalog.functions[name] == nil
         if isAggregate || AggregateFunctions.isWindowFunction(name) {
             if let window = call.window { return try self.windowCall(call, over: window, syntax, scope) }
             if isAggregate { return try self.aggregate(call, syntax, scope) }
