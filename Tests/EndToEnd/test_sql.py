@@ -107,6 +107,16 @@ class Command(WithShop):
             query = f"SELECT count(DISTINCT {subquery}) AS n FROM (SELECT j / 100 AS i FROM range(100) t(j))"
             self.assertEqual(self.rows(query), ["n", str(count)])
 
+    def test_each_aggregate_has_its_own_volatile_arguments(self):
+        for condition in ["sum(random()) <> sum(random())", "abs(corr(random(), random())) < 0.5",
+                          "avg(CASE WHEN random() < 0.5 THEN 1 END) = 1", "max(uuid()) OVER () <> max(uuid()) OVER ()",
+                          "min(1 / i + random()) FILTER (WHERE i > 0) > 0"]:
+            self.assertEqual(self.rows(f"SELECT DISTINCT {condition} AS holds FROM range(1000) t(i)"), ["holds", "true"], condition)
+
+    def test_rows_are_sorted_by_the_selected_volatile_aggregate(self):
+        rows = self.rows("SELECT max(uuid()) FROM range(100) t(i) GROUP BY i % 20 ORDER BY max(uuid())")[1:]
+        self.assertEqual((len(rows), rows), (20, sorted(rows)))
+
     def test_the_regression_functions_use_the_rows_without_nulls(self):
         names = ["count", "avgx", "avgy", "sxx", "syy", "sxy", "slope", "intercept", "r2"]
         query = f"""SELECT {", ".join(f"round(regr_{name}(y, x)::DOUBLE, 9)" for name in names)}

@@ -149,6 +149,9 @@ final class Scope {
     var groupWindow: GroupWindow?
     var aggregates: [(column: PlanColumn, call: AggregateCall)] = []
     var aggregateColumns: [AggregateCall: PlanColumn] = [:]
+
+    /// For each call with volatile arguments, its first occurrence, in which those arguments are columns.
+    var volatileCalls: [AggregateCall: AggregateCall] = [:]
     var groupingCalls: [(column: PlanColumn, arguments: [Expression])] = []
     var windows: [(columns: [PlanColumn], specification: WindowSpecification)] = []
 

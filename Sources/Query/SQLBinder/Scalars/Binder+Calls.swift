@@ -136,13 +136,14 @@ extension Binder {
         }
         let clause = scope.clause
         scope.clause = Clause(name: "the arguments of an aggregate function")
-        let bound = try self.aggregateCall(call, syntax, scope)
+        var bound = try self.aggregateCall(call, syntax, scope)
         scope.clause = clause
         if ["min", "max", "arg_min", "arg_max"].contains(bound.function), let key = bound.arguments.last {
             try self.checkOrderable(key, at: self.range(of: syntax))
         }
         let owner = self.owner(of: bound.expressions, scope)
         try self.useAggregate(at: syntax.range, owner)
+        bound = try self.separatingVolatileArguments(of: bound, in: owner.clause, owner)
         if let column = owner.aggregateColumns[bound] { return self.aggregated(column.expression, by: call, bound) }
         let column = self.makeColumn(Self.label(syntax), bound.type)
         if Self.selectingAggregates.contains(bound.function) {
@@ -151,6 +152,32 @@ extension Binder {
         owner.aggregateColumns[bound] = column
         owner.aggregates.append((column, bound))
         return self.aggregated(column.expression, by: call, bound)
+    }
+
+    /// Returns a call whose volatile arguments are columns of their own, so that no other call shares their values.
+    func separatingVolatileArguments(
+        of call: AggregateCall,
+        in clause: Clause,
+        _ scope: Scope
+    ) throws(QueryError) -> AggregateCall {
+        guard call.arguments.contains(where: \.isVolatile) else { return call }
+        // A sort key that repeats a selected call refers to the selected value.
+        if clause.name == "ORDER BY", let selected = scope.volatileCalls[call] { return selected }
+        var result = call
+        for (index, argument) in call.arguments.enumerated() where argument.isVolatile {
+            var value = argument
+            if let condition = result.filter, argument.canFail {
+                let filter = try self.reusable(condition, scope)
+                value = Expression(.conditional, [filter, argument, .literal(.null, value.type)], type: value.type)
+                result.filter = filter
+            }
+            result.arguments[index] = try self.reusable(value, scope)
+            for key in result.order.indices where result.order[key].expression == argument {
+                result.order[key].expression = result.arguments[index]
+            }
+        }
+        if scope.volatileCalls[call] == nil { scope.volatileCalls[call] = result }
+        return result
     }
 
     /// Returns the result of an aggregate function, after recording its type if it is a list.

@@ -61,7 +61,8 @@ extension Binder {
             followsGrouping: clause.followsGrouping
         )
         defer { scope.clause = clause }
-        var bound = WindowCall(try self.aggregateCall(call, syntax, scope))
+        let written = try self.aggregateCall(call, syntax, scope)
+        var bound = WindowCall(try self.separatingVolatileArguments(of: written, in: clause, scope))
         bound.ignoresNulls = call.ignoresNulls
         try self.checkModifiers(of: bound, call, at: syntax.range)
         var partition: [Expression] = []
