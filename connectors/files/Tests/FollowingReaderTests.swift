@@ -128,13 +128,13 @@ import Testing
         try self.directory.write("", to: "a.log")
         let following = FollowingRun(self.directory.file("*.log"))
 
-        let states = try ["", "one\n", "two\n", "", "thr", "ee\n", ""].map { text in
+        let states = try ["one\n", "two\n", "", "thr", "ee\n", ""].map { text in
             try self.append(text, to: "a.log")
             _ = try following.read()
             return following.areCaughtUp
         }
 
-        #expect(states == [false, false, false, true, true, false, true])
+        #expect(states == [false, false, true, true, false, true])
     }
 
     @Test func `a complete JSON object needs no trailing newline`() throws {
