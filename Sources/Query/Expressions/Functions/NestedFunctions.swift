@@ -55,7 +55,7 @@ enum NestedFunctions {
     private static func container(_ row: Row) -> Bytes? {
         let value = TextCursor(trimming: row.text(0)).rest
         guard value.count > 0, value[0] != UInt8(ascii: "n") else { return nil }
-        let isArray = row.text(1)[0] == UInt8(ascii: "a")
+        let isArray = row.text(1).starts(with: Bytes("a"))
         return value[0] == UInt8(ascii: isArray ? "[" : "{") ? value : self.contradict(row)
     }
 
