@@ -120,8 +120,8 @@ class Command(WithShop):
     def test_the_regression_functions_use_the_rows_without_nulls(self):
         names = ["count", "avgx", "avgy", "sxx", "syy", "sxy", "slope", "intercept", "r2"]
         query = f"""SELECT {", ".join(f"round(regr_{name}(y, x)::DOUBLE, 9)" for name in names)}
-            FROM (VALUES (1, 0, 1), (1, 2, 5), (1, 4, 3), (1, NULL, 9), (1, 9, NULL), (2, 1, 7), (3, NULL, 1), (4, 1, 2), (4, 3, 2)) t(k, x, y)
-            GROUP BY k ORDER BY k"""
+            FROM (VALUES (1, 0, 1), (1, 2, 5), (1, 4, 3), (1, NULL, 9), (1, 9, NULL),
+                (2, 1, 7), (3, NULL, 1), (4, 1, 2), (4, 3, 2)) t(k, x, y) GROUP BY k ORDER BY k"""
         self.assertEqual(self.rows(query)[1:], ["3.0,2.0,3.0,8.0,8.0,4.0,0.5,2.0,0.25", "1.0,1.0,7.0,0.0,0.0,0.0,,,", "0.0,,,,,,,,",
                                                 "2.0,2.0,2.0,2.0,0.0,0.0,0.0,2.0,1.0"])
 
