@@ -192,7 +192,7 @@ struct RecordDecoder: ~Copyable {
             repeat {
                 guard self.position < self.count else { return try self.endBlock() }
                 line = self.cutLineOfJSON()
-            } while self.isBlankLine
+            } while Self.isBlank(self.rawBytes)
             do throws(JSONError) {
                 try self.decodeJSON(in: &arena, line: line)
             } catch {
@@ -223,16 +223,16 @@ struct RecordDecoder: ~Copyable {
         throw error
     }
 
-    /// Whether the current line contains only JSON whitespace.
+    /// Returns whether a line contains only JSON whitespace.
     @inline(__always)
-    private var isBlankLine: Bool {
-        guard self.rawBytes.count > 0 else { return true }
-        return self.rawBytes[0] <= UInt8(ascii: " ") && self.hasOnlySpace
+    private static func isBlank(_ line: Bytes) -> Bool {
+        guard line.count > 0 else { return true }
+        return line[0] <= UInt8(ascii: " ") && Self.hasOnlySpace(line)
     }
 
-    private var hasOnlySpace: Bool {
-        for index in 0..<self.rawBytes.count {
-            switch self.rawBytes[index] {
+    private static func hasOnlySpace(_ line: Bytes) -> Bool {
+        for index in 0..<line.count {
+            switch line[index] {
             case UInt8(ascii: " "), UInt8(ascii: "\t"), UInt8(ascii: "\r"): continue
             default: return false
             }
@@ -290,7 +290,7 @@ struct RecordDecoder: ~Copyable {
     private static func isContainer(_ byte: UInt8) -> Bool { byte == UInt8(ascii: "{") || byte == UInt8(ascii: "[") }
 
     @inline(__always)
-    private func fillAbsentFields() {
+    private mutating func fillAbsentFields() {
         for index in 0..<self.fieldCount where unsafe JSONFieldExtractor.isAbsent(self.fieldValues[index]) {
             unsafe self.fieldValues[index] = self.absentValues[index]
         }
@@ -324,7 +324,7 @@ struct RecordDecoder: ~Copyable {
 
     /// Returns up to `byteLimit` bytes of a decoded record's first line, or an empty array if its block is no longer
     /// available.
-    func line(at offset: Int64, byteLimit: Int) -> [UInt8] {
+    mutating func line(at offset: Int64, byteLimit: Int) -> [UInt8] {
         var rest = self.rawBytes
         if offset != self.recordOffset {
             guard offset >= self.blockPosition, offset - self.blockPosition < Int64(self.count) else { return [] }

@@ -120,7 +120,7 @@ package struct LookupTableBuilder: ~Copyable {
         } catch {
             throw .unreadable(reason: "\(error)", self.decoder.place)
         }
-        guard let key = self.keyOfRecord, !key.has(.nil) else {
+        guard let key = Self.field(named: self.key, of: self.decoder.record), !key.has(.nil) else {
             throw .withoutKey(field: self.key, self.decoder.place)
         }
         self.keyBytes.removeAll()
@@ -133,12 +133,11 @@ package struct LookupTableBuilder: ~Copyable {
         return true
     }
 
-    private var keyOfRecord: Value? {
-        let record = self.decoder.record
+    private static func field(named key: String, of record: Value) -> Value? {
         guard record.has(.map) else { return nil }
         for index in 0..<record.count {
             let name = record.pairs[2 * index]
-            if name.isText, name.text.string == self.key { return record.pairs[2 * index + 1] }
+            if name.isText, name.text.string == key { return record.pairs[2 * index + 1] }
         }
         return nil
     }

@@ -329,9 +329,10 @@ package struct StreamMapStage: ~Copyable {
         if self.machine.host.isFull { self.takePairs() }
     }
 
+    // This is `mutating` only because the compiler takes seconds to check a borrow of so large a struct.
     /// Returns whether a window containing the record may already have fired.
     @inline(__always)
-    func isPossiblyLate(_ time: Int64) -> Bool {
+    mutating func isPossiblyLate(_ time: Int64) -> Bool {
         guard self.sentWatermark != WatermarkTracker.none else { return false }
         return (self.windows.isAggregated ? self.span.firstWindowEnd - 1 : time) <= self.sentWatermark
     }
@@ -376,7 +377,7 @@ package struct StreamMapStage: ~Copyable {
         unsafe target.copyMemory(from: self.buffer.bytes.start, byteCount: self.buffer.count)
     }
 
-    private func add(_ index: Int, time: Int64, to states: UnsafeMutablePointer<UInt64>) {
+    private mutating func add(_ index: Int, time: Int64, to states: UnsafeMutablePointer<UInt64>) {
         for column in self.windows.layout.columns {
             let (value, encoding) = self.machine.host.value(index, column: column.aggregate.column ?? 0)
             unsafe self.scratch.table.add(value, encoding, time: time, to: states, column: column)
