@@ -37,9 +37,18 @@ import WireFormat
         var link = LinkGauge()
 
         #expect(link.note(nil, at: .seconds(1)) == nil)
-        #expect(link.note(100_000_000, at: .seconds(2)) == 10)
+        #expect((0..<3).map { _ in link.note(100_000_000, at: .seconds(2)) } == [nil, nil, 10])
         #expect(link.note(nil, at: .seconds(11)) == 10)
         #expect(link.note(nil, at: .seconds(12)) == nil)
+    }
+
+    @Test func `isolated low rates do not make a fast link appear slow`() {
+        var link = LinkGauge()
+        let megabytes: [Int64] = [20, 1_000, 1_000, 20, 50, 1_000, 20]
+
+        let costs = megabytes.map { link.note($0 * 1_000_000, at: .seconds(1)) }
+
+        #expect(costs == [nil, nil, 1, 1, 1, 1, 1])
     }
 
     @Test func `the kernel is queried for a link's speed at most 100 times per second`() {

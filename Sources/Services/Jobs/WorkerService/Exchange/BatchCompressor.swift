@@ -4,7 +4,14 @@ internal import WireFormat
 
 /// An estimator of a network link's transmission time per byte.
 struct LinkGauge: Sendable {
-    private var known: (cost: Double, at: Duration)?
+    /// The most recent rates in bytes per second, and the time of the last one.
+    private var rates: [Int64] = []
+    private var measuredAt = Duration.zero
+
+    /// The number of rates that an estimate needs.
+    ///
+    /// The highest one is used, because the kernel also reports a low rate if the receiver was briefly not scheduled.
+    private static let rateCount = 3
 
     /// The time after which an estimate expires.
     ///
@@ -31,9 +38,13 @@ struct LinkGauge: Sendable {
     ///   - now: The time of a monotonic clock.
     /// - Returns: The cost in nanoseconds per byte, or nil if the link has not been the bottleneck recently.
     mutating func note(_ rate: Int64?, at now: Duration) -> Double? {
-        if let rate { self.known = (1e9 / Double(rate), now) }
-        guard let known, now - known.at < Self.lifetime else { return nil }
-        return known.cost
+        if now - self.measuredAt >= Self.lifetime { self.rates.removeAll(keepingCapacity: true) }
+        if let rate {
+            self.rates = self.rates.suffix(Self.rateCount - 1) + [rate]
+            self.measuredAt = now
+        }
+        guard self.rates.count == Self.rateCount, let highest = self.rates.max() else { return nil }
+        return 1e9 / Double(highest)
     }
 }
 
