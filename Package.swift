@@ -214,7 +214,7 @@ let cluster: [Target] = [
     target("Cluster/ClusterCore", ["CoreTypes", "WireFormat"]),
     target("Cluster/ClusterMessages", exclude: ["cluster.proto"]),
     target("Cluster/Credentials", ["CoreTypes", "Environment", "Platform", "CCrypto"], isCold: true),
-    target("Cluster/SecureChannels", ["CoreTypes", "Environment", "Credentials", "CTLS", nioCore]),
+    target("Cluster/SecureChannels", ["CoreTypes", "Environment", "Platform", "Credentials", "CTLS", nioCore]),
     target(
         "Cluster/ClusterService",
         [

@@ -82,8 +82,39 @@ import WireFormat
         #expect(received?.count == 100_024)
     }
 
-    @Test func `a producer detects that the receiver has closed`() throws {
-        let exchange = try LoopbackExchange(windowBytes: 100)
+    private static func security() throws -> NodeTLS {
+        try NodeTLS(Authority.make().credentials(), clock: FixedClock())
+    }
+
+    @Test func `an encrypted batch of several megabytes arrives unchanged`() throws {
+        let exchange = try LoopbackExchange(windowBytes: 1_000, batchBytesLimit: 8 << 20, security: Self.security())
+        defer { exchange.transport.close() }
+        let batch = RecordBatch.make(key: 1, rowCount: 251, payloadBytes: 20_000)
+        let content = batch.content
+        exchange.connect()
+
+        exchange.send(batch)
+
+        #expect(exchange.receive()?.content == content)
+    }
+
+    @Test(arguments: [true, false])
+    func `a worker without a certificate of the cluster cannot send batches`(usesTLS: Bool) throws {
+        let exchange = try LoopbackExchange(windowBytes: 1_000, security: Self.security())
+        defer { exchange.transport.close() }
+        let outsider = Transport(usesTLS ? try Self.security() : nil)
+        defer { outsider.close() }
+        exchange.connect(through: outsider)
+
+        exchange.send(.make(key: 1, rowCount: 1, payloadBytes: 100))
+
+        #expect(exchange.outlet.failure?.cause == .transient)
+        #expect(exchange.inbox.take() == nil)
+    }
+
+    @Test(arguments: [true, false])
+    func `a producer detects that the receiver has closed`(usesTLS: Bool) throws {
+        let exchange = try LoopbackExchange(windowBytes: 100, security: usesTLS ? Self.security() : nil)
         defer { exchange.transport.close() }
         exchange.connect()
         exchange.send(.make(key: 1, rowCount: 1, payloadBytes: 100))
@@ -95,8 +126,9 @@ import WireFormat
         #expect(exchange.outlet.failure?.message.hasPrefix("the connection to worker 1 was lost") == true)
     }
 
-    @Test func `a consumer does not mistake a closed connection for the end of the records`() throws {
-        let exchange = try LoopbackExchange(windowBytes: 1_000)
+    @Test(arguments: [true, false])
+    func `a consumer does not mistake a closed connection for the end of the records`(usesTLS: Bool) throws {
+        let exchange = try LoopbackExchange(windowBytes: 1_000, security: usesTLS ? Self.security() : nil)
         defer { exchange.transport.close() }
         exchange.connect()
         exchange.send(.make(key: 1, rowCount: 1, payloadBytes: 100))

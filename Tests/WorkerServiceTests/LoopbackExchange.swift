@@ -64,7 +64,7 @@ final class LoopbackExchange: Sendable {
         )
     }
 
-    func connect() { self.sender.connect(self.transport) }
+    func connect(through transport: Transport? = nil) { self.sender.connect(transport ?? self.transport) }
 
     /// Fails the senders that have not connected.
     func expectAll() { self.receiver.expectAll() }

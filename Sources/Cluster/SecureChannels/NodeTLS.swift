@@ -58,6 +58,19 @@ package struct NodeTLS: Sendable {
         try channel.pipeline.secure(self.client, authentication)
     }
 
+    /// Performs only the handshake on a channel, with any node of the cluster.
+    ///
+    /// On the ``AuthenticatedPeer`` event, the caller must pass the result and a duplicate of the channel's socket to a
+    /// ``TLSSocket``, and close the channel.
+    package func authenticate(_ channel: any Channel, isServer: Bool) throws -> TLSSession {
+        let authentication = PeerAuthentication { chain throws(PeerRefusal) in try self.judge(chain) }
+        let connection = try TLSConnection(isServer ? self.server : self.client, verifier: authentication.verify)
+        let codec = TLSChannelCodec(connection)
+        codec.stopsAfterHandshake = true
+        try channel.pipeline.syncOperations.addHandlers(codec, authentication)
+        return TLSSession(connection: connection)
+    }
+
     private func judge(_ chain: [[UInt8]]) throws(PeerRefusal) -> NodeCertificate {
         do {
             return try self.authority.verify(chain[0], at: self.clock.millisecondsSince1970)

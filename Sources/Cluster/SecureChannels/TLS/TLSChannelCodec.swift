@@ -12,7 +12,7 @@ final class TLSChannelCodec: ChannelDuplexHandler {
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    private enum State { case idle, handshaking, open, closing }
+    private enum State { case idle, handshaking, open, detached, closing }
 
     /// The timeout for writing any remaining data when the channel is closed.
     static let closeTimeout = TimeAmount.seconds(5)
@@ -22,6 +22,9 @@ final class TLSChannelCodec: ChannelDuplexHandler {
 
     /// Whether hostname verification also accepts a certificate issued for the peer's IP address.
     var acceptsAddress = true
+
+    /// Whether the codec leaves the connection to a ``TLSSocket`` as soon as the handshake is complete.
+    var stopsAfterHandshake = false
     private var state = State.idle
     private var isInputClosed = false
     private var isOutputClosed = false
@@ -58,7 +61,7 @@ final class TLSChannelCodec: ChannelDuplexHandler {
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        guard self.state != .closing, !self.isInputClosed else { return }
+        guard self.state != .closing, self.state != .detached, !self.isInputClosed else { return }
         if self.state == .idle { self.state = .handshaking }
         self.connection.receive(self.unwrapInboundIn(data))
         self.process(context)
@@ -75,8 +78,10 @@ final class TLSChannelCodec: ChannelDuplexHandler {
         do throws(TLSError) {
             if wasHandshaking, try self.connection.handshake() {
                 try self.checkServerName(context)
-                self.state = .open
+                self.state = self.stopsAfterHandshake ? .detached : .open
             }
+            // Unread ciphertext and the last handshake message stay in the connection.
+            if self.state == .detached { return context.fireUserInboundEventTriggered(TLSHandshakeCompleted()) }
             if self.state == .open {
                 defer { plaintext = self.decrypted }
                 hasEnded = try self.connection.decrypt(into: &self.decrypted)

@@ -5,7 +5,7 @@ internal import NIOCore
 ///
 /// It converts between plaintext and ciphertext in memory and performs no I/O.
 ///
-/// Isolation: the event loop of its channel.
+/// Isolation: the event loop of its channel, or the lock of its ``TLSSocket``.
 @safe final class TLSConnection {
     /// A function that verifies the peer's DER-encoded certificate chain.
     ///
@@ -126,17 +126,41 @@ internal import NIOCore
         }
     }
 
+    /// Decrypts as much as fits into `plaintext`, and returns the number of bytes.
+    ///
+    /// The result is 0 if more ciphertext is needed, and nil if the peer has sent `close_notify`.
+    func decrypt(into plaintext: UnsafeMutableRawBufferPointer) throws(TLSError) -> Int? {
+        guard let start = plaintext.baseAddress else { return 0 }
+        var total = 0
+        while total < plaintext.count {
+            var count = 0
+            switch unsafe weir_tls_read(self.pointer, start + total, plaintext.count - total, &count) {
+            case .done: total += count
+            case .needs_input:
+                self.transport.input = ByteBuffer()
+                return total
+            case .closed: return total > 0 ? total : nil
+            case .failed: throw .take()
+            }
+        }
+        return total
+    }
+
     /// Encrypts `plaintext` and appends the resulting TLS records to the output.
     func encrypt(_ plaintext: ByteBuffer) throws(TLSError) {
-        let count = plaintext.readableBytes
-        guard count > 0 else { return }
+        let result = unsafe plaintext.withUnsafeReadableBytes { bytes in
+            Result { () throws(TLSError) in try unsafe self.encrypt(bytes) }
+        }
+        try result.get()
+    }
+
+    func encrypt(_ plaintext: UnsafeRawBufferPointer) throws(TLSError) {
+        let count = plaintext.count
+        guard count > 0, let start = plaintext.baseAddress else { return }
         let recordCount = count / Self.recordBytesLimit + 1
         let capacity = count + recordCount * Self.recordOverheadBytes
         if self.transport.output.readableBytes == 0 { self.transport.output.clear(minimumCapacity: capacity) }
-        let status = unsafe plaintext.withUnsafeReadableBytes { bytes in
-            unsafe bytes.baseAddress.map { unsafe weir_tls_write(self.pointer, $0, count) }
-        }
-        guard status == .done else { throw .take() }
+        guard unsafe weir_tls_write(self.pointer, start, count) == .done else { throw .take() }
     }
 
     /// Appends `close_notify` to the output.

@@ -1,10 +1,12 @@
 internal import Environment
 internal import Platform
+internal import SecureChannels
 internal import Synchronization
 
 /// A connection that uses a socket directly, with one thread for reading and one for writing.
 final class SocketConnection: ExchangeConnection, ByteSource {
     private let socket: StreamSocket
+    private let tls: TLSSocket?
 
     /// The writing thread.
     ///
@@ -13,8 +15,10 @@ final class SocketConnection: ExchangeConnection, ByteSource {
     private let gauge = Mutex(LinkGauge())
     private let clock = SystemMonotonicClock()
 
-    init(_ socket: StreamSocket) {
+    /// Creates a connection, which is encrypted unless `session` is nil.
+    init(_ socket: StreamSocket, _ session: TLSSession?) {
         self.socket = socket
+        self.tls = session.map { TLSSocket(socket, $0) }
     }
 
     /// Closes the socket, because the writing thread may be blocked on it.
@@ -42,7 +46,11 @@ final class SocketConnection: ExchangeConnection, ByteSource {
     }
 
     func write(_ parts: [UnsafeRawBufferPointer]) {
-        do { try unsafe self.socket.write(parts) } catch { self.socket.close() }
+        do {
+            if let tls { try unsafe tls.write(parts) } else { try unsafe self.socket.write(parts) }
+        } catch {
+            self.socket.close()
+        }
     }
 
     func read(
@@ -50,7 +58,10 @@ final class SocketConnection: ExchangeConnection, ByteSource {
         then next: UnsafeMutableRawBufferPointer
     )
         throws(EnvironmentError) -> Int
-    { try unsafe self.socket.read(into: buffer, then: next) }
+    {
+        guard let tls else { return try unsafe self.socket.read(into: buffer, then: next) }
+        return try unsafe tls.read(into: buffer.isEmpty ? next : buffer)
+    }
 
     func close() { self.socket.close() }
 }
@@ -89,11 +100,13 @@ final class SocketThreads: Sendable {
     ///
     /// - Parameters:
     ///   - socket: The socket of the connection.
+    ///   - session: The result of the TLS handshake, or nil if the connection is not encrypted.
     ///   - isServer: Whether the peer opened the connection, and must therefore send first.
     ///   - makeEnd: Creates the handler of the connection.
     ///   - fail: Called if the connection cannot be served.
     func add(
         _ socket: StreamSocket,
+        _ session: TLSSession?,
         isServer: Bool,
         makeEnd: @escaping @Sendable () -> any ConnectionEnd,
         fail: @escaping @Sendable (any Error) -> Void
@@ -113,7 +126,7 @@ final class SocketThreads: Sendable {
         do {
             try reader.thread.withLock { thread throws(EnvironmentError) in
                 thread = try PinnedThreads(count: 1, name: "weir-receive", isPinned: false) { _ in
-                    let connection = SocketConnection(socket)
+                    let connection = SocketConnection(socket, session)
                     let frames = ConnectionReader(connection, makeEnd())
                     frames.takeAll(from: connection)
                     frames.lose(nil)

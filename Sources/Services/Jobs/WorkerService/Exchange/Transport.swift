@@ -55,9 +55,7 @@ final class Transport: Sendable {
         (.tcpOption(NIOBSDSocket.Option(rawValue: TCP_USER_TIMEOUT)), 1_000 * silenceSeconds),
     ]
 
-    /// Builds the handler pipeline.
-    ///
-    /// All connections use this function.
+    /// Sets up a control message connection.
     private func build(
         _ channel: any Channel,
         isServer: Bool,
@@ -143,23 +141,22 @@ final class Transport: Sendable {
 
     /// Sets up a data connection.
     ///
-    /// The NIO channel is used only with TLS. Otherwise, threads use the socket directly, which is faster.
+    /// The NIO channel only connects and performs the TLS handshake. Threads then use the socket directly, which is
+    /// faster.
     private func build(
         _ channel: any Channel,
         isServer: Bool,
         _ makeEnd: @escaping @Sendable () -> any ConnectionEnd,
         fail: @escaping @Sendable (any Error) -> Void
     ) -> EventLoopFuture<Void> {
-        guard self.security == nil else {
-            return self.build(channel, isServer: isServer) { ChannelReader(makeEnd: makeEnd) }
-        }
-        let sockets = self.sockets
-        return channel.eventLoop.makeCompletedFuture {
-            let handler = SocketHandOver { socket in
-                guard let socket else {
-                    return fail(EnvironmentError.system("take over a connection from the transport", code: EMFILE))
+        channel.eventLoop.makeCompletedFuture {
+            let session = try self.security?.authenticate(channel, isServer: isServer)
+            let handler = SocketHandOver(waitsForHandshake: session != nil) { [sockets] result in
+                switch result {
+                case .success(let socket):
+                    sockets.add(socket, session, isServer: isServer, makeEnd: makeEnd, fail: fail)
+                case .failure(let error): fail(error)
                 }
-                sockets.add(socket, isServer: isServer, makeEnd: makeEnd, fail: fail)
             }
             try channel.pipeline.syncOperations.addHandler(handler)
         }
@@ -181,28 +178,5 @@ final class Transport: Sendable {
         self.sockets.close()
         // Shutting down fails only if the group has already been shut down.
         try? self.group.syncShutdownGracefully()
-    }
-}
-
-/// A handler that takes over a channel's socket as soon as it is connected, before anything is read.
-///
-/// Isolation: the transport's thread.
-private final class SocketHandOver: ChannelInboundHandler {
-    typealias InboundIn = ByteBuffer
-
-    private let take: (StreamSocket?) -> Void
-
-    init(take: @escaping (StreamSocket?) -> Void) {
-        self.take = take
-    }
-
-    func channelActive(context: ChannelHandlerContext) {
-        let copy = try? context.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
-            fcntl($0, F_DUPFD_CLOEXEC, 0)
-        }
-        let peer = context.remoteAddress.map { "\($0)" } ?? "an unknown peer"
-        self.take(copy.flatMap { $0 < 0 ? nil : StreamSocket(adopting: $0, peer: peer) })
-        // This closes only the channel's descriptor. The connection stays open through the duplicate.
-        context.close(promise: nil)
     }
 }
