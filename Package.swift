@@ -576,10 +576,8 @@ let testTargets: [Target] = [
     tests("CredentialsTests", ["Credentials", "CredentialsTestKit", "CoreTypes"]),
     tests(
         "SecureChannelsTests",
-        [
-            "SecureChannels", "Credentials", "CredentialsTestKit", "CoreTypes",
-            nioEmbedded,
-        ] + nio
+        ["SecureChannels", "Credentials", "CredentialsTestKit", "CoreTypes", "Environment", "Platform", nioEmbedded]
+            + nio
     ),
     tests(
         "StorageTests",
