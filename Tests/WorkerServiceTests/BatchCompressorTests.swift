@@ -86,4 +86,16 @@ import WireFormat
         let sentBytes = contents.reduce(0) { $0 + $1.count + ExchangeFrame.byteCount }
         #expect(linkCost < 1 ? connection.bytes.count == sentBytes : connection.bytes.count < sentBytes / 4)
     }
+
+    @Test func `queued batches are compressed once the link is found to be slow`() {
+        let connection = RecordedConnection(linkCost: 1e9, unmeasuredBytes: 1)
+        let token = LoopbackExchange.token
+        let sender = ExchangeSender(connection, region: RegionNumber(rawValue: 1), place: 0, token: token)
+        let batches = (0..<40).map { _ in RecordBatch.make(key: 3, rowCount: 10, payloadBytes: 10_000) }
+        let queuedBytes = batches.reduce(0) { $0 + $1.count }
+
+        connection.delayingWrites { for batch in batches { sender.send(SentRows(batch: batch), on: 0) } }
+
+        #expect((1..<queuedBytes / 2).contains(connection.bytes.count))
+    }
 }

@@ -29,6 +29,11 @@ final class ExchangeSender: Sendable {
     /// The maximum number of frames in one write.
     private static let writtenCount = 64
 
+    /// The number of bytes at which a write takes no further frame.
+    ///
+    /// The link is measured between writes, so larger writes would delay the detection of a slow link.
+    private static let writtenBytes = 512 << 10
+
     /// Creates a sender.
     ///
     /// `place` is the index of this worker.
@@ -87,18 +92,32 @@ final class ExchangeSender: Sendable {
             defer { items = [] }
             return items
         }
-        let isSlow = self.connection.linkCost.map { $0 > CompressionChoice.fastCost } ?? false
-        // Compressed frames are written one at a time: they share one buffer, and on a slow link the extra calls do not
-        // matter.
-        let count = isSlow ? 1 : min(items.count, Self.writtenCount)
-        unsafe withUnsafeTemporaryAllocation(byteCount: count * ExchangeFrame.byteCount, alignment: 16) { heads in
-            for first in stride(from: 0, to: items.count, by: max(1, count)) {
-                unsafe self.write(items[first..<min(first + count, items.count)], heads, isSlow: isSlow)
+        let headBytes = min(items.count, Self.writtenCount) * ExchangeFrame.byteCount
+        unsafe withUnsafeTemporaryAllocation(byteCount: headBytes, alignment: 16) { heads in
+            var rest = items[...]
+            while !rest.isEmpty {
+                let slowLink = self.connection.linkCost.flatMap { $0 > CompressionChoice.fastCost ? $0 : nil }
+                // Compressed frames are written one at a time: they share one buffer, and on a slow link the extra
+                // calls do not matter.
+                let written = slowLink == nil ? Self.nextWrite(of: rest) : rest.prefix(1)
+                unsafe self.write(written, heads, slowLink: slowLink)
+                rest.removeFirst(written.count)
             }
         }
     }
 
-    private func write(_ items: ArraySlice<Item>, _ heads: UnsafeMutableRawBufferPointer, isSlow: Bool) {
+    private static func nextWrite(of items: ArraySlice<Item>) -> ArraySlice<Item> {
+        var byteCount = 0
+        return items.prefix(Self.writtenCount).prefix { item in
+            defer { byteCount += item.rows?.batch.count ?? 0 }
+            return byteCount < Self.writtenBytes
+        }
+    }
+
+    /// Writes frames in one call.
+    ///
+    /// `slowLink` is the link's cost in nanoseconds per byte, or nil if the link is too fast for compression.
+    private func write(_ items: ArraySlice<Item>, _ heads: UnsafeMutableRawBufferPointer, slowLink: Double?) {
         var parts = unsafe [UnsafeRawBufferPointer]()
         for (place, item) in items.enumerated() {
             let start = place * ExchangeFrame.byteCount
@@ -106,8 +125,7 @@ final class ExchangeSender: Sendable {
             unsafe parts.append(UnsafeRawBufferPointer(head))
             var frame = item.frame
             if let batch = item.rows?.batch {
-                let link = isSlow ? self.connection.linkCost : nil
-                let compressed = unsafe link.flatMap { unsafe self.compressor.compress(batch, for: $0) }
+                let compressed = unsafe slowLink.flatMap { unsafe self.compressor.compress(batch, for: $0) }
                 frame.compressedBytes = unsafe compressed?.count ?? 0
                 unsafe parts.append(compressed ?? UnsafeRawBufferPointer(start: batch.base, count: batch.count))
             }
