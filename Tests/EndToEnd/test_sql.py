@@ -125,6 +125,11 @@ class Command(WithShop):
         self.assertEqual(self.rows(query)[1:], ["3.0,2.0,3.0,8.0,8.0,4.0,0.5,2.0,0.25", "1.0,1.0,7.0,0.0,0.0,0.0,,,", "0.0,,,,,,,,",
                                                 "2.0,2.0,2.0,2.0,0.0,0.0,0.0,2.0,1.0"])
 
+    def test_the_mean_of_a_regression_is_infinite_in_any_row_order(self):
+        for rows in ("('inf'::DOUBLE), (1)", "(1), ('inf'::DOUBLE)"):
+            query = f"SELECT regr_avgx(1, x), regr_avgy(-x, 1) FROM (VALUES {rows}) t(x)"
+            self.assertEqual(self.rows(query)[1:], ["Infinity,-Infinity"])
+
     def test_a_user_function_overrides_a_regression_function(self):
         text = "CREATE FUNCTION regr_r2(a BIGINT) RETURNS BIGINT LANGUAGE fluent AS '(lambda (a) (+ a 1))'; SELECT regr_r2(1) AS n"
         self.assertEqual(self.rows(text), ["n", "2"])

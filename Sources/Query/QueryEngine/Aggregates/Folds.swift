@@ -140,7 +140,7 @@ struct MomentsFold: Fold {
         let (delta, share) = (other.mean - self.mean, other.count / (self.count + other.count))
         let wasFinite = self.squares.isFinite && other.squares.isFinite
         self.squares += other.squares + delta * delta * self.count * share
-        self.mean += delta * share
+        self.mean = self.mean.interpolated(to: other.mean, weight: share)
         self.count += other.count
         return wasFinite && !self.squares.isFinite
     }
@@ -165,8 +165,16 @@ struct ComomentsFold: Fold {
         let wasFinite = self.secondSquares.isFinite && other.secondSquares.isFinite
         self.products += other.products + (other.first.mean - self.first.mean) * delta * weight
         self.secondSquares += other.secondSquares + delta * delta * weight
-        self.secondMean += delta * share
+        self.secondMean = self.secondMean.interpolated(to: other.secondMean, weight: share)
         return self.first.merge(other.first) || (wasFinite && !self.secondSquares.isFinite)
+    }
+}
+
+extension Double {
+    /// Returns the weighted mean of this value and `other`, which has the weight `weight`.
+    func interpolated(to other: Double, weight: Double) -> Double {
+        // If this value is infinite, adding the difference would give NaN.
+        (other - self).isFinite ? self + (other - self) * weight : self * (1 - weight) + other * weight
     }
 }
 

@@ -45,15 +45,11 @@ struct Quantile {
             }
         }
         switch pairs.storage {
-        case .double: blend(pairs.doubles, Self.between)
+        case .double: blend(pairs.doubles) { $0.interpolated(to: $1, weight: $2) }
         case .int64: blend(pairs.int64s, Self.between)
         default: blend(pairs.int128s) { Self.between(Interval(packed: $0), Interval(packed: $1), $2).packed }
         }
         return result
-    }
-
-    private static func between(_ first: Double, _ second: Double, _ weight: Double) -> Double {
-        (second - first).isFinite ? first + (second - first) * weight : first * (1 - weight) + second * weight
     }
 
     private static func between(_ first: Int64, _ second: Int64, _ weight: Double) -> Int64 {
