@@ -54,7 +54,6 @@ package struct CSVDialect: Hashable, Sendable {
     /// The column names derived from the program's `emit` call.
     package var emittedNames: EmittedNames?
 
-    package static let quote = UInt8(ascii: "\"")
     package static let standardSeparator = UInt8(ascii: ",")
 
     /// The highest column number allowed in a positional name such as `column5`.

@@ -66,7 +66,7 @@ extension JobOptionReader {
         guard let value = call.option(name), value != .nil else { return nil }
         let lineEnds = [UInt8(ascii: "\n"), UInt8(ascii: "\r")]
         if case .string(let bytes) = value, bytes.count == 1, bytes[0] < 0x80, !lineEnds.contains(bytes[0]),
-            allowsQuote || bytes[0] != CSVDialect.quote
+            allowsQuote || bytes[0] != UInt8(ascii: "\"")
         {
             return bytes[0]
         }

@@ -1,4 +1,4 @@
-internal import JobPlan
+package import JobPlan
 
 /// The special characters of a CSV file.
 package struct CSVSyntax: Hashable, Sendable {
@@ -88,4 +88,11 @@ package struct CSVFieldList: ~Copyable {
         unsafe self.memory = larger
         self.capacity *= 2
     }
+}
+
+extension CSVDialect {
+    /// The quote character.
+    ///
+    /// It is declared in this module, because the scanner would need a call per field to read it from another one.
+    package static let quote = UInt8(ascii: "\"")
 }
