@@ -31,17 +31,22 @@ struct SpilledTable: Sendable {
 
     /// Writes a table to disk.
     init(_ table: borrowing SliceTable, to store: any SpillStore) throws(SpillError) {
-        let partitions = (0..<Self.partitionCount).map { _ in SpilledPartitionWriter() }
+        // The writers are noncopyable, and boxing them would cost reference counting for each row.
+        let writers = UnsafeMutablePointer<SortedRunWriter?>.allocate(capacity: Self.partitionCount)
+        for partition in 0..<Self.partitionCount { unsafe (writers + partition).initialize(to: nil) }
+        defer { unsafe writers.deinitialize(count: Self.partitionCount).deallocate() }
         var buffer = ByteBuffer(capacity: 4_096)
         var cursor = TableCursor()
         while let row = table.next(&cursor) {
             buffer.removeAll()
             unsafe table.encode(row.payload.assumingMemoryBound(to: UInt64.self), into: &buffer)
-            try partitions[Self.partition(row.key.hash)].append(buffer.bytes, of: row, store)
+            let writer = unsafe writers + Self.partition(row.key.hash)
+            if unsafe writer.pointee == nil { unsafe writer.pointee = try SortedRunWriter(store: store, form: .states) }
+            try unsafe writer.pointee?.append(buffer.bytes, of: row)
         }
         self.keyCount = table.keyCount
         var runs: [SortedRun?] = []
-        for partition in partitions { runs.append(try partition.finish()) }
+        for partition in 0..<Self.partitionCount { runs.append(try unsafe writers[partition].take()?.finish()) }
         self.runs = runs
         self.storedBytes = runs.reduce(0) { $0 + ($1?.run.storedBytes ?? 0) }
     }
@@ -66,11 +71,11 @@ struct SpilledTable: Sendable {
     }
 
     /// Merges the rows of a partition into a table.
-    func merge(partition: Int, into box: SliceBox, arena: inout Arena) throws(EngineError) {
+    func merge(partition: Int, into table: inout SliceTable, arena: inout Arena) throws(EngineError) {
         do {
             try self.forEachRow(ofPartition: partition) { (row, states) throws(ValueDecodingError) in
-                let target = unsafe box.table.states(of: row.key, longKey: row.longKey)
-                try unsafe box.table.merge(states, into: target, arena: &arena)
+                let target = unsafe table.states(of: row.key, longKey: row.longKey)
+                try unsafe table.merge(states, into: target, arena: &arena)
             }
         } catch {
             throw Self.failure(error)
@@ -112,21 +117,6 @@ extension KeyedRow {
 
     private static func bytes(_ start: UnsafeRawPointer, _ count: Int) -> Bytes {
         unsafe Bytes(start: start.assumingMemoryBound(to: UInt8.self), count: count)
-    }
-}
-
-/// A writer for the rows of one partition.
-private final class SpilledPartitionWriter {
-    private var writer: SortedRunWriter?
-
-    func append(_ states: Bytes, of row: KeyedRow, _ store: any SpillStore) throws(SpillError) {
-        if self.writer == nil { self.writer = try SortedRunWriter(store: store, form: .states) }
-        try self.writer?.append(states, of: row)
-    }
-
-    func finish() throws(SpillError) -> SortedRun? {
-        guard let writer = self.writer.take() else { return nil }
-        return try writer.finish()
     }
 }
 

@@ -92,7 +92,7 @@ extension SlicedWindows {
                 guard case .spilled(let table) = layer.content, table.hasKeys(inPartition: partition) else { continue }
                 let target = box ?? self.makeBox()
                 box = target
-                try table.merge(partition: partition, into: target, arena: &self.arena)
+                try table.merge(partition: partition, into: &target.table, arena: &self.arena)
             }
         }
         return box
