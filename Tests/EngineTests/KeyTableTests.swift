@@ -9,14 +9,29 @@ import Testing
         let slotCount = 1 << 13
         var table = KeyTable(payloadWordCount: 1, hasAddress: false, slotCount: slotCount, isDense: true)
         let keys = (UInt64(1)...).lazy.map { KeyWords(a: $0, b: 1) }
-        let chosen = keys.filter { !isClustered || Int($0.hash % UInt64(slotCount)) < slotCount / 4 }
-        for key in chosen.prefix(slotCount * 3 / 8) { _ = unsafe table.payload(of: key, hash: key.hash) }
+        let chosen = keys.filter { !isClustered || Int($0.slotHash % UInt64(slotCount)) < slotCount / 4 }
+        for key in chosen.prefix(slotCount * 3 / 8) { _ = unsafe table.payload(of: key) }
         let before = table.bytes
 
         table.growIfClustered(at: UInt64(slotCount / 8))
 
         let after = table.bytes
         #expect(after == (isClustered ? 2 * before : before))
+    }
+
+    /// A uniform hash function needs about 2.1 probes per key at this load.
+    @Test(arguments: [1, 10, 256, 1_000, 1 << 32] as [Int64], [256, 2_048, 16_384])
+    func `evenly spaced integers need few probes`(step: Int64, slotCount: Int) {
+        let keyCount = slotCount * 11 / 16
+        var isUsed = [Bool](repeating: false, count: slotCount)
+        var probeCount = keyCount
+        for number in 0..<Int64(keyCount) {
+            var slot = Int(KeyWords(integer: 1_000 + number * step).slotHash % UInt64(slotCount))
+            while isUsed[slot] { (slot, probeCount) = ((slot + 1) % slotCount, probeCount + 1) }
+            isUsed[slot] = true
+        }
+
+        #expect(probeCount < 4 * keyCount)
     }
 
     /// Starts with the smallest table, so that it grows several times.
@@ -29,7 +44,7 @@ import Testing
         for _ in 0..<4_000 {
             let key = Self.shortKey(random.next(in: 0..<1_500))
             let words = unsafe memory.words(of: key).words
-            let payload = unsafe table.payload(of: words, hash: words.hash)
+            let payload = unsafe table.payload(of: words)
             let delta = UInt64(random.next(in: 1..<100))
             #expect(unsafe (payload[0] == 0) == (model[key] == nil), "replay with seed \(seed)")
             unsafe payload[0] += delta
@@ -60,7 +75,7 @@ import Testing
                 Issue.record("a long key has an address")
                 return
             }
-            let slot = unsafe table.longSlot(of: words, bytes: bytes, hash: words.hash)
+            let slot = unsafe table.longSlot(of: words, bytes: bytes)
             #expect(unsafe (slot[2] == 0) == (model[key] == nil), "replay with seed \(seed)")
             if unsafe slot[2] == 0 { unsafe slot[2] = UInt64(UInt(bitPattern: bytes)) }
             unsafe slot[3] += 1
@@ -87,7 +102,7 @@ import Testing
 
         for (number, key) in keys.enumerated() {
             let bytes = unsafe memory.copy(key)
-            let slot = unsafe table.longSlot(of: words, bytes: bytes, hash: words.hash)
+            let slot = unsafe table.longSlot(of: words, bytes: bytes)
             unsafe slot[2] = UInt64(UInt(bitPattern: bytes))
             unsafe slot[3] = UInt64(number + 100)
         }
@@ -95,7 +110,7 @@ import Testing
         #expect(table.count == 5)
         for (number, key) in keys.enumerated() {
             let bytes = unsafe memory.copy(key)
-            #expect(unsafe table.longSlot(of: words, bytes: bytes, hash: words.hash)[3] == UInt64(number + 100))
+            #expect(unsafe table.longSlot(of: words, bytes: bytes)[3] == UInt64(number + 100))
         }
         #expect(table.count == 5)
     }
@@ -105,17 +120,17 @@ import Testing
             let memory = KeyMemory()
             var table = KeyTable(payloadWordCount: 1, hasAddress: false, slotCount: 4)
             let first = unsafe memory.words(of: Self.shortKey(0)).words
-            unsafe table.payload(of: first, hash: first.hash)[0] = 7
+            unsafe table.payload(of: first)[0] = 7
             table.reserve(reserved)
             let bytes = table.bytes
             for number in 1...reserved {
                 let words = unsafe memory.words(of: Self.shortKey(number)).words
-                unsafe table.payload(of: words, hash: words.hash)[0] += 1
+                unsafe table.payload(of: words)[0] += 1
             }
 
             #expect(table.bytes == bytes, "\(reserved) keys")
             #expect(table.count <= reserved + 1)
-            #expect(unsafe table.payload(of: first, hash: first.hash)[0] == 7)
+            #expect(unsafe table.payload(of: first)[0] == 7)
         }
     }
 
@@ -125,7 +140,7 @@ import Testing
         let bytes = table.bytes
         for number in 0..<5_000 {
             let words = unsafe memory.words(of: Self.shortKey(number)).words
-            unsafe table.payload(of: words, hash: words.hash)[0] = 1
+            unsafe table.payload(of: words)[0] = 1
         }
         #expect(table.bytes > bytes)
 
@@ -134,7 +149,7 @@ import Testing
         let words = unsafe memory.words(of: Self.shortKey(3)).words
         #expect(table.count == 0)
         #expect(table.bytes == bytes)
-        #expect(unsafe table.payload(of: words, hash: words.hash)[0] == 0)
+        #expect(unsafe table.payload(of: words)[0] == 0)
     }
 
     // MARK: Keys

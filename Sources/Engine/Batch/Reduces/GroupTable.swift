@@ -45,8 +45,8 @@ struct GroupTable: ~Copyable {
     }
 
     private mutating func ends(of key: KeyWords, longKey: UnsafeRawPointer?) -> UnsafeMutablePointer<UInt64> {
-        guard let longKey = unsafe longKey else { return unsafe self.short.payload(of: key, hash: key.hash) }
-        let words = unsafe self.long.longSlot(of: key, bytes: longKey, hash: key.hash)
+        guard let longKey = unsafe longKey else { return unsafe self.short.payload(of: key) }
+        let words = unsafe self.long.longSlot(of: key, bytes: longKey)
         if unsafe words[2] == 0 {
             unsafe words[2] = UInt64(UInt(bitPattern: self.store.store(longKey, count: key.count)))
         }

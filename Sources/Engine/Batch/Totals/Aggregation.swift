@@ -71,7 +71,7 @@ package struct Aggregation: ~Copyable {
     @inline(__always)
     func prefetch(_ pairs: borrowing PairBuffer, _ range: Range<Int>) {
         if self.form == .integers { return self.integers.prefetch(pairs, range) }
-        for index in range { unsafe self.states.short.prefetch(pairs.keys[index].hash) }
+        for index in range { unsafe self.states.short.prefetch(pairs.keys[index]) }
     }
 
     /// Adds all pairs of a buffer.
@@ -95,7 +95,7 @@ package struct Aggregation: ~Copyable {
     /// Adds pairs to full aggregate states in three passes, so that the cache misses for slots and states overlap.
     private mutating func addStates(_ pairs: borrowing PairBuffer, _ range: Range<Int>) {
         unsafe withUnsafeTemporaryAllocation(of: UnsafeMutableRawPointer.self, capacity: range.count) { states in
-            for index in range { unsafe self.states.short.prefetch(pairs.keys[index].hash) }
+            for index in range { unsafe self.states.short.prefetch(pairs.keys[index]) }
             for index in range {
                 let key = unsafe pairs.keys[index]
                 let longKey = unsafe key.isLong ? UnsafeRawPointer(pairs.longKey(index).start) : nil
@@ -122,7 +122,7 @@ package struct Aggregation: ~Copyable {
             let value = unsafe values[row]
             guard value.has(.integer) else { return row }
             let longKey = unsafe key.isLong ? UnsafeRawPointer(pairs.longKey(row).start) : nil
-            let isTaken = unsafe self.integers.add(value.integer, to: key, hash: key.hash, longKey: longKey)
+            let isTaken = unsafe self.integers.add(value.integer, to: key, longKey: longKey)
             if !isTaken { return row }
         }
         return range.upperBound
@@ -201,7 +201,7 @@ package struct Aggregation: ~Copyable {
                 var rows = 0
                 while rows < Self.batchCount, ahead < count {
                     let row = unsafe RecordRow(base + ahead)
-                    self.integers.short.prefetch(KeyWords(a: row.a, b: row.b).hash)
+                    self.integers.short.prefetch(KeyWords(a: row.a, b: row.b))
                     ahead += row.size
                     rows += 1
                 }
@@ -210,7 +210,7 @@ package struct Aggregation: ~Copyable {
             let key = KeyWords(a: row.a, b: row.b)
             let columns = unsafe row.payload.assumingMemoryBound(to: UInt64.self)
             let longKey = unsafe row.keyBytes > 0 ? row.key : nil
-            guard unsafe self.integers.merge(columns, into: key, hash: key.hash, longKey: longKey) else {
+            guard unsafe self.integers.merge(columns, into: key, longKey: longKey) else {
                 return offset
             }
             offset += row.size

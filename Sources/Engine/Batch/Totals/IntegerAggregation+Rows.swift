@@ -5,8 +5,8 @@ extension IntegerAggregation {
     ///
     /// Returns false and changes nothing if a sum would overflow.
     @inline(__always)
-    mutating func add(_ value: Int64, to key: KeyWords, hash: UInt64, longKey: UnsafeRawPointer?) -> Bool {
-        let payload = unsafe self.payload(of: key, hash: hash, longKey: longKey)
+    mutating func add(_ value: Int64, to key: KeyWords, longKey: UnsafeRawPointer?) -> Bool {
+        let payload = unsafe self.payload(of: key, longKey: longKey)
         if self.columns.count == 1, self.columns[0] == .sum {
             let sum = unsafe Int64(bitPattern: payload[0]).addingReportingOverflow(value)
             if sum.overflow { return false }
@@ -20,13 +20,8 @@ extension IntegerAggregation {
     ///
     /// Returns false and changes nothing if a sum would overflow.
     @inline(__always)
-    mutating func merge(
-        _ columns: UnsafePointer<UInt64>,
-        into key: KeyWords,
-        hash: UInt64,
-        longKey: UnsafeRawPointer?
-    ) -> Bool {
-        let payload = unsafe self.payload(of: key, hash: hash, longKey: longKey)
+    mutating func merge(_ columns: UnsafePointer<UInt64>, into key: KeyWords, longKey: UnsafeRawPointer?) -> Bool {
+        let payload = unsafe self.payload(of: key, longKey: longKey)
         let count = self.columns[0] == .count ? unsafe Int64(bitPattern: columns[0]) : 0
         return unsafe self.merge(count: count, value: { unsafe Int64(bitPattern: columns[$0]) }, into: payload)
     }
@@ -59,13 +54,9 @@ extension IntegerAggregation {
     }
 
     @inline(__always)
-    mutating func payload(
-        of key: KeyWords,
-        hash: UInt64,
-        longKey: UnsafeRawPointer?
-    ) -> UnsafeMutablePointer<UInt64> {
-        guard let longKey = unsafe longKey else { return unsafe self.short.payload(of: key, hash: hash) }
-        let words = unsafe self.long.longSlot(of: key, bytes: longKey, hash: hash)
+    mutating func payload(of key: KeyWords, longKey: UnsafeRawPointer?) -> UnsafeMutablePointer<UInt64> {
+        guard let longKey = unsafe longKey else { return unsafe self.short.payload(of: key) }
+        let words = unsafe self.long.longSlot(of: key, bytes: longKey)
         if unsafe words[2] == 0 {
             unsafe words[2] = UInt64(UInt(bitPattern: self.longKeys.store(longKey, count: key.count)))
         }

@@ -90,12 +90,12 @@ package struct IntegerAggregation: ~Copyable {
     /// A row whose slot is being prefetched.
     private struct Waiting: BitwiseCopyable {
         let key: KeyWords
-        let hash: UInt64
+        let slotHash: UInt64
 
         @inline(__always)
         init(_ key: KeyWords) {
             self.key = key
-            self.hash = key.hash
+            self.slotHash = key.slotHash
         }
     }
 
@@ -125,7 +125,7 @@ package struct IntegerAggregation: ~Copyable {
             let waiting = unsafe waiting.baseAddress.unsafelyUnwrapped
             for row in 0..<min(count, Self.prefetchDistance) {
                 let next = Waiting(key(row))
-                table.prefetch(next.hash)
+                table.prefetch(next.slotHash)
                 unsafe waiting[row] = next
             }
             for row in 0..<count {
@@ -133,7 +133,7 @@ package struct IntegerAggregation: ~Copyable {
                 let this = unsafe waiting[place]
                 if row &+ Self.prefetchDistance < count {
                     let next = Waiting(key(row &+ Self.prefetchDistance))
-                    table.prefetch(next.hash)
+                    table.prefetch(next.slotHash)
                     unsafe waiting[place] = next
                 }
                 guard self.add(delta(row), this, &table, elsewhere: { elsewhere(&$0, row) }) else { return row }
@@ -149,11 +149,11 @@ package struct IntegerAggregation: ~Copyable {
         _ table: inout KeyTableView,
         elsewhere: (inout IntegerAggregation) -> Bool
     ) -> Bool {
-        if let payload = unsafe table.payload(of: row.key, hash: row.hash) {
+        if let payload = unsafe table.payload(of: row.key, slotHash: row.slotHash) {
             return unsafe Self.add(delta, to: payload)
         }
         if row.key.b == 0 { return elsewhere(&self) }
-        let payload = unsafe self.insert(row.key, hash: row.hash)
+        let payload = unsafe self.insert(row.key)
         table = self.short.view
         return unsafe Self.add(delta, to: payload)
     }
@@ -167,8 +167,8 @@ package struct IntegerAggregation: ~Copyable {
     }
 
     @inline(never)
-    private mutating func insert(_ key: KeyWords, hash: UInt64) -> UnsafeMutablePointer<UInt64> {
-        unsafe self.short.payload(of: key, hash: hash)
+    private mutating func insert(_ key: KeyWords) -> UnsafeMutablePointer<UInt64> {
+        unsafe self.short.payload(of: key)
     }
 
     /// Adds pairs to the single count or sum column.
@@ -199,11 +199,10 @@ package struct IntegerAggregation: ~Copyable {
             let value = unsafe values[index]
             guard value.has(.integer) else { return index }
             let key = unsafe keys[index]
-            let hash = key.hash
-            if let payload = unsafe table.payload(of: key, hash: hash) {
+            if let payload = unsafe table.payload(of: key, slotHash: key.slotHash) {
                 guard unsafe Self.add(delta(value), to: payload) else { return index }
             } else {
-                let payload = unsafe self.payload(of: key, hash: hash, in: pairs, index)
+                let payload = unsafe self.payload(of: key, in: pairs, index)
                 guard unsafe Self.add(delta(value), to: payload) else { return index }
                 table = self.short.view
             }
@@ -217,12 +216,11 @@ package struct IntegerAggregation: ~Copyable {
     @inline(never)
     private mutating func payload(
         of key: KeyWords,
-        hash: UInt64,
         in pairs: borrowing PairBuffer,
         _ index: Int
     ) -> UnsafeMutablePointer<UInt64> {
         let longKey = unsafe key.isLong ? UnsafeRawPointer(pairs.longKey(index).start) : nil
-        return unsafe self.payload(of: key, hash: hash, longKey: longKey)
+        return unsafe self.payload(of: key, longKey: longKey)
     }
 
     /// Prefetches the slots of pairs that will be added soon.
@@ -230,13 +228,13 @@ package struct IntegerAggregation: ~Copyable {
         let keys = unsafe pairs.keys
         let table = self.short.view
         if table.isCached { return }
-        for index in range { unsafe table.prefetch(keys[index].hash) }
+        for index in range { unsafe table.prefetch(keys[index].slotHash) }
     }
 
     @inline(never)
     private mutating func addLong(_ bytes: UnsafeRawPointer, count: Int, delta: Int64) -> Bool {
         let key = unsafe KeyWords(long: bytes, count: count, kind: KeyKind.longText)
-        let words = unsafe self.long.longSlot(of: key, bytes: bytes, hash: key.hash)
+        let words = unsafe self.long.longSlot(of: key, bytes: bytes)
         if unsafe words[2] == 0 {
             unsafe words[2] = UInt64(UInt(bitPattern: self.longKeys.store(bytes, count: count)))
         }

@@ -90,13 +90,13 @@ struct StateAggregation: ~Copyable {
     mutating func state(of key: KeyWords, longKey: UnsafeRawPointer?) -> UnsafeMutableRawPointer {
         let payload: UnsafeMutablePointer<UInt64>
         if let longKey = unsafe longKey {
-            let words = unsafe self.long.longSlot(of: key, bytes: longKey, hash: key.hash)
+            let words = unsafe self.long.longSlot(of: key, bytes: longKey)
             if unsafe words[2] == 0 {
                 unsafe words[2] = UInt64(UInt(bitPattern: self.store.store(longKey, count: key.count)))
             }
             unsafe payload = words + 3
         } else {
-            unsafe payload = self.short.payload(of: key, hash: key.hash)
+            unsafe payload = self.short.payload(of: key)
         }
         if unsafe payload[0] == 0 {
             let address = unsafe self.reserveState()

@@ -81,12 +81,12 @@ package struct KeyTable: ~Copyable {
     }
 
     @inline(__always)
-    package func prefetch(_ hash: UInt64) { self.view.prefetch(hash) }
+    package func prefetch(_ key: KeyWords) { self.view.prefetch(key.slotHash) }
 
     /// Prefetches a whole slot, up to the last cache line of its payload.
     @inline(__always)
-    func prefetchAll(_ hash: UInt64) {
-        let slot = unsafe self.slot(hash & self.mask)
+    func prefetchAll(_ key: KeyWords) {
+        let slot = unsafe self.slot(key.slotHash & self.mask)
         for offset in stride(from: 0, to: self.slotBytes + 63, by: 64) { unsafe weir_prefetch(slot + offset) }
     }
 
@@ -96,8 +96,8 @@ package struct KeyTable: ~Copyable {
 
     /// Returns the payload of a short key, which is zeroed if the key is new.
     @inline(__always)
-    package mutating func payload(of key: KeyWords, hash: UInt64) -> UnsafeMutablePointer<UInt64> {
-        var index = hash & self.mask
+    package mutating func payload(of key: KeyWords) -> UnsafeMutablePointer<UInt64> {
+        var index = key.slotHash & self.mask
         while true {
             let slot = unsafe self.slot(index)
             let words = unsafe slot.assumingMemoryBound(to: UInt64.self)
@@ -105,7 +105,7 @@ package struct KeyTable: ~Copyable {
                 return unsafe words + 2
             }
             if unsafe words[1] == 0 {
-                return unsafe self.insert(key, hash: hash, at: words)
+                return unsafe self.insert(key, at: words)
             }
             index = (index &+ 1) & self.mask
         }
@@ -114,7 +114,6 @@ package struct KeyTable: ~Copyable {
     @inline(__always)
     private mutating func insert(
         _ key: KeyWords,
-        hash: UInt64,
         at words: UnsafeMutablePointer<UInt64>
     ) -> UnsafeMutablePointer<UInt64> {
         unsafe words[0] = key.a
@@ -122,7 +121,7 @@ package struct KeyTable: ~Copyable {
         self.count &+= 1
         if self.count >= self.growthCount {
             self.grow()
-            return unsafe self.payload(of: key, hash: hash)
+            return unsafe self.payload(of: key)
         }
         return unsafe words + 2
     }
@@ -133,12 +132,8 @@ package struct KeyTable: ~Copyable {
     ///
     /// The slot's third word is the address of the key's bytes. It is 0 if the key is new, and the caller must then
     /// store an address.
-    package mutating func longSlot(
-        of key: KeyWords,
-        bytes: UnsafeRawPointer,
-        hash: UInt64
-    ) -> UnsafeMutablePointer<UInt64> {
-        var index = hash & self.mask
+    package mutating func longSlot(of key: KeyWords, bytes: UnsafeRawPointer) -> UnsafeMutablePointer<UInt64> {
+        var index = key.slotHash & self.mask
         while true {
             let words = unsafe self.slot(index).assumingMemoryBound(to: UInt64.self)
             if unsafe words[1] == 0 {
@@ -146,7 +141,7 @@ package struct KeyTable: ~Copyable {
                 // table.
                 if self.isAboutToGrow {
                     self.grow()
-                    return unsafe self.longSlot(of: key, bytes: bytes, hash: hash)
+                    return unsafe self.longSlot(of: key, bytes: bytes)
                 }
                 unsafe words[0] = key.a
                 unsafe words[1] = key.b
@@ -164,15 +159,15 @@ package struct KeyTable: ~Copyable {
     /// The number of consecutive occupied slots that indicates clustering, because it is too long to occur by chance.
     private static let runLengthLimit: UInt64 = 1_024
 
-    /// Doubles the table if the slots around `hash` are heavily clustered.
+    /// Doubles the table if the slots around `slotHash` are heavily clustered.
     ///
     /// Keys that arrive in the slot order of another table overfill one region long before the whole table is full, and
     /// inserting them would take quadratic time.
     @inline(never)
-    mutating func growIfClustered(at hash: UInt64) {
+    mutating func growIfClustered(at slotHash: UInt64) {
         guard self.count > Int(max(self.mask / 4, Self.runLengthLimit)) else { return }
         for distance in 0..<Self.runLengthLimit {
-            let words = unsafe self.slot((hash &+ distance) & self.mask).assumingMemoryBound(to: UInt64.self)
+            let words = unsafe self.slot((slotHash &+ distance) & self.mask).assumingMemoryBound(to: UInt64.self)
             if unsafe words[1] == 0 { return }
         }
         self.grow()
@@ -245,7 +240,7 @@ package struct KeyTable: ~Copyable {
     @inline(__always)
     private func move(_ words: UnsafeMutablePointer<UInt64>) {
         let key = unsafe KeyWords(a: words[0], b: words[1])
-        var index = key.hash & self.mask
+        var index = key.slotHash & self.mask
         while unsafe self.slot(index).assumingMemoryBound(to: UInt64.self)[1] != 0 {
             index = (index &+ 1) & self.mask
         }
@@ -285,16 +280,16 @@ struct KeyTableView {
 
     /// Prefetches a slot and its payload, which may be on the next cache line.
     @inline(__always)
-    func prefetch(_ hash: UInt64) {
-        let slot = unsafe self.slot(hash & self.mask)
+    func prefetch(_ slotHash: UInt64) {
+        let slot = unsafe self.slot(slotHash & self.mask)
         unsafe weir_prefetch(slot)
         unsafe weir_prefetch(slot + 2)
     }
 
     /// Returns the payload of a short key, or nil if the table does not contain the key.
     @inline(__always)
-    func payload(of key: KeyWords, hash: UInt64) -> UnsafeMutablePointer<UInt64>? {
-        var index = hash & self.mask
+    func payload(of key: KeyWords, slotHash: UInt64) -> UnsafeMutablePointer<UInt64>? {
+        var index = slotHash & self.mask
         while true {
             let words = unsafe self.slot(index)
             if unsafe words[0] == key.a && words[1] == key.b { return unsafe words + 2 }

@@ -28,10 +28,20 @@ package struct KeyWords: BitwiseCopyable, Sendable {
 
     /// The hash of the key.
     ///
-    /// The low bits select the table slot, and the high bits select the key group.
+    /// The high bits select the key group, so stored state depends on this function.
     @inline(__always)
     package var hash: UInt64 {
         Self.mix(self.a ^ 0x9E37_79B9_7F4A_7C15, self.b ^ 0xD6E8_FEB8_6659_FD93)
+    }
+
+    /// The hash whose low bits select the slot in an in-memory table.
+    ///
+    /// With the constant of ``hash``, consecutive integers would cluster and need about a hundred probes each. This
+    /// constant was chosen for few probes on evenly spaced integers and numbered text. A second round of mixing would
+    /// suit all keys, but slows down a word count by 4 %.
+    @inline(__always)
+    package var slotHash: UInt64 {
+        Self.mix(self.a ^ 0x9E37_79B9_7F4A_7C15, self.b ^ 0xCEE6_4E97_A552_C32B)
     }
 
     @inline(__always)

@@ -141,10 +141,10 @@ struct RollingWindow: ~Copyable {
     private mutating func words(of row: KeyedRow) -> UnsafeMutablePointer<UInt64> {
         guard let longKey = unsafe row.longKey else {
             if self.short.isAboutToGrow { self.takeWaiting() }
-            return unsafe self.short.payload(of: row.key, hash: row.key.hash)
+            return unsafe self.short.payload(of: row.key)
         }
         if self.long.isAboutToGrow { self.takeWaiting() }
-        let slot = unsafe self.long.longSlot(of: row.key, bytes: longKey, hash: row.key.hash)
+        let slot = unsafe self.long.longSlot(of: row.key, bytes: longKey)
         if unsafe slot[2] == 0 {
             unsafe slot[2] = UInt64(UInt(bitPattern: self.store.store(longKey, count: row.key.count)))
         }
@@ -156,7 +156,7 @@ struct RollingWindow: ~Copyable {
         let sets = box.table.distincts
         // Prefetching stale slot addresses after the table has grown is harmless.
         let slots = self.short.view
-        box.table.forEachRowFetched(withBytes: false, ahead: { slots.prefetch($0.hash) }) { row in
+        box.table.forEachRowFetched(withBytes: false, ahead: { slots.prefetch($0.slotHash) }) { row in
             let words = unsafe self.words(of: row)
             if unsafe words[0] == 0 { self.liveCount += 1 }
             unsafe words[0] += 1
@@ -169,7 +169,7 @@ struct RollingWindow: ~Copyable {
         self.moving = (start, false)
         let sets = box.table.distincts
         let slots = self.short.view
-        box.table.forEachRowFetched(withBytes: false, ahead: { slots.prefetch($0.hash) }) { row in
+        box.table.forEachRowFetched(withBytes: false, ahead: { slots.prefetch($0.slotHash) }) { row in
             let words = unsafe self.words(of: row)
             unsafe words[0] -= 1
             if unsafe words[0] == 0 { self.liveCount -= 1 }

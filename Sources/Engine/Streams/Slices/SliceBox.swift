@@ -86,7 +86,7 @@ extension SliceTable {
         let keys = unsafe host.pairs.keys
         let view = self.short.view
         let count = pairs.count
-        if !view.isCached { for index in 0..<count { view.prefetch(unsafe keys[pairs[index]].hash) } }
+        if !view.isCached { for index in 0..<count { view.prefetch(unsafe keys[pairs[index]].slotHash) } }
         // Reserve space so that slots do not move while the batch is added.
         self.short.reserve(count)
         self.long.reserve(count)

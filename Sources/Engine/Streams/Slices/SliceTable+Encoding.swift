@@ -170,12 +170,9 @@ extension SliceTable {
         for index in 0..<count {
             if count - index > Self.rowsAhead { self.fetch(&ahead) }
             let row = try SnapshotRow(&reader)
-            let hash = row.key.hash
-            guard wanted(hash) else { continue }
+            guard wanted(row.key.hash) else { continue }
             if self.mayMoveStates(forLongKey: unsafe row.longKey != nil) { self.insert(&waiting) }
-            let states =
-                unsafe row.longKey == nil
-                ? self.short.payload(of: row.key, hash: hash) : self.states(of: row.key, longKey: row.longKey)
+            let states = unsafe self.states(of: row.key, longKey: row.longKey)
             unsafe try self.merge(row.states, into: states, arena: &arena, &waiting)
         }
         self.insert(&waiting)
@@ -185,13 +182,13 @@ extension SliceTable {
     private func fetch(_ reader: inout StateReader) {
         // An invalid row is reported later, when it is merged.
         guard let row = try? SnapshotRow(&reader), unsafe row.longKey == nil else { return }
-        self.short.prefetchAll(row.key.hash)
+        self.short.prefetchAll(row.key)
     }
 
     /// Prefetches the table slot for the given row and returns the row's size.
     @inline(__always)
     private func fetch(_ row: RecordRow) -> Int {
-        if row.keyBytes == 0 { self.short.prefetch(KeyWords(a: row.a, b: row.b).hash) }
+        if row.keyBytes == 0 { self.short.prefetch(KeyWords(a: row.a, b: row.b)) }
         return row.size
     }
 

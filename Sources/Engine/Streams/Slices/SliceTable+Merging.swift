@@ -9,7 +9,7 @@ extension SliceTable {
         var rowCount = 0
         // All threads share this array, so retaining it for each row would make them contend for its reference count.
         let columns = self.layout.columns
-        other.forEachRowFetched(ahead: { slots.prefetch($0.hash) }) { row in
+        other.forEachRowFetched(ahead: { slots.prefetch($0.slotHash) }) { row in
             rowCount &+= 1
             if rowCount % Self.clusterCheckRows == 0 { self.relieveCluster(at: row.key, &waiting) }
             // Queued inserts hold pointers to states, so they must be applied before the states move.
@@ -29,8 +29,8 @@ extension SliceTable {
     @inline(never)
     mutating func relieveCluster(at key: KeyWords, _ waiting: inout WaitingEntries<WaitingInsert>) {
         self.insert(&waiting)
-        self.short.growIfClustered(at: key.hash)
-        self.long.growIfClustered(at: key.hash)
+        self.short.growIfClustered(at: key.slotHash)
+        self.long.growIfClustered(at: key.slotHash)
     }
 
     /// Merges a key's states from another table with the same layout.

@@ -81,7 +81,7 @@ struct SliceTable: ~Copyable {
     /// The pointer is valid until the next key is added.
     @inline(__always)
     mutating func states(of key: KeyWords, longKey: UnsafeRawPointer?) -> UnsafeMutablePointer<UInt64> {
-        guard let longKey = unsafe longKey else { return unsafe self.short.payload(of: key, hash: key.hash) }
+        guard let longKey = unsafe longKey else { return unsafe self.short.payload(of: key) }
         return unsafe self.longStates(of: key, longKey)
     }
 
@@ -92,7 +92,7 @@ struct SliceTable: ~Copyable {
     }
 
     private mutating func longStates(of key: KeyWords, _ longKey: UnsafeRawPointer) -> UnsafeMutablePointer<UInt64> {
-        let words = unsafe self.long.longSlot(of: key, bytes: longKey, hash: key.hash)
+        let words = unsafe self.long.longSlot(of: key, bytes: longKey)
         if unsafe words[2] == 0 {
             unsafe words[2] = UInt64(UInt(bitPattern: self.store.store(longKey, count: key.count)))
         }
@@ -400,7 +400,7 @@ struct SliceTable: ~Copyable {
 extension KeyTable {
     /// Returns the payload of a short key, or nil if it is absent.
     func existingPayload(of key: KeyWords) -> UnsafeMutablePointer<UInt64>? {
-        var index = key.hash & self.mask
+        var index = key.slotHash & self.mask
         while true {
             let words = unsafe self.slot(index).assumingMemoryBound(to: UInt64.self)
             if unsafe words[0] == key.a && words[1] == key.b { return unsafe words + 2 }
@@ -411,7 +411,7 @@ extension KeyTable {
 
     /// Returns the payload of a long key, or nil if it is absent.
     func existingPayload(of key: KeyWords, longKey: UnsafeRawPointer) -> UnsafeMutablePointer<UInt64>? {
-        var index = key.hash & self.mask
+        var index = key.slotHash & self.mask
         while true {
             let words = unsafe self.slot(index).assumingMemoryBound(to: UInt64.self)
             if unsafe words[1] == 0 { return nil }

@@ -137,13 +137,13 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         self.entries.reserveCapacity(keyCount)
     }
 
-    package func prefetch(_ key: StateKey) { self.index.prefetch(hash: key.words.hash) }
+    package func prefetch(_ key: StateKey) { self.index.prefetch(hash: key.words.slotHash) }
 
     package func fetch(_ key: StateKey) {}
     package func relieve() {}
 
     func find(_ key: StateKey) -> Int? {
-        self.index.find(hash: key.words.hash) { number in
+        self.index.find(hash: key.words.slotHash) { number in
             let entry = self.entries[number]
             guard entry.key.a == key.words.a, entry.key.b == key.words.b else { return false }
             guard let mine = unsafe entry.longKey, let other = unsafe key.longKey else { return true }
@@ -193,7 +193,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
             number = self.entries.count
             self.entries.append(entry)
         }
-        self.index.insert(number, hash: key.words.hash)
+        self.index.insert(number, hash: key.words.slotHash)
         return number
     }
 
@@ -216,7 +216,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         self.free(number)
         self.removeTimers(of: number)
         let entry = self.entries[number]
-        self.index.remove(number, hash: entry.key.hash)
+        self.index.remove(number, hash: entry.key.slotHash)
         if entry.isHeld { self.noteRemoved(number) }
         if let longKey = unsafe entry.longKey {
             unsafe longKey.deallocate()

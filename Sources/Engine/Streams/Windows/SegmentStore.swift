@@ -75,8 +75,8 @@ struct SegmentStore: ~Copyable {
     }
 
     private mutating func head(of key: KeyWords, longKey: UnsafeRawPointer?) -> UnsafeMutablePointer<UInt64> {
-        guard let longKey = unsafe longKey else { return unsafe self.short.payload(of: key, hash: key.hash) }
-        let words = unsafe self.long.longSlot(of: key, bytes: longKey, hash: key.hash)
+        guard let longKey = unsafe longKey else { return unsafe self.short.payload(of: key) }
+        let words = unsafe self.long.longSlot(of: key, bytes: longKey)
         if unsafe words[2] == 0 {
             unsafe words[2] = UInt64(UInt(bitPattern: self.keys.store(longKey, count: key.count)))
         }
