@@ -37,6 +37,14 @@ struct CSVRecordScan {
     /// Returns nil if ``CSVScanner`` must handle the record. The caller must then discard any appended fields.
     @inline(__always)
     mutating func record(in block: Bytes, from start: Int, into fields: inout CSVFieldList) -> Int? {
+        // A local copy stays in registers. In memory, vector loads of the settings would wait for stores to `window`.
+        var scan = self
+        defer { (self.window, self.stops, self.next) = (scan.window, scan.stops, scan.next) }
+        return scan.findFields(in: block, from: start, into: &fields)
+    }
+
+    @inline(__always)
+    private mutating func findFields(in block: Bytes, from start: Int, into fields: inout CSVFieldList) -> Int? {
         let last = block.count &- 64
         guard start <= last else { return nil }
         if self.next != start { self.loadWindow(at: start, in: block) }
