@@ -171,7 +171,7 @@ struct ComomentsFold: Fold {
 }
 
 extension Double {
-    /// Returns the weighted mean of this value and `other`, which has the weight `weight`.
+    /// Interpolates linearly from this value, at a weight of 0, to `other`, at a weight of 1.
     func interpolated(to other: Double, weight: Double) -> Double {
         // If this value is infinite, adding the difference would give NaN.
         (other - self).isFinite ? self + (other - self) * weight : self * (1 - weight) + other * weight

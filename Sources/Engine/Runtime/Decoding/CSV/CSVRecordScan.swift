@@ -37,7 +37,7 @@ struct CSVRecordScan {
     /// Returns nil if ``CSVScanner`` must handle the record. The caller must then discard any appended fields.
     @inline(__always)
     mutating func record(in block: Bytes, from start: Int, into fields: inout CSVFieldList) -> Int? {
-        // A local copy stays in registers. In memory, vector loads of the settings would wait for stores to `window`.
+        // Use a local copy. Otherwise, the vector loads of the settings overlap `window` and stall after each store.
         var scan = self
         defer { (self.window, self.stops, self.next) = (scan.window, scan.stops, scan.next) }
         return scan.findFields(in: block, from: start, into: &fields)

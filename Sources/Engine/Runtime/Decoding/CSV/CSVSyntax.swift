@@ -93,6 +93,6 @@ package struct CSVFieldList: ~Copyable {
 extension CSVDialect {
     /// The quote character.
     ///
-    /// It is declared in this module, because the scanner would need a call per field to read it from another one.
+    /// It is declared in this module so that the scanner can inline it.
     package static let quote = UInt8(ascii: "\"")
 }

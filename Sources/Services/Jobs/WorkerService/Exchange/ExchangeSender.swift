@@ -29,7 +29,7 @@ final class ExchangeSender: Sendable {
     /// The maximum number of frames in one write.
     private static let writtenCount = 64
 
-    /// The number of bytes at which a write takes no further frame.
+    /// The size at which no more frames are added to a write.
     ///
     /// The link is measured between writes, so larger writes would delay the detection of a slow link.
     private static let writtenBytes = 512 << 10
