@@ -27,10 +27,22 @@ import WireFormat
         var (good, bad) = (Self.choice(rest: 20_000), Self.choice(rest: 60_000))
 
         let goodOnes = (0..<100).count { _ in good.compressesNext(link) }
-        let badOnes = (0..<100).count { _ in bad.compressesNext(link) }
+        let badOnes = (1...100).filter { _ in bad.compressesNext(link) }
 
         #expect(goodOnes == 100)
-        #expect(badOnes == 1, "one batch is compressed as a probe, because later batches may compress better")
+        #expect(badOnes == [1, 2, 64], "two batches confirm the measurement, and one is a periodic trial")
+    }
+
+    @Test func `isolated slow compressions do not turn compression off`() {
+        var choice = CompressionChoice()
+
+        let compressedCount = (0..<100).count { number in
+            guard choice.compressesNext(10) else { return false }
+            choice.note(65_536, to: 2_000, number % 10 < 2 ? .milliseconds(4) : .microseconds(100))
+            return true
+        }
+
+        #expect(compressedCount == 100)
     }
 
     @Test func `the cost that was measured on a congested link is valid for ten seconds`() {

@@ -52,7 +52,9 @@ struct LinkGauge: Sendable {
 struct CompressionChoice: Sendable {
     /// The compression cost in nanoseconds per byte and the compression ratio of the most recently compressed batch.
     private var last: (cost: Double, rest: Double)?
-    private var plainCount = 0
+
+    /// The number of consecutive batches for which the last measurement advised against compression.
+    private var unprofitableCount = 0
 
     /// The maximum cost, in nanoseconds per byte, of a link that is considered fast.
     ///
@@ -66,14 +68,22 @@ struct CompressionChoice: Sendable {
     /// The number of batches between trial compressions, since later batches may compress better.
     private static let trialInterval = 64
 
+    /// The number of batches that are compressed to confirm an unprofitable measurement.
+    ///
+    /// A single measurement is unreliable, because the thread may have been preempted while it was compressing.
+    private static let confirmationCount = 2
+
     /// Returns whether to compress the next batch.
     ///
     /// `link` is the cost of the link in nanoseconds per byte.
     mutating func compressesNext(_ link: Double) -> Bool {
         guard link > Self.fastCost else { return false }
-        guard let last, last.cost + last.rest * link > Self.gain * link else { return true }
-        self.plainCount += 1
-        return self.plainCount % Self.trialInterval == 0
+        guard let last, last.cost + last.rest * link > Self.gain * link else {
+            self.unprofitableCount = 0
+            return true
+        }
+        self.unprofitableCount += 1
+        return self.unprofitableCount <= Self.confirmationCount || self.unprofitableCount % Self.trialInterval == 0
     }
 
     mutating func note(_ byteCount: Int, to rest: Int, _ duration: Duration) {
