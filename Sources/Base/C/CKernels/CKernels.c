@@ -231,13 +231,21 @@ void *weir_huge_allocate(size_t bytes) {
 
 void weir_huge_free(void *memory, size_t bytes) { munmap(memory, bytes); }
 
+/* Allocates a zeroed table at the start of a cache line. The preceding byte holds its offset in the heap block.
+   aligned_alloc is slower, because glibc bypasses its thread cache and splits a fragment off each block. */
+static void *heap_table_allocate(size_t bytes) {
+    unsigned char *block = malloc(bytes + cache_line_bytes);
+    if (block == NULL) return NULL;
+    size_t offset = cache_line_bytes - (uintptr_t)block % cache_line_bytes;
+    block[offset - 1] = (unsigned char)offset;
+    return memset(block + offset, 0, bytes);
+}
+
+static void heap_table_free(unsigned char *table) { free(table - table[-1]); }
+
 void *weir_table_allocate(size_t bytes) {
+    if (bytes < heap_bytes) return heap_table_allocate(bytes);
     void *table;
-    if (bytes < heap_bytes) {
-        size_t rounded = (bytes + cache_line_bytes - 1) / cache_line_bytes * cache_line_bytes;
-        table = aligned_alloc(cache_line_bytes, rounded);
-        return table == NULL ? NULL : memset(table, 0, rounded);
-    }
     if (bytes >= huge_page_bytes) {
         /* Random access to small pages causes TLB misses. */
         table = weir_huge_allocate(bytes);
@@ -252,7 +260,7 @@ void *weir_table_allocate(size_t bytes) {
 
 void weir_table_free(void *table, size_t bytes) {
     if (bytes < heap_bytes)
-        free(table);
+        heap_table_free(table);
     else
         munmap(table, bytes);
 }
