@@ -20,7 +20,7 @@ FIRST_EVENT = 1_700_000_040_000
 # Of uniform draws, four for three users, about three quarters of the users are drawn.
 DRAWS_PER_USER = 4 / 3
 USERS_DRAWN = 0.736
-COPIES = 160
+COPIES = 1_200
 PATIENCE = 300
 
 
@@ -43,7 +43,7 @@ class LargeState:
             some = str(self.suite.options.large_keys // 100)
             changing = self.suite.input("generate_page_views", 2_500_000, some, "1000", str(later))
             for copy in range(COPIES // CORES):
-                os.link(changing, INPUT / f"b-{copy:02}-{part}.txt")
+                os.link(changing, INPUT / f"b-{copy:03}-{part}.txt")
         self.suite.options.seed = seed
 
     def start(self, *options):
@@ -85,7 +85,7 @@ class LargeState:
         seconds = len(built)
 
         shutil.rmtree(STATE, ignore_errors=True)
-        process = self.start("--checkpoint-interval", f"{seconds * 13 // 10 + 3}s")
+        process = self.start("--checkpoint-interval", f"{seconds * 3 + 15}s")
         self.watched = self.lines(process, lambda figures: (figures.get("checkpoint") or 0) >= 2)
         (BENCH / "watched.json").write_text(json.dumps(self.watched))
         self.kill(process)
