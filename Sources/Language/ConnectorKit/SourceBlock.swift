@@ -48,10 +48,10 @@ public final class SourceBlock {
 
     public init(capacity: Int) {
         precondition(capacity > 0, "the capacity of a block must be positive")
+        // The memory is not cleared, so a small input touches only the pages that it fills.
         unsafe self.base = .allocate(byteCount: capacity + Self.padding, alignment: 64)
         self.capacity = capacity
         self.capacityInitial = capacity
-        unsafe self.base.initializeMemory(as: UInt8.self, repeating: 0, count: capacity + Self.padding)
     }
 
     deinit {
