@@ -11,7 +11,7 @@ package enum CommandLineProgram {
     ///
     /// Programs can use `connectors` in addition to the built-in connectors.
     package static func main(adding connectors: [any ConnectorFactory] = []) -> Never {
-        ConnectorCatalog.add(connectors)
+        if !connectors.isEmpty { ConnectorCatalog.add(connectors) }
         HeapMemory.returnLargeBlocks()
         FailedWrites.reportAsErrors()
         OpenFilesLimit.raise()
@@ -61,19 +61,19 @@ package enum CommandLineProgram {
 
     /// Parses the arguments into a command.
     ///
-    /// `variables` is the process environment, from which a node reads some settings.
+    /// `variables` is the process environment, from which a node reads some settings. Most commands never read it.
     static func command(
         _ arguments: [String],
-        variables: [String: String] = ProcessInfo.processInfo.environment
+        variables: @autoclosure () -> [String: String] = ProcessInfo.processInfo.environment
     ) throws -> any ParsableCommand {
-        var arguments = try ParameterSources.resolved(arguments, variables: variables)
+        var arguments = try ParameterSources.resolved(arguments, variables: variables())
         // The argument parser would mistake SQL that starts with a `--` comment for an option.
         if arguments.first == "sql" {
             arguments = arguments.map { $0.hasPrefix("--") && $0.contains(where: \.isNewline) ? " " + $0 : $0 }
         }
         if arguments.first == "node", !arguments.contains("--help"), !arguments.contains("-h") {
             let own = Array(arguments.dropFirst())
-            arguments = ["node"] + (try NodeSettings(own, variables: variables)).completed(own)
+            arguments = ["node"] + (try NodeSettings(own, variables: variables())).completed(own)
         }
         return try self.frequentCommand(arguments) ?? RootCommand.parseAsRoot(arguments)
     }
@@ -81,17 +81,22 @@ package enum CommandLineProgram {
     /// Parses the arguments on a fast path for commands whose start-up time matters.
     ///
     /// Returns nil for other commands and for invalid arguments. The full parser is slower because it inspects every
-    /// command, but it is still needed for help and usage errors.
+    /// command, but it is still needed for help and usage errors. These commands set `_superCommandName`, so that the
+    /// parser does not also parse their arguments as two kinds of request for a completion script.
     private static func frequentCommand(_ arguments: [String]) -> (any ParsableCommand)? {
-        let expected: any ParsableCommand.Type
-        switch arguments.first {
-        case "sql": expected = SQLCommand.self
-        case "run": expected = RunCommand.self
-        case "worker": expected = WorkerCommand.self
-        default: return nil
-        }
-        guard let command = try? expected.parseAsRoot(Array(arguments.dropFirst())) else { return nil }
+        guard let expected = self.frequentType(named: arguments.first),
+            let command = try? expected.parseAsRoot(Array(arguments.dropFirst()))
+        else { return nil }
         return type(of: command) == expected ? command : nil
+    }
+
+    private static func frequentType(named name: String?) -> (any ParsableCommand.Type)? {
+        switch name {
+        case "sql": SQLCommand.self
+        case "run": RunCommand.self
+        case "worker": WorkerCommand.self
+        default: nil
+        }
     }
 
     /// Prints the help text or usage error that the argument parser threw.
@@ -110,9 +115,10 @@ package enum CommandLineProgram {
     ///
     /// The argument parser would only report an unexpected argument.
     private static func unknownCommand(_ arguments: [String]) -> String? {
-        guard let first = arguments.first, !first.hasPrefix("-"), !RootCommand.commandNames.contains(first) else {
-            return nil
-        }
+        // The list of all names loads the configuration of every command, so frequent commands skip it.
+        guard let first = arguments.first, !first.hasPrefix("-"), self.frequentType(named: first) == nil,
+            !RootCommand.commandNames.contains(first)
+        else { return nil }
         let names = RootCommand.shownCommandNames
         guard !first.hasSuffix(".fl"), !QueryFile.isSQL(first) else {
             return "'\(first)' is a program, not a command; try 'weir run \(first)'"

@@ -13,6 +13,7 @@ import ProgramRuntime
 struct RunCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "run",
+        _superCommandName: "weir",
         abstract: "Run a program and its jobs locally, on all processors.",
         discussion: """
             Shows the progress of each job and, when it ends, its output location, the amount of data read \

@@ -10,6 +10,7 @@ import SQLShell
 struct SQLCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "sql",
+        _superCommandName: "weir",
         abstract: "Run SQL queries over CSV, JSON and Parquet files, and over topics.",
         discussion: """
             Runs the statements in order, and prints the result of each query. A quoted path in FROM or \

@@ -15,6 +15,7 @@ import WorkerService
 struct WorkerCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "worker",
+        _superCommandName: "weir",
         abstract: "Run part of a job for the process that coordinates it.",
         shouldDisplay: false
     )

@@ -17,7 +17,7 @@ enum ParameterSources {
     /// Returns the arguments with each `-D` value expanded to `name=value`.
     ///
     /// It also splits `-Dname=value`, which the parser would read as an option `Dname`.
-    static func resolved(_ arguments: [String], variables: [String: String]) throws -> [String] {
+    static func resolved(_ arguments: [String], variables: @autoclosure () -> [String: String]) throws -> [String] {
         var resolved: [String] = []
         var rest = arguments[...]
         while let argument = rest.popFirst() {
@@ -33,11 +33,11 @@ enum ParameterSources {
         return resolved
     }
 
-    private static func parameters(_ text: String, _ variables: [String: String]) throws -> [String] {
+    private static func parameters(_ text: String, _ variables: () -> [String: String]) throws -> [String] {
         guard !text.contains("=") else { return [text] }
         guard let at = text.firstIndex(of: "@") else {
             // If the variable is not set, the parser reports the error.
-            return [variables[self.variable(of: text)].map { "\(text)=\($0)" } ?? text]
+            return [variables()[self.variable(of: text)].map { "\(text)=\($0)" } ?? text]
         }
         let name = text[..<at]
         let content = try self.content(of: String(text[text.index(after: at)...]))
