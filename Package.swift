@@ -142,6 +142,7 @@ let cLibraries: [Target] = [
     .target(name: "CLineEditor", path: "Sources/Base/C/CLineEditor"),
     cTarget("CCrypto", links: "crypto"),
     cTarget("CDigests", links: "crypto"),
+    cTarget("CSHA256", links: "crypto"),
     cTarget("CTLS", links: "ssl", "crypto"),
     systemLibrary("CZstd", pkgConfig: "libzstd", debian: "libzstd-dev"),
     systemLibrary("CZlib", pkgConfig: "zlib", debian: "zlib1g-dev"),
@@ -277,7 +278,7 @@ let services: [Target] = [
         "Services/Jobs/Storage",
         [
             "CoreTypes", "WireFormat", "JobsCore", "Environment", "Compression", "ConnectorKit", "Engine", "CRocksdb",
-            "RowState",
+            "CSHA256", "RowState",
         ]
     ),
     target(
