@@ -103,6 +103,26 @@ extension ServiceKind {
         }
     }
 
+    @Test func `a restarted node confirms the cluster's version before it has replayed the directory`() async throws {
+        try await TestCluster.run(nodes: 3, services: [.tallies]) { cluster in
+            for node in 0...2 { try await Self.waitUntilSaid("tallies", 2, by: node, to: 0, cluster) }
+
+            try await Self.restart(2, of: cluster, with: [.tallies])
+
+            #expect(try await cluster.nodes[2].confirmedVersion(of: .tallies) == 2)
+        }
+    }
+
+    @Test func `the confirmed version is that of the oldest node`() async throws {
+        try await TestCluster.run(nodes: 3, services: [.earlierTallies]) { cluster in
+            for node in 0...2 { try await Self.waitUntilSaid("tallies", 1, by: node, to: 0, cluster) }
+
+            try await Self.restart(2, of: cluster, with: [.tallies])
+
+            #expect(try await cluster.nodes[2].confirmedVersion(of: .tallies) == 1)
+        }
+    }
+
     @Test func `a replica stops at an entry that it cannot read, and resumes there after an upgrade`() async throws {
         try await TestCluster.run(nodes: 3, services: [.tallies]) { cluster in
             try await cluster.nodes[0].makeGroup("visits", of: .tallies)

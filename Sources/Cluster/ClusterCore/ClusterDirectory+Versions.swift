@@ -21,6 +21,16 @@ extension ClusterDirectory {
         return common ?? .unreported
     }
 
+    /// The query for ``commonVersions``.
+    ///
+    /// It is not valid UTF-8, so it cannot name a group, and a release that does not know it sends an empty reply.
+    package static let versionsQuery: [UInt8] = [0xFF]
+
+    /// Decodes the reply to ``versionsQuery``, in which an empty reply means the versions of the oldest release.
+    package static func commonVersions(in reply: [UInt8]) -> ServiceVersions {
+        ServiceVersions(text: String(decoding: reply, as: UTF8.self)) ?? .unreported
+    }
+
     /// Returns the members that do not support the given service, ordered by node number.
     package func nodes(without service: String) -> [Node] {
         self.members.filter { $0.labels.versions[service] == 0 }.sorted { $0.id < $1.id }

@@ -163,8 +163,11 @@ package struct ClusterDirectory: StateMachine {
     }
 
     /// Returns one byte if the group named in `query` exists, or an empty reply otherwise.
+    ///
+    /// The reply to ``versionsQuery`` holds the versions that all members can read.
     package func reply(_ query: [UInt8]) -> [UInt8] {
-        self.groups[String(decoding: query, as: UTF8.self)] == nil ? [] : [1]
+        guard query != Self.versionsQuery else { return Array(self.commonVersions.text.utf8) }
+        return self.groups[String(decoding: query, as: UTF8.self)] == nil ? [] : [1]
     }
 
     // MARK: Snapshots

@@ -12,6 +12,15 @@ extension ClusterNode {
     /// directory, returns the version of the oldest release.
     package func version(of kind: ServiceKind) -> Int { self.commonVersions[kind.name] }
 
+    /// Returns ``version(of:)``, but asks the leader if the local value is lower than this node's own version.
+    ///
+    /// Use it before refusing a request. The local value is too low while a restarted node replays the directory.
+    package func confirmedVersion(of kind: ServiceKind) async throws(ClusterError) -> Int {
+        guard self.version(of: kind) < kind.version else { return self.version(of: kind) }
+        let reply = try await self.call(.query(ClusterDirectory.versionsQuery), group: Self.metadataGroup)
+        return max(self.version(of: kind), ClusterDirectory.commonVersions(in: reply)[kind.name])
+    }
+
     /// The labels that this node reports to the cluster, including its versions.
     var ownLabels: NodeLabels {
         self.configuration.labels.saying(ServiceVersions(of: self.kinds.values)) ?? self.configuration.labels

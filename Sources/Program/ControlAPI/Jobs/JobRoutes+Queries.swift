@@ -22,11 +22,11 @@ extension JobRoutes {
             }
             throw Problem(.badRequest, "cannot use '\(name)': this SQL job is a batch job; remove the option")
         }
-        if isStream, await !self.jobs.supportsStreamingSQL {
+        if isStream, try await !self.jobs.supportsStreamingSQL {
             let message = "cannot run streaming SQL: some nodes run an older version of Weir; upgrade them first"
             throw Problem(.conflict, message)
         }
-        guard await self.jobs.supportsSQL else {
+        guard try await self.jobs.supportsSQL else {
             throw Problem(.conflict, "cannot run SQL: some nodes run an older version of Weir; upgrade them first")
         }
     }

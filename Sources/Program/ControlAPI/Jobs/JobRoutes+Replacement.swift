@@ -69,7 +69,7 @@ extension JobRoutes {
             replacement.predecessor = try await self.predecessor(name, of: program.key)
             replacement.remarks = ["\(name) has ended, and the program resumes from its checkpoints; \(advice)"]
         }
-        if await !self.jobs.supportsHandover { replacement.newestJob = nil }
+        if try await !self.jobs.supportsHandover { replacement.newestJob = nil }
         return replacement
     }
 
@@ -181,7 +181,7 @@ extension JobRoutes {
     }
 
     private func checkIsUpgraded(to purpose: String) async throws {
-        guard await !self.jobs.supportsHandover else { return }
+        guard try await !self.jobs.supportsHandover else { return }
         throw Problem(.conflict, "cannot \(purpose): some nodes run an older version of Weir; upgrade them first")
     }
 

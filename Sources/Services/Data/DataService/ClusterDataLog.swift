@@ -38,16 +38,15 @@ package final class ClusterDataLog: DataLog, NodeService {
         let command: [UInt8]
         let give: @Sendable (Result<DataOutcome, ClusterError>) -> Void
 
-        /// Converts the request to an older format.
-        ///
-        /// If that format cannot represent it, fails the request and returns nil.
+        /// Converts the request to an older format, or returns nil if that format cannot represent it.
         func downgraded(toForm form: UInt8) -> Proposed? {
-            if let command = DataCommand.downgrade(self.command, toForm: form) {
-                return Proposed(command: command, give: self.give)
-            }
+            DataCommand.downgrade(self.command, toForm: form).map { Proposed(command: $0, give: self.give) }
+        }
+
+        /// Fails the request because some nodes cannot read it.
+        func refuse() {
             let needsFeeds = DataCommand.downgrade(self.command, toForm: DataCommand.feedForm) != nil
             self.give(.failure(needsFeeds ? ClusterDataLog.feedRefusal : ClusterDataLog.timerRefusal))
-            return nil
         }
     }
 
@@ -123,9 +122,23 @@ package final class ClusterDataLog: DataLog, NodeService {
     }
 
     /// Proposes the requests in as few log entries as possible.
-    private func propose(_ round: [Proposed], _ node: isolated ClusterNode) {
-        let form = Self.form(on: node)
-        var left = form >= DataCommand.newestForm ? round[...] : round.compactMap { $0.downgraded(toForm: form) }[...]
+    ///
+    /// `confirmedForm` is the format that the cluster's leader has confirmed, or nil if it has not been asked.
+    private func propose(_ round: [Proposed], _ node: isolated ClusterNode, confirmedForm: UInt8? = nil) {
+        let form = max(Self.form(on: node), confirmedForm ?? 0)
+        var left = round[...]
+        if form < DataCommand.newestForm {
+            var tooNew: [Proposed] = []
+            left = []
+            for request in round {
+                if let older = request.downgraded(toForm: form) { left.append(older) } else { tooNew.append(request) }
+            }
+            if confirmedForm != nil {
+                for request in tooNew { request.refuse() }
+            } else if !tooNew.isEmpty {
+                self.proposeAfterConfirmingForm(tooNew, node)
+            }
+        }
         while !left.isEmpty {
             var batch = DataBatch()
             if form >= DataCommand.clockForm { batch.clock = Self.clock(of: node) }
@@ -138,6 +151,19 @@ package final class ClusterDataLog: DataLog, NodeService {
                     if case .success(.deferred) = outcome { self.postpone(request) } else { request.give(outcome) }
                 }
                 self.showSoon()
+            }
+        }
+    }
+
+    /// Asks the leader for the format before refusing requests, because this node's view may be out of date.
+    private func proposeAfterConfirmingForm(_ requests: [Proposed], _ node: ClusterNode) {
+        // tidy:allow bridges from the event loop
+        Task {
+            do throws(ClusterError) {
+                let form = UInt8(clamping: try await node.confirmedVersion(of: .data))
+                node.post { self.propose(requests, $0, confirmedForm: form) }
+            } catch {
+                for request in requests { request.give(.failure(error)) }
             }
         }
     }

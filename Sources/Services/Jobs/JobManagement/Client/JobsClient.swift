@@ -21,17 +21,21 @@ package struct JobsClient: Sendable {
 
     /// Whether all nodes support replacing a running stream and running streams together with actors.
     package var supportsHandover: Bool {
-        get async { await self.node.version(of: .jobs) >= JobCatalog.handoverVersion }
+        get async throws(ClusterError) { try await self.supports(JobCatalog.handoverVersion) }
     }
 
     /// Whether all nodes can run SQL jobs.
     package var supportsSQL: Bool {
-        get async { await self.node.version(of: .jobs) >= JobCatalog.sqlVersion }
+        get async throws(ClusterError) { try await self.supports(JobCatalog.sqlVersion) }
     }
 
     /// Whether all nodes can run streaming SQL jobs.
     package var supportsStreamingSQL: Bool {
-        get async { await self.node.version(of: .jobs) >= JobCatalog.streamingSQLVersion }
+        get async throws(ClusterError) { try await self.supports(JobCatalog.streamingSQLVersion) }
+    }
+
+    private func supports(_ version: Int) async throws(ClusterError) -> Bool {
+        try await self.node.confirmedVersion(of: .jobs) >= version
     }
 
     /// Submits a program.
