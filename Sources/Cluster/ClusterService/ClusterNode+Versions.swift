@@ -14,7 +14,8 @@ extension ClusterNode {
 
     /// Returns ``version(of:)``, but asks the leader if the local value is lower than this node's own version.
     ///
-    /// Use it before refusing a request. The local value is too low while a restarted node replays the directory.
+    /// Use it if the version affects a response, because the local value is too low while a restarted node replays the
+    /// directory.
     package func confirmedVersion(of kind: ServiceKind) async throws(ClusterError) -> Int {
         guard self.version(of: kind) < kind.version else { return self.version(of: kind) }
         let reply = try await self.call(.query(ClusterDirectory.versionsQuery), group: Self.metadataGroup)

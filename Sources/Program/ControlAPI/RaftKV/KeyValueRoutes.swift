@@ -215,7 +215,7 @@ struct KeyValueRoutes {
         let resource = [Array(Self.path.utf8), Array(place.group.utf8), place.key]
         if let identity = try RequestIdentity(request, resource: resource, body: .value(body)) {
             command.request = identity.legacyKey
-            if await self.node.version(of: .raftKV) >= KeyValueCommand.fingerprintVersion {
+            if try await self.node.confirmedVersion(of: .raftKV) >= KeyValueCommand.fingerprintVersion {
                 command.fingerprint = RequestFingerprint(key: identity.key, digest: identity.fingerprint.bytes)
             }
         }
