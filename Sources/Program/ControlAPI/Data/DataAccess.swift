@@ -56,7 +56,11 @@ struct DataAccess: Sendable {
     /// Collects information on transient actors from the nodes that respond.
     func survey(_ request: TransientSurvey.Request) async -> TransientSurvey {
         // Skip the request if possible, because a stalled node would delay queries about durable actors.
-        if let store = await self.known, !ActorSurvey.hasTransients(in: store) { return TransientSurvey() }
+        if let known = await self.known, !ActorSurvey.hasTransients(in: known) {
+            // The replica of a restarted node may not contain the program yet.
+            let current = (try? await self.copy()) ?? known
+            if !ActorSurvey.hasTransients(in: current) { return TransientSurvey() }
+        }
         let result = await withCheckedContinuation { continuation in
             self.log.askNodes(request.encoded) { continuation.resume(returning: $0) }
         }

@@ -254,11 +254,23 @@ package final class ClusterDataLog: DataLog, NodeService {
     /// It allows time for the node to scan a million actors.
     private static let replyMilliseconds: Int64 = 5_000
 
+    /// The limits on waiting for this node to replay the directory.
+    private static let replayWaitsLimit: Int = 20
+    private static let replayWaitMilliseconds: Int64 = 50
+
     package func askNodes(_ request: [UInt8], _ give: @escaping @Sendable (Result<[[UInt8]], ClusterError>) -> Void) {
         // tidy:allow bridges to the event loop
         Task { [node] in
-            // An older node would misread this as a request about jobs.
-            guard await node.version(of: .data) > 0 else { return give(.success([])) }
+            do throws(ClusterError) {
+                // An older node would misread this as a request about jobs.
+                guard try await node.confirmedVersion(of: .data) > 0 else { return give(.success([])) }
+            } catch {
+                return give(.failure(error))
+            }
+            // A restarted node has no member list until it has replayed the directory.
+            for _ in 0..<Self.replayWaitsLimit where await node.version(of: .data) == 0 {
+                await node.waitForChange(of: ClusterNode.metadataGroup, milliseconds: Self.replayWaitMilliseconds)
+            }
             let present = await node.members.filter(\.isPresent).map(\.id)
             let replies = await node.ask(request, of: present, .data, milliseconds: Self.replyMilliseconds)
             give(.success(present.compactMap { replies[$0] }))
