@@ -13,6 +13,9 @@ package struct PlannerOptions: Hashable, Sendable {
     /// Tests turn them off to check that they do not change results.
     package var optimises = true
 
+    /// The optimisations that the user has switched off.
+    package var disabled: Set<Optimisation> = []
+
     /// A scale factor for all size estimates, which lets tests produce the plans for large inputs from small inputs.
     package var estimateScale = 1.0
 
@@ -25,6 +28,8 @@ package struct PlannerOptions: Hashable, Sendable {
         self.parallelism = parallelism
         self.memoryBytes = memoryBytes
     }
+
+    func uses(_ optimisation: Optimisation) -> Bool { self.optimises && !self.disabled.contains(optimisation) }
 }
 
 /// The optimiser, which turns bound queries into the stages of one job.
@@ -49,7 +54,7 @@ package enum QueryPlanner {
         var plans = bound.map { normaliser.positional($0) }
         // Push filters down first, so that a subquery's outer rows are filtered before they are materialised for
         // sharing.
-        if options.optimises { shared.rewrite(&plans, with: FilterPushdown.rewrite) }
+        if options.uses(.filterPushdown) { shared.rewrite(&plans, with: FilterPushdown.rewrite) }
         shared.rewrite(&plans, with: Decorrelation(shared: shared).rewrite)
         guard !identifiers.isExhausted else {
             throw QueryError(
@@ -58,11 +63,13 @@ package enum QueryPlanner {
                 help: "store the result of an inner subquery in a table"
             )
         }
-        if options.optimises { shared.rewrite(&plans, with: FilterPushdown.rewrite) }
-        if options.optimises { shared.rewrite(&plans) { MemberPushdown.rewrite($0, identifiers: identifiers) } }
+        if options.uses(.filterPushdown) { shared.rewrite(&plans, with: FilterPushdown.rewrite) }
+        if options.uses(.memberPushdown) {
+            shared.rewrite(&plans) { MemberPushdown.rewrite($0, identifiers: identifiers) }
+        }
         shared.rewrite(&plans, with: MarkLowering(shared: shared).rewrite)
         shared.rewrite(&plans, with: DistinctLowering(identifiers: identifiers).rewrite)
-        let ordering = JoinOrdering(shared: shared, reorders: options.optimises)
+        let ordering = JoinOrdering(shared: shared, reorders: options.uses(.joinOrder))
         shared.rewrite(&plans, with: ordering.rewrite)
         let planner = StagePlanner(plans, shared: shared, estimator: ordering.estimator, options: options)
         for (index, plan) in plans.enumerated() {
