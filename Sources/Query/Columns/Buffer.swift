@@ -88,6 +88,12 @@ package struct Selection: Sendable {
         self.count = 0
     }
 
+    /// Creates a selection from a buffer of `UInt32` values.
+    package init(_ buffer: Buffer, count: Int) {
+        self.buffer = buffer
+        self.count = count
+    }
+
     package init(_ rows: some Collection<Int>) {
         self.init(capacity: rows.count)
         for (index, row) in rows.enumerated() { self.rows[index] = UInt32(row) }

@@ -13,7 +13,12 @@ package struct Column: Sendable {
     @usableFromInline package var count: Int
 
     /// The null mask, with one byte per row (1 for NULL, otherwise 0), or nil if no row is NULL.
-    @usableFromInline package var nulls: Buffer?
+    @usableFromInline package var nulls: Buffer? { didSet { self.codes = nil } }
+
+    /// The dictionary codes of the rows, if they are known.
+    ///
+    /// The values are complete without them, so any operator may ignore them. Assigning ``nulls`` removes them.
+    package var codes: DictionaryCodes?
 
     /// The buffers that hold a text column's out-of-line strings.
     package var owners: [Buffer] = []
@@ -96,7 +101,8 @@ package struct Column: Sendable {
 
     /// The size of the memory that the column retains, in bytes.
     package var byteCount: Int {
-        self.owners.reduce(self.values.byteCount + (self.nulls?.byteCount ?? 0)) { $0 + $1.byteCount }
+        let codeBytes = self.codes.map { $0.buffer.byteCount + $0.dictionary.values.values.byteCount } ?? 0
+        return self.owners.reduce(self.values.byteCount + (self.nulls?.byteCount ?? 0) + codeBytes) { $0 + $1.byteCount }
     }
 
     /// The total length of the values that are not stored inline.
@@ -149,6 +155,7 @@ extension Column {
             Self.gather(nulls, width: 1, selection, into: gathered, at: 0)
             result.nulls = gathered
         }
+        result.codes = self.codes?.gathered(selection)
         return result
     }
 
