@@ -33,6 +33,9 @@ package final class WindowOperator {
 
     /// Passes the result rows to `next` in window order, without flushing `next`.
     package func run(_ input: [HeldRows], into next: any BatchConsumer) throws(QueryError) {
+        if self.sorter.keyPositions.isEmpty, self.specification.calls.map(\.call.function) == ["row_number"] {
+            return try self.number(HeldRows(self.types.map(\.storage), joining: input), into: next)
+        }
         let sorted = try self.sorter.sort(input)
         let functions = try self.prepare(sorted)
         let rowLimit = functions.reduce(ColumnBatch.rowLimit) { min($0, $1.batchRowLimit) }
@@ -44,6 +47,17 @@ package final class WindowOperator {
             for function in functions { output.columns.append(try function.results(for: batch, at: position)) }
             position += batch.count
             try next.consume(output)
+        }
+    }
+
+    private func number(_ rows: HeldRows, into next: any BatchConsumer) throws(QueryError) {
+        var first: Int64 = 1
+        try rows.forEach { batch throws(QueryError) in
+            try self.context.checkCancellation()
+            let numbers = Column.computed(.int64, count: batch.count) { [first] in first &+ Int64($0) }
+            first += Int64(batch.count)
+            try next.consume(ColumnBatch(batch.columns + [numbers], count: batch.count))
+            return !next.isSatisfied
         }
     }
 

@@ -35,6 +35,15 @@ extension LogicalPlan {
             }
         }
     }
+
+    /// Returns a window operator without the calls whose results are not needed, and any other operator unchanged.
+    func droppingWindowCalls(except needed: Set<Int>) -> LogicalPlan {
+        guard case .window(var specification) = self.operation else { return self }
+        let kept = zip(self.addedColumns, specification.calls).filter { needed.contains($0.0.id) }
+        guard kept.count < specification.calls.count else { return self }
+        specification.calls = kept.map(\.1)
+        return LogicalPlan(.window(specification), [self.input], columns: self.input.columns + kept.map(\.0))
+    }
 }
 
 extension SharedPlans {
@@ -47,7 +56,10 @@ extension SharedPlans {
                     plan.columns.indices.filter { needed.contains(plan.columns[$0].id) }
                 )
             }
-            for (input, ids) in zip(plan.inputs, plan.neededInputColumns(for: needed)) { visit(input, ids) }
+            for (input, ids) in zip(
+                plan.inputs,
+                plan.droppingWindowCalls(except: needed).neededInputColumns(for: needed)
+            ) { visit(input, ids) }
         }
         for root in roots { visit(root, root.columnIDs) }
         for id in self.order(below: roots).reversed() {

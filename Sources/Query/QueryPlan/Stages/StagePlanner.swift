@@ -199,6 +199,7 @@ final class StagePlanner {
         // A join filter may drop only part of a group, so do not push it below expressions that are volatile or can
         // fail.
         let hints = !hints.isEmpty && plan.expressions.contains(where: \.needsGuard) ? [] : hints
+        let plan = plan.droppingWindowCalls(except: needed)
         let below = plan.neededInputColumns(for: needed)
         switch plan.operation {
         case .scan: return self.scan(plan, filters: [], needed: needed, hints: hints, rows: self.rows(of: plan))
@@ -328,8 +329,10 @@ final class StagePlanner {
         let label = [self.text(calls.map(\.0.expression)), keys.isEmpty ? "" : "by \(self.text(keys))"].filter {
             !$0.isEmpty
         }.joined(separator: " ")
+        // A holistic aggregate shuffles all rows, however few groups there are.
+        let shuffledRows = step.layout.states.contains(where: \.isHolistic) ? input.estimatedRows : rows
         input.append(.partialAggregate(step), "partial aggregate \(label)", rows: rows)
-        let count = self.partitionCount(rows: rows, layout: layout)
+        let count = self.partitionCount(rows: shuffledRows, layout: layout)
         let edge = self.close(input, keys: Array(keys.indices), partitionCount: count, types: step.partialTypes)
         return Fragment(
             .aggregate(edge, step),
