@@ -10,13 +10,15 @@ package struct RowHashes {
     /// Hashes `count` rows.
     ///
     /// Different seeds give independent hashes, so that partitions can be split recursively and the hash table for a
-    /// partition fills evenly.
-    package init(of keys: [Column], count: Int, seed: UInt64 = 0) {
+    /// partition fills evenly. A hash that is not stable is faster for long text, but may change between versions.
+    package init(of keys: [Column], count: Int, seed: UInt64 = 0, isStable: Bool = true) {
         self.buffer = Buffer(byteCount: count * 8)
         let hashes = self.values
         let start = Self.mix(seed, 0x243F_6A88_85A3_08D3)
         for row in 0..<count { hashes[row] = start }
-        for key in keys { Self.add(key, to: hashes) }
+        for key in keys {
+            if isStable || key.storage != .bytes { Self.add(key, to: hashes) } else { Self.add(key.texts, to: hashes) }
+        }
     }
 
     @inlinable @inline(__always) package static func mix(_ hash: UInt64, _ word: UInt64) -> UInt64 {
@@ -53,6 +55,27 @@ package struct RowHashes {
                 let hash = self.mix(hashes[row], view.head)
                 hashes[row] = view.isInline ? self.mix(hash, view.tail) : self.mix(hash, view.outOfLine)
             }
+        }
+    }
+
+    private static func add(_ texts: Cells<TextView>, to hashes: Cells<UInt64>) {
+        func fold(_ hash: UInt64, _ first: UInt64, _ second: UInt64) -> UInt64 {
+            let product = (first ^ hash).multipliedFullWidth(by: second ^ 0x9E37_79B9_7F4A_7C15)
+            return (product.high ^ product.low) &+ hash &+ first
+        }
+        for row in 0..<hashes.count {
+            let view = texts[row]
+            var (hash, last) = (hashes[row], view.tail)
+            if !view.isInline {
+                let bytes = view.outOfLine
+                var offset = 4
+                while offset &+ 8 < bytes.count {
+                    hash = fold(hash, bytes.word(at: offset), bytes.word(at: min(offset &+ 8, bytes.count &- 8)))
+                    offset &+= 16
+                }
+                last = bytes.word(at: bytes.count &- 8)
+            }
+            hashes[row] = fold(hash, view.head, last) &* 0xD6E8_FEB8_6659_FD93
         }
     }
 

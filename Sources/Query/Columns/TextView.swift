@@ -77,7 +77,13 @@ package struct Bytes {
         unsafe self.base.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
     }
 
-    @inlinable package func equals(_ other: Bytes) -> Bool { self.count == other.count && self.compare(other) == 0 }
+    @inlinable package func equals(_ other: Bytes) -> Bool {
+        guard self.count == other.count else { return false }
+        guard self.count >= 8 else { return self.compare(other) == 0 }
+        var offset = self.count &- 8
+        while offset > 0, self.word(at: offset) == other.word(at: offset) { offset &-= 8 }
+        return offset <= 0 && self.word(at: 0) == other.word(at: 0)
+    }
 
     /// Returns a negative number, zero or a positive number if these bytes are less than, equal to or greater than
     /// `other`.

@@ -59,6 +59,9 @@ final class ChoiceAccumulator: ScanningAccumulator {
     func merge(_ states: [Column], into groups: Selection?, groupCount: Int) {
         for index in self.columns.indices { self.columns[index].resize(groupCount) }
         let (key, best) = (states[0], self.columns[0].column)
+        if states.count == 1, key.storage == .int64, key.nulls == nil, self.rule == .less || self.rule == .greater {
+            return Self.bound(best, key, groups, mask: self.rule == .less ? 0 : -1)
+        }
         let (rows, targets) =
             switch key.storage {
             case .byte: self.improve(best, key, groups, as: UInt8.self)
@@ -85,6 +88,21 @@ final class ChoiceAccumulator: ScanningAccumulator {
             case .bytes: self.bestRows(key, starts, isBackward, as: TextView.self)
             }
         return states.map { $0.gatheredOrNull(rows) }
+    }
+
+    /// Updates the minimum of each group without branching, or the maximum if `mask` inverts the integers.
+    private static func bound(_ best: Column, _ key: Column, _ groups: Selection?, mask: Int64) {
+        guard let isEmpty = best.nullFlags, key.count > 0 else { return }
+        let (stored, values) = (best.int64s, key.int64s)
+        @inline(__always) func update(_ group: Int, _ value: Int64) {
+            // An empty group holds zero, which is replaced by the new value.
+            let previous = stored[group] | (value & (0 &- Int64(isEmpty[group])))
+            (stored[group], isEmpty[group]) = (min(previous ^ mask, value ^ mask) ^ mask, 0)
+        }
+        guard let numbers = groups?.rows else {
+            return update(0, (0..<key.count).reduce(.max) { min($0, values[$1] ^ mask) } ^ mask)
+        }
+        for row in 0..<key.count { update(Int(numbers[row]), values[row]) }
     }
 
     /// Updates the best key for each group, and returns the winning rows and their groups.

@@ -86,6 +86,16 @@ struct ExactSumFold: Fold {
             return self.merge(column.count, into: totals.cells(), groups) { Self(sum: wide[$0]) }
         }
         let narrow = column.int64s
+        if groups == nil {
+            // Separate sums of the unsigned halves cannot overflow, and the compiler vectorises them.
+            var (high, low): (UInt64, UInt64) = (0, 0)
+            for row in 0..<column.count {
+                let word = KeyEncoding.word(narrow[row])
+                (high, low) = (high &+ word &>> 32, low &+ word & 0xFFFF_FFFF)
+            }
+            let sum = Int128(high) << 32 + Int128(low) - Int128(column.count) << 63
+            return totals.cells(Self.self)[0].merge(Self(sum: sum))
+        }
         return self.merge(column.count, into: totals.cells(), groups) { Self(sum: Int128(narrow[$0])) }
     }
 }

@@ -5,6 +5,9 @@ package protocol GroupTable: AnyObject {
     var count: Int { get }
     var byteCount: Int { get }
 
+    /// Whether the keys have arrived in ascending order, so that the table has not had to hash them.
+    var isAscending: Bool { get }
+
     /// The grouping keys, ordered by group ID.
     var keys: ColumnBatch { get }
 
@@ -33,6 +36,7 @@ package func makeGroupTable(_ storages: [Storage]) -> any GroupTable {
 private final class SingleGroupTable: GroupTable {
     private(set) var count = 0
     var byteCount: Int { 0 }
+    var isAscending: Bool { true }
     var keys: ColumnBatch { ColumnBatch([], count: self.count) }
 
     func groups(of keys: ColumnBatch) -> Selection? {
@@ -89,6 +93,19 @@ private struct GroupSlots {
         for row in 0..<hashes.count { checksum ^= slots[Int(truncatingIfNeeded: hashes[row] &>> shift)] }
         self.prefetched ^= checksum
     }
+
+    /// Prefetches the views of stored keys, and then both ends of their text.
+    mutating func prefetch(_ texts: Cells<TextView>, _ groups: Selection) {
+        guard 4 * self.buffer.byteCount > Self.cachedBytesLimit else { return }
+        let rows = groups.rows
+        var checksum: UInt64 = 0
+        for index in 0..<groups.count { checksum ^= texts[Int(rows[index])].head }
+        for index in 0..<groups.count {
+            let bytes = texts.bytes(at: Int(rows[index]))
+            checksum ^= bytes.word(at: 0) ^ bytes.word(at: bytes.count)
+        }
+        self.prefetched ^= checksum
+    }
 }
 
 /// A group table for keys of any type, which finds candidates by hash tag and then compares the keys column by column.
@@ -104,10 +121,11 @@ private final class HashGroupTable: GroupTable {
     var count: Int { self.builder.count }
     var byteCount: Int { self.builder.byteCount + self.slots.buffer.byteCount }
     var keys: ColumnBatch { self.builder.batch }
+    var isAscending: Bool { false }
 
     func groups(of keys: ColumnBatch) -> Selection? {
         self.slots.reserve(self.count + keys.count)
-        let hashes = RowHashes(of: keys.columns, count: keys.count, seed: GroupSlots.seed)
+        let hashes = RowHashes(of: keys.columns, count: keys.count, seed: GroupSlots.seed, isStable: false)
         defer { extendLifetime(hashes) }
         let values = hashes.values
         for (index, key) in keys.columns.enumerated() {
@@ -120,7 +138,9 @@ private final class HashGroupTable: GroupTable {
         var pending = self.allRows
         pending.count = keys.count
         let positions = Selection(capacity: keys.count)
+        let known = self.count
         let groups = self.candidates(for: pending, of: keys, values, positions, resumes: false)
+        guard self.count - known < keys.count else { return groups }
         pending = self.mismatches(pending, of: keys, groups)
         while pending.count > 0 {
             let candidates = self.candidates(for: pending, of: keys, values, positions, resumes: true)
@@ -165,6 +185,7 @@ private final class HashGroupTable: GroupTable {
     private func mismatches(_ pending: Selection, of keys: ColumnBatch, _ candidates: Selection) -> Selection {
         let differences = Column(.byte, count: pending.count, values: Buffer(byteCount: pending.count, isZeroed: true))
         for (key, stored) in zip(keys.columns, self.keys.columns) {
+            if key.storage == .bytes, !stored.owners.isEmpty { self.slots.prefetch(stored.texts, candidates) }
             RowComparison.markDifferences(key, pending, stored, candidates, in: differences.flags)
         }
         return differences.isAnyTrue ? pending.selecting(Selection(whereTrue: differences)) : Selection(capacity: 0)
@@ -177,7 +198,7 @@ private final class HashGroupTable: GroupTable {
 private final class IntegerGroupTable: GroupTable {
     private var stored = GrowingCells<Int64>()
     private var slots = GroupSlots()
-    private var isAscending = true
+    private(set) var isAscending = true
     private var nullGroup: Int?
 
     var count: Int { self.stored.count }

@@ -26,6 +26,7 @@ package final class PartialAggregate: BatchConsumer {
     private let next: any BatchConsumer
     private let isHolistic: Bool
     private var table: any GroupTable
+    private var cache: GroupCache?
     private var states: GroupStates
 
     /// The number of input rows aggregated into the current hash table.
@@ -58,14 +59,17 @@ package final class PartialAggregate: BatchConsumer {
         if self.table.count >= Self.sortedGroupMinimum, self.table.isOtherSortedRun(keys) { try self.emit() }
         let states = try self.rowStates.evaluateNarrow(batch)
         let wasOnTrial = self.table.count < Self.trialGroupCount
-        let groups = self.table.groups(of: keys)
+        // The next batch may double the size of the hash table.
+        let limitBytes = min(self.context.memory.operatorBytes / 2, Self.tableBytesLimit)
+        let cache = self.cache ?? GroupCache(self.table, keyCount: keyColumns.count, limitBytes: limitBytes / 4)
+        self.cache = cache
+        let groups = cache.groups(of: keys)
         try self.states.merge(states.columns, into: groups, groupCount: self.table.count)
         self.rowCount += batch.count
         let share = Double(self.table.count) / Double(self.rowCount)
         let failsTrial = wasOnTrial && self.table.count >= Self.trialGroupCount && share > 0.97
-        // The next batch may double the size of the hash table.
-        let limitBytes = min(self.context.memory.operatorBytes / 2, Self.tableBytesLimit)
-        guard failsTrial || (groups != nil && self.table.byteCount + self.states.byteCount > limitBytes) else { return }
+        let byteCount = self.table.byteCount + cache.byteCount + self.states.byteCount
+        guard failsTrial || (groups != nil && byteCount > limitBytes) else { return }
         if share > 0.8 { self.bypassCount = Self.bypassFactor * self.rowCount }
         try self.emit()
     }
@@ -87,6 +91,7 @@ package final class PartialAggregate: BatchConsumer {
         }
         self.table = makeGroupTable(self.keyTypes.map(\.storage))
         self.states = GroupStates(self.layout, context: self.context)
+        self.cache = nil
         self.rowCount = 0
     }
 }

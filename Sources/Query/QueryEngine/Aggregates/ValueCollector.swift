@@ -11,6 +11,11 @@ final class ValueCollector {
     private let context: OperatorContext
     private var sorted: SortedRows?
 
+    /// The input so far, for as long as it fits in memory and suits ``GroupedWords``.
+    private var held: [(values: Column, groups: Selection?)]?
+    private var freeBytes: Int
+    private var words: GroupedWords?
+
     /// The number of values in each group.
     private var counts = GrowingCells<Int>()
     private var textBytes = 0
@@ -19,6 +24,7 @@ final class ValueCollector {
     init(_ state: AggregateState, allowanceBytes: Int, _ context: OperatorContext) {
         var schema = SortSchema(storages: [.int64] + state.types.map(\.storage), keys: [0], orders: [KeyOrder()])
         if case .sortedValues(let isDescending) = state.kind {
+            self.held = state.types[0].storage.width == 8 ? [] : nil
             schema.keys.append(1)
             schema.orders.append(KeyOrder(isDescending: isDescending))
         } else if !state.order.isEmpty {
@@ -26,6 +32,7 @@ final class ValueCollector {
             schema.orders.append(KeyOrder())
         }
         self.state = state
+        self.freeBytes = allowanceBytes
         self.sort = ExternalSort(schema, allowanceBytes: allowanceBytes, context: context)
         self.context = context
     }
@@ -34,16 +41,35 @@ final class ValueCollector {
 
     func add(_ states: [Column], to groups: Selection?, groupCount: Int) throws(QueryError) {
         self.counts.resize(groupCount)
+        var (states, groups) = (states, groups)
+        if states[0].nulls != nil {
+            let present = Selection(whereNotNull: states[0])
+            (states, groups) = (states.map { $0.gathered(present) }, groups?.selecting(present))
+        }
+        let (count, counts) = (states[0].count, self.counts.cells)
+        guard count > 0 else { return }
+        states[0].nulls = nil
+        if let numbers = groups?.rows {
+            for row in 0..<count { counts[Int(numbers[row])] &+= 1 }
+        } else {
+            counts[0] += count
+        }
+        self.valueCount += count
+        self.textBytes += states[0].outOfLineByteCount + count * TextView.inlineLimit
+        self.freeBytes -= states[0].byteCount + 12 * count + 4 * Buffer.padding
+        if self.held != nil, self.freeBytes >= 0, GroupedWords.accepts(states[0]) {
+            self.held?.append((states[0], groups))
+            return
+        }
+        var parts = Array((self.held.take() ?? []).reversed())
+        while let part = parts.popLast() { try self.append([part.values], part.groups) }
+        try self.append(states, groups)
+    }
+
+    private func append(_ states: [Column], _ groups: Selection?) throws(QueryError) {
         let (count, numbers) = (states[0].count, groups?.rows)
-        var batch = ColumnBatch([.computed(.int64, count: count) { Int64(numbers?[$0] ?? 0) }] + states, count: count)
-        if states[0].nulls != nil { batch = batch.gathered(Selection(whereNotNull: states[0])) }
-        guard batch.count > 0 else { return }
-        batch.columns[1].nulls = nil
-        let (keys, counts) = (batch.columns[0].int64s, self.counts.cells)
-        for row in 0..<batch.count { counts[Int(keys[row])] &+= 1 }
-        self.valueCount += batch.count
-        self.textBytes += batch.columns[1].outOfLineByteCount + batch.count * TextView.inlineLimit
-        try self.sort.append(batch)
+        let keys = Column.computed(.int64, count: count) { Int64(numbers?[$0] ?? 0) }
+        try self.sort.append(ColumnBatch([keys] + states, count: count))
     }
 
     /// Returns as many leading groups as fit within the result size limit, and always at least one.
@@ -63,7 +89,11 @@ final class ValueCollector {
         let sorted = if let sorted = self.sorted { sorted } else { try self.sort.finish() }
         self.sorted = sorted
         let storages = self.state.types.prefix(self.state.arguments.count).map(\.storage)
-        return try HolisticReader(call, sorted, storages, counts: self.counts, self.context)
+        if let parts = self.held.take() {
+            let order = KeyOrder(isDescending: self.state.kind == .sortedValues(isDescending: true))
+            self.words = GroupedWords(parts, storages[0], order, counts: self.counts)
+        }
+        return try HolisticReader(call, sorted, storages, words: self.words, counts: self.counts, self.context)
     }
 }
 
@@ -73,6 +103,10 @@ final class HolisticReader {
     private let counts: GrowingCells<Int>
     private let values: RowCursor
     private let quantile: Quantile?
+    private let context: OperatorContext
+
+    /// The unsorted values, which replace the sorted ones if they exist.
+    private let words: GroupedWords?
 
     /// For `mode`, a flag for each value that differs from the one before it.
     private var changes: RowCursor?
@@ -84,12 +118,15 @@ final class HolisticReader {
         _ call: AggregateCall,
         _ sorted: SortedRows,
         _ storages: [Storage],
+        words: GroupedWords?,
         counts: GrowingCells<Int>,
         _ context: OperatorContext
     ) throws(QueryError) {
         self.call = call
         self.quantile = try Quantile(call)
         self.counts = counts
+        self.words = words
+        self.context = context
         self.values = RowCursor(storages, context, try sorted.read(Array(1...storages.count)))
         if call.function == "mode" {
             let batches = try sorted.read([1])
@@ -107,6 +144,7 @@ final class HolisticReader {
             self.position += counts[group]
             return self.position - counts[group]..<self.position
         }
+        if let words = self.words { return try words.results(of: spans, self.quantile, self.context) }
         if let changes = self.changes { return try self.values.gather(Self.mostFrequent(spans, changes)).columns[0] }
         guard let quantile = self.quantile else { return try self.concatenations(spans) }
         var positions: [Int] = []
