@@ -70,7 +70,9 @@ extension TextCursor {
 
     private mutating func skipString() -> Bool {
         guard self.take("\"") else { return false }
-        while !self.take("\"") {
+        while true {
+            self.skipPlainWords()
+            guard !self.take("\"") else { return true }
             guard self.next >= 32 else { return false }
             guard self.take("\\") else {
                 self.offset &+= 1
@@ -78,7 +80,20 @@ extension TextCursor {
             }
             guard self.takeEscape() != nil else { return false }
         }
-        return true
+    }
+
+    /// Advances, eight bytes at a time, towards the next quote, backslash or control character.
+    @inline(__always) private mutating func skipPlainWords() {
+        let ones: UInt64 = 0x0101_0101_0101_0101
+        while self.offset &+ 8 <= self.bytes.count {
+            let word = self.bytes.word(at: self.offset)
+            // Flipping one bit turns the quote into 32, and leaves the control characters below it.
+            let low: UInt64 = (word ^ (2 &* ones)) &- 33 &* ones
+            let backslashes: UInt64 = (word ^ (0x5C &* ones)) &- ones
+            let found = (low | backslashes) & ~word & (0x80 &* ones)
+            guard found == 0 else { return self.offset &+= found.trailingZeroBitCount / 8 }
+            self.offset &+= 8
+        }
     }
 
     /// Consumes the escape sequence after a backslash, and returns its UTF-16 code unit.

@@ -72,11 +72,14 @@ package struct TextWriter {
         while length < 20, value >= bound { (length, bound) = (length &+ 1, bound &* 10) }
         length = max(length, width)
         guard self.reserve(length) else { return }
-        var rest = value
-        for index in (self.count..<self.count &+ length).reversed() {
-            self.cells[index] = UInt8(truncatingIfNeeded: rest % 10) &+ 48
-            rest /= 10
+        let (cells, start) = (self.cells, self.count)
+        var (rest, end) = (value, start &+ length)
+        while end &- start >= 2 {
+            let pair = UInt8(truncatingIfNeeded: rest % 100)
+            (cells[end &- 2], cells[end &- 1]) = (pair / 10 &+ 48, pair % 10 &+ 48)
+            (rest, end) = (rest / 100, end &- 2)
         }
+        if end > start { cells[start] = UInt8(truncatingIfNeeded: rest) &+ 48 }
         self.count &+= length
     }
 
@@ -118,12 +121,13 @@ package struct TextWriter {
     }
 
     package mutating func append(hex bytes: Bytes) {
-        let digits = Bytes("0123456789abcdef")
-        guard self.reserve(2 * bytes.count) else { return }
+        guard self.reserve(2 &* bytes.count) else { return }
+        let (digits, cells, start) = (Bytes("0123456789abcdef"), self.cells, self.count)
         for index in 0..<bytes.count {
-            self.append(byte: digits[Int(bytes[index] >> 4)])
-            self.append(byte: digits[Int(bytes[index] & 15)])
+            cells[start &+ 2 &* index] = digits[Int(bytes[index] >> 4)]
+            cells[start &+ 2 &* index &+ 1] = digits[Int(bytes[index] & 15)]
         }
+        self.count &+= 2 &* bytes.count
     }
 
     /// Appends a date.

@@ -95,12 +95,16 @@ enum DateFormatFunctions {
 
     private static func writers(_ name: String, _ syntax: DateFormat.Syntax) -> [ScalarFunction] {
         let plain = Kernel.text { self.format($0, syntax)?.write($0.int64(0), in: nil, &$1) != nil }
+        let periodic = Kernel.batch { call in
+            let isKnown = call.hasConstantOptions && !call.row(0).isNull(0) && !call.row(0).isNull(1)
+            return call.run(plain, oncePer: isKnown ? self.format(call.row(0), syntax)?.resolution : nil, of: 0)
+        }
         let zoned = Kernel.text { row, output in
             guard let zone = row.zone(2), let local = zone.local(row.int64(0)) else { return row.overflow() }
             return self.format(row, syntax)?.write(local, in: zone, &output) != nil
         }
         return [
-            ScalarFunction(name, [.timestamp, .text], .text, [.options([1])], plain),
+            ScalarFunction(name, [.timestamp, .text], .text, [.options([1])], periodic),
             ScalarFunction(name, [.type(.timestamptz), .text, .text], .text, self.parsing + [.zones([2])], zoned),
         ]
     }
@@ -110,7 +114,7 @@ enum DateFormatFunctions {
             output.append(DateFormat.name(part, part.value(timestamp: row.int64(0))), in: .capitalised)
             return true
         }
-        return ScalarFunction(name, [.timestamp], .text, [], kernel)
+        return ScalarFunction(name, [.timestamp], .text, [], .batch { $0.run(kernel, oncePer: part, of: 0) })
     }
 
     private static func format(_ row: Row, _ syntax: DateFormat.Syntax) -> DateFormat? {

@@ -12,7 +12,7 @@ enum DateFunctions {
             [.text, .timestamp],
             typed: Self.typeOfSecond,
             [.options([0]), .fallible],
-            .batch { Self.run($0) { Self.truncate($0.int64(1), to: $1) ?? $0.overflow() } }
+            .batch { Self.run($0, truncates: true) { Self.truncate($0.int64(1), to: $1) ?? $0.overflow() } }
         ),
         ScalarFunction(
             "date_diff",
@@ -93,11 +93,15 @@ enum DateFunctions {
     /// Calls `compute` for each row with that row's time unit.
     ///
     /// A constant unit is looked up only once.
-    static func run(_ call: FunctionCall, _ compute: @escaping @Sendable (Row, DatePart) -> Int64?) -> Column {
+    static func run(
+        _ call: FunctionCall,
+        truncates: Bool = false,
+        _ compute: @escaping @Sendable (Row, DatePart) -> Int64?
+    ) -> Column {
         guard call.hasConstantOptions, !call.row(0).isNull(0), let part = call.row(0).prepared(Unit.init)?.part else {
             return call.run(.int64 { row in row.prepared(Unit.init).flatMap { compute(row, $0.part) } })
         }
-        return call.run(.int64 { compute($0, part) })
+        return call.run(.int64 { compute($0, part) }, oncePer: truncates ? part : nil, of: 1)
     }
 
     /// The number of months from the start of the year 0 to a timestamp.

@@ -117,9 +117,10 @@ enum DateParts {
 
     private static func functions(_ part: DatePart) -> [ScalarFunction] {
         let name = part.rawValue
+        let field = Kernel.int64 { part.value(timestamp: $0.int64(0)) }
         var functions = [
             ScalarFunction(name, [.date], .bigint, [], .batch { self.values(part, ofDates: $0.arguments[0]) }),
-            ScalarFunction(name, [.timestamp], .bigint, [], .int64 { part.value(timestamp: $0.int64(0)) }),
+            ScalarFunction(name, [.timestamp], .bigint, [], .batch { $0.run(field, oncePer: part, of: 0) }),
         ]
         if part.isOfTime {
             functions.append(ScalarFunction(name, [.time], .bigint, [], .int64 { part.value(time: $0.int64(0)) }))

@@ -18,8 +18,15 @@ enum Kernel: Sendable {
 /// A function's argument values for one row.
 @safe
 struct Row {
+    /// The location of an argument's column, which can be read without reference counting.
+    fileprivate struct Address: BitwiseCopyable {
+        let values: UInt
+        let nulls: UInt
+        let isNarrow: Bool
+    }
+
     let index: Int
-    fileprivate let addresses: Cells<UInt>
+    fileprivate let addresses: Cells<Address>
     fileprivate let owner: Unmanaged<FunctionCall>
 
     var call: FunctionCall { unsafe self.owner.takeUnretainedValue() }
@@ -29,7 +36,7 @@ struct Row {
 
     private func cells<Value>(_ argument: Int) -> Cells<Value> {
         unsafe Cells(
-            UnsafeMutableRawPointer(bitPattern: self.addresses[argument]).unsafelyUnwrapped,
+            UnsafeMutableRawPointer(bitPattern: self.addresses[argument].values).unsafelyUnwrapped,
             count: self.index &+ 1
         )
     }
@@ -40,12 +47,13 @@ struct Row {
     func double(_ argument: Int) -> Double { self.cells(argument)[self.index] }
     func text(_ argument: Int) -> Bytes { (self.cells(argument) as Cells<TextView>).bytes(at: self.index) }
     func interval(_ argument: Int) -> Interval { Interval(packed: self.cells(argument)[self.index]) }
-    func isNull(_ argument: Int) -> Bool { self.call.arguments[argument].isNull(self.index) }
+    func isNull(_ argument: Int) -> Bool {
+        unsafe UnsafePointer<UInt8>(bitPattern: self.addresses[argument].nulls)?[self.index] == 1
+    }
 
     /// Returns an integer, or the unscaled value of a decimal.
     func exact(_ argument: Int) -> Int128 {
-        self.call.arguments[argument].storage == .int64
-            ? Int128(self.int64(argument)) : self.cells(argument)[self.index]
+        self.addresses[argument].isNarrow ? Int128(self.int64(argument)) : self.cells(argument)[self.index]
     }
 
     /// Records an error for this row.
@@ -106,17 +114,36 @@ final class FunctionCall {
         self.types = expression.arguments.map(\.type)
         self.hasConstantOptions = function.hasConstantOptions(expression.arguments)
         self.options = function.options.filter { $0 < expression.arguments.count }
-        self.addresses = Buffer(byteCount: expression.arguments.count * MemoryLayout<UInt>.stride)
+        self.addresses = Buffer(byteCount: expression.arguments.count * MemoryLayout<Row.Address>.stride)
     }
 
     func run(_ arguments: [Column], count: Int) throws(QueryError) -> Column {
-        (self.arguments, self.count, self.error) = (arguments, count, nil)
+        self.error = nil
+        self.use(arguments, count: count)
         defer { self.arguments = [] }
-        for index in arguments.indices {
-            self.addresses.cells()[index] = unsafe UInt(bitPattern: arguments[index].values.base)
-        }
         let result = self.run(self.function.kernel)
         if let error = self.error { throw error }
+        return result
+    }
+
+    private func use(_ arguments: [Column], count: Int) {
+        (self.arguments, self.count) = (arguments, count)
+        for index in arguments.indices {
+            self.addresses.cells()[index] = unsafe Row.Address(
+                values: UInt(bitPattern: arguments[index].values.base),
+                nulls: UInt(bitPattern: arguments[index].nulls?.base),
+                isNarrow: arguments[index].storage == .int64
+            )
+        }
+    }
+
+    /// Runs a kernel on some rows of the current batch.
+    func run(_ kernel: Kernel, on selection: Selection) -> Column {
+        let (arguments, count) = (self.arguments, self.count)
+        self.use(arguments.map { $0.gathered(selection) }, count: selection.count)
+        defer { self.use(arguments, count: count) }
+        let result = self.run(kernel)
+        if let row = self.error?.row { self.error?.row = Int(selection.rows[row]) }
         return result
     }
 
@@ -167,7 +194,7 @@ final class FunctionCall {
         var result = Column(storage, count: self.count)
         let inputNulls = self.function.isStrict ? Column.nulls(inAnyOf: self.arguments) : nil
         let (values, skipped) = (result.values.cells(Value.self), inputNulls?.cells(UInt8.self))
-        let (addresses, owner) = unsafe (self.addresses.cells(UInt.self), Unmanaged.passUnretained(self))
+        let (addresses, owner) = unsafe (self.addresses.cells(Row.Address.self), Unmanaged.passUnretained(self))
         var ownNulls: Buffer?
         for index in 0..<self.count where skipped?[index] != 1 {
             if let value = unsafe compute(Row(index: index, addresses: addresses, owner: owner)) {

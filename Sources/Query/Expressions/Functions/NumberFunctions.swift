@@ -80,7 +80,7 @@ enum NumberFunctions {
             self.roundNarrow(call, rule) ?? call.run(.int128 { self.roundExact($0, rule) })
         }
         return [
-            ScalarFunction(name, [.double] + places, .double, traits, .double { self.roundDouble($0, rule) }),
+            ScalarFunction(name, [.double] + places, .double, traits, .batch { self.roundDoubles($0, rule) }),
             ScalarFunction(name, [.integer] + places, .integer, traits, exact),
             ScalarFunction(name, [.bigint] + places, .bigint, traits, exact),
             ScalarFunction(name, [.decimal] + places, typed: self.roundedType, traits, exact),
@@ -133,10 +133,26 @@ enum NumberFunctions {
         return rounded * PowersOfTen.wide(resultScale - places)
     }
 
-    private static func roundDouble(_ row: Row, _ rule: FloatingPointRoundingRule) -> Double? {
+    private static func roundDoubles(_ call: FunctionCall, _ rule: FloatingPointRoundingRule) -> Column {
+        guard call.arguments.count == 1 else {
+            let (places, factor) = (call.row(0).int64(1), pow(10, Double(call.row(0).int64(1)).magnitude))
+            return call.run(.double { self.roundDouble($0, rule, factor: $0.int64(1) == places ? factor : nil) })
+        }
+        var result = Column(.double, count: call.count)
+        let (from, to) = (call.arguments[0].doubles, result.doubles)
+        switch rule {
+        case .down: for row in 0..<call.count { to[row] = from[row].rounded(.down) }
+        case .up: for row in 0..<call.count { to[row] = from[row].rounded(.up) }
+        default: for row in 0..<call.count { to[row] = from[row].rounded(rule) }
+        }
+        result.nulls = call.arguments[0].nulls
+        return result
+    }
+
+    private static func roundDouble(_ row: Row, _ rule: FloatingPointRoundingRule, factor: Double?) -> Double? {
         let value = row.double(0)
-        guard row.count == 2, value.isFinite else { return value.rounded(rule) }
-        let factor = pow(10, Double(row.int64(1)).magnitude)
+        guard value.isFinite else { return value }
+        let factor = factor ?? pow(10, Double(row.int64(1)).magnitude)
         guard row.int64(1) < 0 else {
             // A double of this magnitude has no fractional digits to round.
             guard (value * factor).magnitude < 0x1p52 else { return value }

@@ -7,6 +7,9 @@ internal import Columns
 final class ValueSet {
     private static let passLimit = 8
 
+    /// A sparse table makes the branch for an absent value predictable.
+    private static let slotMinimum = 1_000
+
     private let type: SQLType
     private let isNegated: Bool
     private let hasNull: Bool
@@ -22,7 +25,7 @@ final class ValueSet {
         self.hasNull = values.contains(.null)
         self.keys = Self.keys(Column(type.storage, values.filter { known.insert($0).inserted }), type)
         guard self.keys.count > Self.passLimit else { return }
-        let capacity = 1 << (Int.bitWidth - (4 * self.keys.count).leadingZeroBitCount)
+        let capacity = 1 << (Int.bitWidth - max(4 * self.keys.count, Self.slotMinimum).leadingZeroBitCount)
         let buffer = Buffer(byteCount: capacity * 4, isZeroed: true)
         let (slots, hashes) = (buffer.cells(UInt32.self), RowHashes(of: [self.keys], count: self.keys.count))
         for position in 0..<self.keys.count {

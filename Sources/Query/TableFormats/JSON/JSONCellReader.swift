@@ -288,6 +288,9 @@ final class JSONCellReader: CellReader {
     /// Removes the white space between tokens, so that equal values have equal text regardless of the file's
     /// formatting.
     private static func compacted(_ value: Columns.Bytes, in arena: inout TextArena) -> TextView {
+        var least = UInt8.max
+        for index in 0..<value.count { least = min(least, value[index]) }
+        guard least <= UInt8(ascii: " ") else { return TextView(padded: value) }
         let output = arena.reserve(value.count)
         var (count, isInString, isEscaped) = (0, false, false)
         for index in 0..<value.count {
