@@ -43,6 +43,25 @@ import Testing
         }
     }
 
+    @Test func `a restarted node has no incarnation until the leader confirms its status`() async throws {
+        try await TestCluster.run(nodes: 3, snapshotThreshold: 1) { cluster in
+            try await cluster.set("a", "1", through: 0)
+            for node in 0..<3 { await cluster.stop(node) }
+
+            try await cluster.start(0)
+            try await cluster.wait(for: "the node has loaded its old status", through: 0) {
+                await cluster.nodes[0].view(of: ClusterNode.metadataGroup)?.voters.isEmpty == false
+            }
+            let alone = await cluster.nodes[0].view(of: ClusterNode.metadataGroup)?.incarnation
+            try await cluster.start(1)
+
+            #expect(alone == nil)
+            try await cluster.wait(for: "the status is confirmed", through: 0) {
+                await cluster.nodes[0].view(of: ClusterNode.metadataGroup)?.incarnation != nil
+            }
+        }
+    }
+
     @Test func `a node that has fallen too far behind receives a snapshot`() async throws {
         try await TestCluster.run(nodes: 3, snapshotThreshold: 50) { cluster in
             try await cluster.set("first", "1", through: 0)

@@ -167,8 +167,14 @@ package struct ClusterDirectory: StateMachine {
     /// The reply to ``versionsQuery`` holds the versions that all members can read.
     package func reply(_ query: [UInt8]) -> [UInt8] {
         guard query != Self.versionsQuery else { return Array(self.commonVersions.text.utf8) }
+        if let number = UInt32(String(decoding: query.dropFirst(), as: UTF8.self)), query == Self.statusQuery(number) {
+            return Array(String(self.nodes[number]?.since.rawValue ?? 0).utf8)
+        }
         return self.groups[String(decoding: query, as: UTF8.self)] == nil ? [] : [1]
     }
+
+    /// Returns the query for the index of a node's last status change, to which older releases send an empty reply.
+    package static func statusQuery(_ number: UInt32) -> [UInt8] { [0xFE] + String(number).utf8 }
 
     // MARK: Snapshots
 

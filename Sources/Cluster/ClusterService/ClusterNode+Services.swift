@@ -65,7 +65,7 @@ extension ClusterNode {
             isLeader: host.isLeader,
             voters: present,
             allVoters: Array(voters),
-            incarnation: nodes[self.id.node].flatMap { $0.status == .up ? $0.since.rawValue : nil }
+            incarnation: self.incarnation
         )
     }
 

@@ -109,6 +109,7 @@ package actor ClusterNode {
 
     private(set) var ticker: Ticker?
     private var tickCount = 0
+    var statusCheck = StatusCheck.due
     var isStopped = false
 
     /// The failure to report in the node's status, and the time at which the report expires.
@@ -285,6 +286,7 @@ package actor ClusterNode {
         self.tickCount += 1
         for host in self.sortedHosts { self.perform(host.tick(now: now), of: host) }
         self.noteSilence()
+        self.checkStatus()
         self.compareClocks()
         for service in self.services { service.ticked(self) }
         let hasLostNode = self.tickCount % Self.ticksPerGossip == 0 && self.tickGossip(now: now)
