@@ -1,3 +1,4 @@
+package import QueryPlan
 package import SQLSyntax
 
 /// The schemas of a session, and the settings under which its tables are resolved.
@@ -13,6 +14,7 @@ package struct CatalogEnvironment: Equatable, Sendable {
     /// The schemas that are searched before the default one, which need not exist.
     package var searchPath: [String] = []
     package var recursionLimit = SQLLimits.iterations
+    package var disabledOptimisations: Set<Optimisation> = []
 
     package init() {}
 

@@ -1,4 +1,5 @@
 internal import Columns
+internal import QueryPlan
 internal import SQLSyntax
 
 extension Binder {
@@ -93,6 +94,23 @@ extension Binder {
         for name in names where mustExist { try self.checkSchema(name) }
         var environment = self.environment
         environment.searchPath = names.map(\.key)
+        return .setEnvironment(environment, dropped: [])
+    }
+
+    func disable(_ optimisations: ExpressionSyntax) throws(QueryError) -> BoundStatement {
+        var environment = self.environment
+        environment.disabledOptimisations = []
+        for name in try self.text(of: optimisations).lowercased().split(whereSeparator: { $0 == "," || $0 == " " }) {
+            guard let optimisation = Optimisation(rawValue: String(name)) else {
+                throw QueryError(
+                    "invalid-argument",
+                    "there is no optimisation named '\(name)'",
+                    help: "the optimisations are \(Optimisation.allCases.map(\.rawValue).joined(separator: ", "))",
+                    at: optimisations.range
+                )
+            }
+            environment.disabledOptimisations.insert(optimisation)
+        }
         return .setEnvironment(environment, dropped: [])
     }
 

@@ -63,6 +63,7 @@ extension Binder {
             return try self.dropSchemas(names, isOptional: isOptional, cascades: cascades)
         case .setSearchPath(let names, let mustExist): return try self.setSearchPath(names, mustExist: mustExist)
         case .set(let name, let value) where name.key == "recursion_limit": return try self.setRecursionLimit(value)
+        case .set(let name, let value) where name.key == "disabled_optimisations": return try self.disable(value)
         case .describe(let query): return .describe(try self.describe(query))
         case .showTables: return .showTables
         case .set(let name, let value): return .set(name: name.key, value: try self.text(of: value))

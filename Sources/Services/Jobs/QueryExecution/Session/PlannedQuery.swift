@@ -68,7 +68,9 @@ struct PlannedQuery {
             roots.append((query.plan, found.isSingleOutput))
         }
         self.resources = resources
-        self.graph = try QueryPlanner.plan(roots, identifiers: draft.identifiers, options: resources.planning)
+        var options = resources.planning
+        options.disabled = draft.members.last?.catalog.environment.disabledOptimisations ?? []
+        self.graph = try QueryPlanner.plan(roots, identifiers: draft.identifiers, options: options)
     }
 
     /// Creates the job.

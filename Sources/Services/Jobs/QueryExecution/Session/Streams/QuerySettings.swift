@@ -65,7 +65,8 @@ struct QuerySettings: Hashable, Sendable {
                 "unknown-option",
                 "there is no setting named '\(name)'",
                 help: Self.equivalents[name]
-                    ?? "the settings are dialect, mode, recursion_limit, search_path, state_ttl and TimeZone"
+                    ?? "the settings are dialect, disabled_optimisations, mode, recursion_limit, search_path, "
+                    + "state_ttl and TimeZone"
             )
         }
     }

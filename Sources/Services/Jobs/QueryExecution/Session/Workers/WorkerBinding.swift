@@ -1,3 +1,4 @@
+internal import QueryPlan
 internal import SQLBinder
 internal import WireFormat
 
@@ -23,6 +24,7 @@ struct WorkerBinding {
         self.environment.schemas = try texts(&reader)
         self.environment.searchPath = try texts(&reader)
         self.environment.recursionLimit = Int(try reader.read(Int64.self))
+        self.environment.disabledOptimisations = Set(try texts(&reader).compactMap(Optimisation.init))
         self.definitionPaths = try reader.readArray(texts)[...]
         self.record.results = try reader.readArray(texts)
         self.primaryKeys = try reader.readArray { reader throws(MessageError) in
@@ -44,6 +46,7 @@ struct WorkerBinding {
         write(environment.schemas, &writer)
         write(environment.searchPath, &writer)
         writer.write(Int64(environment.recursionLimit))
+        write(environment.disabledOptimisations.map(\.rawValue).sorted(), &writer)
         writer.write(definitions) { name, writer in
             guard case .view(let view) = member.catalog[name] else {
                 return write([environment.schema(of: name)], &writer)
