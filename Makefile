@@ -112,13 +112,13 @@ bench-services: build ## Benchmark services against nginx, Node, etcd and Erlang
 	@scripts/setup --bench-cluster
 	scripts/bench-services $(WEIR) $(if $(FILTER),--filter '$(FILTER)')
 
-.PHONY: sql-tools check-sql check-sql-memory chaos-sql chaos-sql-stream bench-sql bench-nexmark
+.PHONY: sql-tools check-sql check-sql-memory chaos-sql chaos-sql-stream bench-queries bench-sql bench-nexmark
 SQL_PYTHON := .build/sql/bin/python
 sql-tools:
 	@scripts/setup --sql
 
 check-sql: build sql-tools ## Compare SQL results with DuckDB's and PostgreSQL's, and run the suites in SUITES (SQL_SEEDS=0-999 generates more queries)
-	$(SQL_PYTHON) scripts/check-sql $(WEIR) --suites $(SUITES) $(if $(SQL_SEEDS),--seeds $(SQL_SEEDS))
+	$(SQL_PYTHON) scripts/check-sql $(WEIR) --suites $(SUITES) --switches $(if $(SQL_SEEDS),--seeds $(SQL_SEEDS))
 	$(if $(wildcard $(SUITES)/parquet),$(SQL_PYTHON) scripts/check-parquet $(WEIR) $(SUITES)/parquet)
 
 check-sql-memory: build ## Check the peak memory and the results of queries whose data is far larger than --memory
@@ -130,7 +130,10 @@ chaos-sql: build sql-tools ## Run the TPC-H queries in SUITES on three nodes, an
 chaos-sql-stream: build test-broker ## Kill workers and nodes KILLS=200 times under a SQL stream that maintains a topic and a map
 	scripts/chaos-sql-stream $(WEIR) --kills $(KILLS)
 
-bench-sql: build sql-tools ## Benchmark the TPC-H queries in SUITES against DuckDB (FILTER=parquet selects rows)
+bench-queries: build sql-tools ## Benchmark everyday queries, TPC-H and TPC-DS against DuckDB (FILTER=tpch selects rows)
+	$(SQL_PYTHON) scripts/bench-queries $(WEIR) --suites $(SUITES) --filter '$(FILTER)'
+
+bench-sql: build sql-tools ## Benchmark TPC-H on CSV, on one core, with little memory and on workers (FILTER=csv selects rows)
 	$(SQL_PYTHON) scripts/bench-sql $(WEIR) --suites $(SUITES) $(if $(FILTER),--filter '$(FILTER)')
 
 bench-nexmark: build sql-tools ## Check the Nexmark streams against DuckDB and measure them (FILTER=q05 selects queries; FLINK=DIR adds Flink)
