@@ -42,7 +42,7 @@ struct BlockCodecTests {
         let pairs: [(BlockCompressor.Method, BlockCodec)] = [
             (.snappy, .snappy), (.gzip(level: 1), .gzip), (.zstd(level: 1), .zstd),
         ]
-        for count in [0, 1, 79, 81, 200, 70_000] {
+        for count in [0, 1, 127, 129, 200, 70_000] {
             let bytes = self.sample(count: count, &random)
             for (method, codec) in pairs {
                 let block = try self.compress(bytes, method)
@@ -53,6 +53,17 @@ struct BlockCodecTests {
                 #expect(isSame && !fitsInLess, "\(codec), \(count) bytes")
             }
         }
+    }
+
+    @Test(arguments: [1, 3, 700, 1 << 33] as [UInt64])
+    func `a Snappy block of ascending numbers is read back`(step: UInt64) throws {
+        var (random, value, bytes) = (SplitMix64(seed: step), UInt64(1) << 50, [UInt8]())
+        for _ in 0..<3_000 {
+            value += 1 + random.next() % step
+            bytes += (0..<8).map { UInt8(truncatingIfNeeded: value >> (8 * $0)) }
+        }
+
+        #expect(try self.decompress(self.compress(bytes, .snappy), .snappy, capacity: bytes.count) == bytes)
     }
 
     @Test func `every framing of a block is recognised`() throws {

@@ -6,7 +6,7 @@
 @safe
 struct SnappyDecoder {
     /// The safety margin at the end of each buffer, in which wide loads and stores are not used.
-    private static var marginBytes: Int { 80 }
+    private static var marginBytes: Int { 128 }
 
     private var from: UnsafeRawPointer
     private var to: UnsafeMutableRawPointer
@@ -34,8 +34,9 @@ struct SnappyDecoder {
             outputStart: target,
             outputEnd: target + length
         )
+        let (tags, masks) = (Self.tags, Self.masks)
         while unsafe decoder.from < decoder.inputEnd {
-            decoder.copyShortElements()
+            decoder.copyPairs(tags.span, masks.span)
             guard decoder.copyElement() else {
                 throw unsafe .corrupt(offset: Int64(decoder.from - source), reason: "invalid Snappy element")
             }
@@ -44,54 +45,82 @@ struct SnappyDecoder {
         return length
     }
 
-    /// A lookup table that maps each tag to the element's length (in the low byte) and the high bits of its offset (in
-    /// the high byte).
-    ///
-    /// Long literals and copies with 4-byte offsets have a length of 255, which ends the fast loop.
-    private static let tags: [UInt16] = (0..<256).map { (tag: UInt16) -> UInt16 in
+    /// The meaning of a tag byte.
+    private struct Tag {
+        /// The length of a literal, which is above 60 if further bytes store it, or 0 for a copy.
+        var literalLength: UInt16 = 0
+
+        /// The length of a copy with an offset of one or two bytes, or otherwise a value that ends the fast loop.
+        var copyLength: UInt16 = 255
+
+        /// The bits of the offset that are in the tag, and the mask for those that follow it.
+        var offsetBits: UInt16 = 0
+        var offsetMask: UInt16 = 0
+    }
+
+    private static let tags: [Tag] = (0..<256).map { (tag: UInt16) -> Tag in
         switch tag & 3 {
-        case 0: tag >> 2 < 60 ? tag >> 2 + 1 : 255
-        case 1: ((tag >> 2) & 7 + 4) | (tag >> 5) << 8
-        case 2: tag >> 2 + 1
-        default: 255
+        case 0: Tag(literalLength: tag >> 2 + 1)
+        case 1: Tag(copyLength: (tag >> 2) & 7 + 4, offsetBits: (tag >> 5) << 8, offsetMask: 0xFF)
+        case 2: Tag(copyLength: tag >> 2 + 1, offsetMask: 0xFFFF)
+        default: Tag()
         }
+    }
+
+    /// The masks that select the first 0 to 16 bytes of a vector.
+    private static let masks: [SIMD2<UInt64>] = (0...16).map { (count: Int) -> SIMD2<UInt64> in
+        ~SIMD2(UInt64.max << (8 * count), UInt64.max << (8 * max(count - 8, 0)))
     }
 
     /// Copies elements on the fast path until one requires ``copyElement()``, leaving at least one byte of input.
     ///
-    /// Literals and copies alternate unpredictably, so the loop selects between them without a branch.
-    @inline(__always) private mutating func copyShortElements() {
+    /// Each step handles an optional literal and the copy after it, which in a column of numbers are often one value.
+    @inline(__always) private mutating func copyPairs(_ tags: Span<Tag>, _ masks: Span<SIMD2<UInt64>>) {
         guard unsafe self.inputEnd - self.from > Self.marginBytes, unsafe self.outputEnd - self.to > Self.marginBytes
         else { return }
         let (inputLimit, outputLimit) = unsafe (self.inputEnd - Self.marginBytes, self.outputEnd - Self.marginBytes)
         var (from, to) = unsafe (self.from, self.to)
-        let start = unsafe self.outputStart
-        unsafe Self.tags.withUnsafeBufferPointer { tags in
-            var tag = unsafe Int(from.load(as: UInt8.self))
+        // Text mixes short and long pairs unpredictably, so a long pair keeps the next 16 on the general path.
+        var recentLengths = 0
+        while unsafe from < inputLimit, unsafe to < outputLimit {
+            let first = unsafe Int(from.load(as: UInt8.self))
+            let copy = unsafe from + ((first >> 2 &+ 2) & ((first & 3 &- 1) >> 63))
+            let second = unsafe Int(copy.load(as: UInt8.self))
+            let (literalLength, tag) = unsafe (Int(tags[unchecked: first].literalLength), tags[unchecked: second])
+            let offset = unsafe Int(tag.offsetBits | (copy + 1).loadUnaligned(as: UInt16.self) & tag.offsetMask)
+            let length = literalLength &+ Int(tag.copyLength)
+            guard unsafe offset <= to - self.outputStart else { break }
+            let (literal, source) = unsafe (from + 1, UnsafeRawPointer(to) + (0 &- offset))
+            recentLengths = recentLengths &<< 4 | (length &- 1) >> 4
+            if recentLengths == 0, offset >= length {
+                // A single store lets the processor forward the value to the next pair, which often copies from it.
+                let mask = unsafe masks[unchecked: literalLength]
+                let head = unsafe literal.loadUnaligned(as: SIMD2<UInt64>.self)
+                let tail = unsafe source.loadUnaligned(as: SIMD2<UInt64>.self)
+                unsafe to.storeBytes(of: tail ^ ((tail ^ head) & mask), as: SIMD2<UInt64>.self)
+            } else {
+                guard literalLength <= 60, tag.copyLength <= 64, offset >= Int(tag.copyLength) else { break }
+                unsafe Self.copy16(literal, to)
+                if literalLength > 16 { unsafe Self.copy64(literal, to) }
+                unsafe Self.copy64(source + literalLength, to + literalLength)
+            }
+            unsafe to += length
+            unsafe from = unsafe copy + (1 &+ second & 3)
+            guard first | (second ^ 0x0D) | (offset ^ 8) == 0 else { continue }
+            // Ascending 64-bit keys repeat this pair: a literal of one byte, and seven bytes of the previous value.
+            let high = unsafe (to - 8).loadUnaligned(as: UInt64.self) & ~0xFF
             while unsafe from < inputLimit, unsafe to < outputLimit {
-                let (entry, kind) = unsafe (Int(tags[tag]), tag & 3)
-                let length = entry & 0xFF
-                let literalMask = (kind &- 1) >> 63
-                let trailer = unsafe Int((from + 1).loadUnaligned(as: UInt16.self))
-                let offset = (entry & 0x700) &+ (trailer & (0xFFFF_00FF_0000 &>> (kind &* 16)) & 0xFFFF)
-                // The result is negative if a copy starts before the output or overlaps its destination.
-                let slack = unsafe ((to - start &- offset) | (offset &- length)) & ~literalMask
-                guard (slack | (64 &- length)) >= 0 else { break }
-                let (literal, copy) = (Int(bitPattern: from) &+ 1, Int(bitPattern: to) &- offset)
-                let address = copy ^ ((copy ^ literal) & literalMask)
-                let source = unsafe UnsafeRawPointer(bitPattern: address).unsafelyUnwrapped
-                unsafe Self.copy16(source, to)
-                if length > 16 {
-                    unsafe Self.copy16(source + 16, to + 16)
-                    unsafe Self.copy16(source + 32, to + 32)
-                    unsafe Self.copy16(source + 48, to + 48)
-                }
-                unsafe to += length
-                unsafe from += 1 &+ (kind == 0 ? tag >> 2 &+ 1 : kind)
-                tag = unsafe Int(from.load(as: UInt8.self))
+                let pair = unsafe from.loadUnaligned(as: UInt32.self)
+                guard pair & 0xFFFF_00FF == 0x080D_0000 else { break }
+                unsafe to.storeBytes(of: high | UInt64(pair >> 8 & 0xFF), as: UInt64.self)
+                unsafe (from, to) = unsafe (from + 4, to + 8)
             }
         }
         unsafe (self.from, self.to) = unsafe (from, to)
+    }
+
+    @inline(__always) private static func copy64(_ from: UnsafeRawPointer, _ to: UnsafeMutableRawPointer) {
+        for step in 0..<4 { unsafe self.copy16(from + 16 &* step, to + 16 &* step) }
     }
 
     @inline(__always) private static func copy16(_ from: UnsafeRawPointer, _ to: UnsafeMutableRawPointer) {
