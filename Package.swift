@@ -139,6 +139,7 @@ let cLibraries: [Target] = [
     .target(name: "CPlatform", path: "Sources/Base/C/CPlatform"),
     .target(name: "CRocksdb", path: "Sources/Base/C/CRocksdb"),
     cTarget("CColumnKernels", links: "m"),
+    cTarget("CPageKernels"),
     .target(name: "CLineEditor", path: "Sources/Base/C/CLineEditor"),
     cTarget("CCrypto", links: "crypto"),
     cTarget("CDigests", links: "crypto"),
@@ -201,7 +202,7 @@ let query: [Target] = [
         "Query/StreamFormats",
         ["Calendars", "Columns", "ConnectorKit", "CoreTypes", "Engine", "SQLBinder", "StreamQuery", "TableFormats"]
     ),
-    target("Query/Parquet", ["Columns", "Compression"]),
+    target("Query/Parquet", ["CPageKernels", "Columns", "Compression"]),
     target(
         "Query/TableFormats",
         [

@@ -6,6 +6,7 @@ import dataclasses
 import re
 from collections.abc import Callable
 
+import sql_scans
 from sql_generator import COLUMNS, Generator
 
 SCOPE = list(COLUMNS.items())
@@ -15,6 +16,7 @@ DEPTH_LIMIT = 3
 RULES: dict[str, list[str]] = {
     "table": ["t1", "t1", "t1", "t2", "t2", "t3", "t4"],
     "n": ["1", "2", "3"],
+    **sql_scans.RULES,
     "int": ["a", "b", "«n»", "(«int» + «n»)", "(-«n»)", "coalesce(a, 0)"],
     "compare": ["=", "<>", "<", "<=", ">", ">="],
     "direction": ["ASC", "DESC"],
@@ -119,6 +121,7 @@ FAMILIES = {
         "SELECT b, generate_series(1, count(*)) FROM «table» GROUP BY b",
         "SELECT a, (SELECT count(*) FROM «rows») FROM «table»",
         "SELECT c, (regexp_matches(c, «pattern», 'g'))[«n»] FROM «table»")),
+    "scans": Family("duckdb", templates(*sql_scans.TEMPLATES), sql_scans.setup()),
     "nested": Family("duckdb", templates(
         "SELECT a, b, «member» AS x, «member» AS y FROM «table»",
         "SELECT a, b, unnest(«list») AS x FROM «table»",

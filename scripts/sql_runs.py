@@ -55,6 +55,8 @@ def connect_duckdb(setup: str) -> Any:
 def cell_text(value: object) -> str | None:
     if isinstance(value, bool):
         return str(value).lower()
+    if isinstance(value, float) and math.isnan(value):
+        return "NaN"
     if isinstance(value, datetime.datetime):
         return value.isoformat(" ")
     return None if value is None else format(value, "f") if isinstance(value, decimal.Decimal) else str(value)
@@ -66,7 +68,7 @@ def run_duckdb(connection: Any, query: str) -> list[Row]:
 
 def number(cell: str | None) -> float | None:
     try:
-        return None if cell is None else float(cell)
+        return None if cell is None or cell == "NaN" else float(cell)
     except ValueError:
         return None
 

@@ -77,7 +77,13 @@ final class SalesGraph: GraphJob {
     func splits(ofStage stage: Int) throws(JobFailure) -> [Split] {
         // The weights increase, so the order of the largest first differs from the order of the list.
         (0..<Int64(Self.splitCounts[Stage.allCases[stage]] ?? 0)).map { index in
-            Split(id: SplitID(rawValue: 0), resource: "table", start: index, end: nil, weightBytes: 1_000 + index)
+            Split(
+                id: SplitID(stage: stage, position: Int(index)),
+                resource: "table",
+                start: index,
+                end: nil,
+                weightBytes: 1_000 + index
+            )
         }
     }
 

@@ -22,6 +22,7 @@ struct CraftedFile {
     var levelEncoding = Encoding.rle
     var codec = 0
     var hasColumnOrder = true
+    var createdBy = ""
     var statistics: (inout ThriftWriter) -> Void = { _ in }
 
     /// Returns levels as runs of one value each, after their length.
@@ -76,6 +77,7 @@ struct CraftedFile {
             }
             group.int64(3, self.rowCount)
         }
+        if !self.createdBy.isEmpty { footer.binary(6, Array(self.createdBy.utf8)) }
         guard self.hasColumnOrder else { return }
         footer.list(7, of: .structure, count: 1)
         footer.structure { $0.structure(1) }

@@ -1,9 +1,10 @@
 import Columns
 import Expressions
 import QueryEngine
-import QueryPlan
 import Synchronization
 import Testing
+
+@testable import QueryPlan
 
 /// A table of integer columns that each hold a multiple of the row number, which records what is read from it.
 private final class NumberTable: Table {
@@ -83,6 +84,9 @@ struct ScanTests {
     ) throws(QueryError) -> (rows: [[Scalar]], counts: [Int]) {
         var step = ScanStep(table: self.table, request: ScanRequest(columns: [0, 1, 2]), output: output)
         step.filters = filters
+        if case .top(let keys, let count) = operators.first {
+            step.shortcuts.top = .init(operatorIndex: 0, count: count, keys: keys, positions: [0], hasAllKeys: true)
+        }
         var inputs = StageInputs(builds: builds) { _, _ in HeldRows([]) }
         if let keys {
             let edge = Edge(stages: [0], types: [.bigint], partitionCount: 1)
@@ -112,6 +116,23 @@ struct ScanTests {
         let expected: [[Scalar]] = (10..<15).map { [.int64($0 * 1_000_000_007), .int64($0), .int64($0)] }
         #expect(rows == expected)
         #expect(self.log.decodedRows == [4_000, 120, 5])
+    }
+
+    @Test func `a top N stops decoding the other columns once it has a threshold`() throws {
+        let top = QueryStage.Operator.top(keys: [SortKey(.column(0, .bigint))], count: 2)
+
+        let rows = try self.run(output: [0, 1], operators: [top]).rows
+
+        #expect(rows == [[.int64(0), .int64(0)], [.int64(1), .int64(2)]])
+        #expect(self.log.decodedRows == [4_000, 50, 0])
+    }
+
+    @Test func `a split that is read again passes all of its best rows again`() throws {
+        let top = QueryStage.Operator.top(keys: [SortKey(.column(0, .bigint))], count: 4)
+
+        let counts = try self.run(operators: [top], splits: [0, 0, 0]).counts
+
+        #expect(counts[0] == 58)
     }
 
     @Test func `a scan without columns counts its rows`() throws {

@@ -1,7 +1,8 @@
 /// The values to which the codes of consecutive batches refer.
 ///
 /// An operator may cache a result for each entry for as long as it receives the same instance. Entries may be NULL, may
-/// equal each other, and may occur in no row.
+/// equal each other, and may occur in no row. A row's value is its entry or is computed from it, so an operator takes
+/// the value of a code from a row that has the code.
 package final class ColumnDictionary: Sendable {
     package let values: Column
 

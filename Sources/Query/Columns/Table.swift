@@ -70,6 +70,13 @@ package protocol TableReader: AnyObject {
 
     /// The total number of malformed records that this reader has skipped.
     var rejectedCount: Int64 { get }
+
+    /// The reader itself if its rows are stored in groups with statistics.
+    var rowGroups: (any RowGroupReader)? { get }
+}
+
+extension TableReader {
+    package var rowGroups: (any RowGroupReader)? { nil }
 }
 
 /// A part of a table that one reader processes.
@@ -80,6 +87,9 @@ package struct TableSplit: Hashable, Sendable {
     package let start: Int64
     package let end: Int64?
     package let weightBytes: Int64
+
+    /// The ranges of those ``ScanRequest/describedFields`` that the table knows without reading the split.
+    package var ranges: [Int: ValueRange] = [:]
 
     package init(resource: String, start: Int64, end: Int64?, weightBytes: Int64) {
         self.resource = resource
@@ -100,6 +110,12 @@ package struct ScanRequest: Hashable, Sendable {
     ///
     /// A table may use them to skip rows. The scan still tests each row.
     package var bounds: [ColumnBound]
+
+    /// The fields among ``columns`` for which splits should report their ranges.
+    package var describedFields: [Int] = []
+
+    /// The fields whose columns should carry ``Column/codes`` if they are stored with a dictionary or are constant.
+    package var codedFields: Set<Int> = []
 
     package init(columns: [Int], bounds: [ColumnBound] = []) {
         self.columns = columns

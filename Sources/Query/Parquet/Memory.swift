@@ -1,3 +1,4 @@
+internal import CPageKernels
 internal import Columns
 
 extension Bytes {
@@ -46,27 +47,7 @@ extension Bytes {
         return bits & 0x8080_8080_8080_8080 == 0
     }
 
-    /// Whether the bytes are well-formed UTF-8, as defined in table 3-7 of the Unicode Standard.
-    var isValidUTF8: Bool {
-        var offset = 0
-        while offset < self.count {
-            if offset &+ 8 <= self.count, self.word(at: offset) & 0x8080_8080_8080_8080 == 0 {
-                offset &+= 8
-                continue
-            }
-            let first = self[offset]
-            offset &+= 1
-            if first < 0x80 { continue }
-            let more = first >= 0xF0 ? 3 : first >= 0xE0 ? 2 : 1
-            guard first >= 0xC2, first <= 0xF4, offset &+ more <= self.count else { return false }
-            let low: UInt8 = first == 0xE0 ? 0xA0 : first == 0xF0 ? 0x90 : 0x80
-            let high: UInt8 = first == 0xED ? 0x9F : first == 0xF4 ? 0x8F : 0xBF
-            guard self[offset] >= low, self[offset] <= high else { return false }
-            for index in 1..<more where self[offset &+ index] & 0xC0 != 0x80 { return false }
-            offset &+= more
-        }
-        return true
-    }
+    var isValidUTF8: Bool { unsafe weir_page_is_utf8(self.base, self.count) }
 }
 
 extension Cells {

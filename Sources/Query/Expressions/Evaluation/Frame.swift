@@ -9,12 +9,16 @@ final class Frame {
 
     /// The selected rows of the batch, or nil if all rows are selected.
     private let rows: Selection?
+
+    /// Whether results are cached by dictionary code, which is false while the entries of a cache are computed.
+    private let usesCodes: Bool
     private var results: [Int: Column] = [:]
 
     /// The cost of selecting a row and gathering its values, in the unit of ``Node/cost``.
     private static let gatheringCost = 6
 
-    init(_ batch: ColumnBatch, rows: Selection? = nil) {
+    init(_ batch: ColumnBatch, rows: Selection? = nil, usesCodes: Bool = true) {
+        self.usesCodes = usesCodes
         self.batch = batch
         self.rows = rows
         self.count = rows?.count ?? batch.count
@@ -25,7 +29,8 @@ final class Frame {
 
     /// Returns a frame for a subset of this frame's rows, which must be distinct and in ascending order.
     func narrowed(to selection: Selection) -> Frame {
-        selection.count == self.count ? self : Frame(self.batch, rows: self.batchRows(selection))
+        selection.count == self.count
+            ? self : Frame(self.batch, rows: self.batchRows(selection), usesCodes: self.usesCodes)
     }
 
     /// Returns whether to evaluate a node only on the `count` rows that need it.
@@ -40,6 +45,7 @@ final class Frame {
     /// 128-bit decimals may be returned in 64-bit storage.
     func evaluate(_ node: Node) throws(QueryError) -> Column {
         if node.isShared, let result = self.results[node.id] { return result }
+        if self.usesCodes, node.cache != nil, let result = try self.cached(node) { return result }
         let result: Column
         switch node.operation {
         case .literal(let value): return node.repeated(value, count: self.count)
@@ -54,6 +60,21 @@ final class Frame {
             arguments.reserveCapacity(node.arguments.count)
             for argument in node.arguments { arguments.append(try self.evaluate(argument)) }
             result = try self.apply(node, arguments)
+        }
+        if node.isShared { self.results[node.id] = result }
+        return result
+    }
+
+    /// Evaluates a node once for each distinct code, or returns nil if its column has no useful codes.
+    @inline(never) private func cached(_ node: Node) throws(QueryError) -> Column? {
+        guard let cache = node.cache, let codes = self.batch.columns[cache.position].codes else { return nil }
+        guard node.cost >= CodeCache.callCost || codes.dictionary.values.count <= CodeCache.smallEntryLimit else {
+            return nil
+        }
+        let all = Selection(codes.buffer, count: self.batch.count)
+        let result = try cache.results(for: self.rows.map(all.selecting) ?? all, in: codes.dictionary) {
+            rows throws(QueryError) in
+            try Frame(self.batch, rows: self.batchRows(rows), usesCodes: false).evaluate(node)
         }
         if node.isShared { self.results[node.id] = result }
         return result

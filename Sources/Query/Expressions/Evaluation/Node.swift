@@ -23,12 +23,23 @@ final class Node {
         case external(ExternalFunction.Kernel)
     }
 
+    /// The input that determines a node's result.
+    enum Dependency: Equatable {
+        case nothing
+        case column(Int, isText: Bool)
+        case row
+    }
+
     let id: Int
     let operation: Operation
     let arguments: [Node]
     let type: SQLType
     let range: Range<Int>?
     let canFail: Bool
+    let dependency: Dependency
+
+    /// The cache for a node that depends on one column and costs more than a lookup.
+    var cache: CodeCache?
 
     /// The estimated cost per row, relative to a vectorised comparison.
     let cost: Int
@@ -49,6 +60,13 @@ final class Node {
         self.type = expression.type
         self.range = expression.range
         self.canFail = arguments.contains { $0.canFail } || expression.canFailItself
+        if case .column(let position) = operation {
+            self.dependency = .column(position, isText: expression.type.storage == .bytes)
+        } else {
+            self.dependency = arguments.reduce(expression.isPureItself ? Dependency.nothing : .row) {
+                $0 == .nothing ? $1.dependency : $1.dependency == .nothing || $1.dependency == $0 ? $0 : .row
+            }
+        }
         let own =
             switch operation {
             case .column, .literal: 0
@@ -88,6 +106,10 @@ struct NodeCompiler {
     /// The columns of any further literals are rebuilt for each batch.
     private static let keptLiteralLimit = 128
 
+    /// The costs from which results are cached by dictionary code: any comparison of text, or otherwise a call.
+    private static let cachedCosts = (text: 3, other: CodeCache.callCost)
+
+    private let cacheBudget = CodeCache.Budget()
     private var nodes: [Key: Node] = [:]
     private var nodeCount = 0
     private var literalCount = 0
@@ -118,6 +140,11 @@ struct NodeCompiler {
         let operation = try Self.operation(expression, &arguments)
         let node = Node(id: self.nodeCount, operation, arguments, expression)
         self.nodeCount += 1
+        if case .column(let position, let isText) = node.dependency, expression.kind != .isNull,
+            node.cost >= (isText || node.type == .text ? Self.cachedCosts.text : Self.cachedCosts.other)
+        {
+            node.cache = CodeCache(position: position, node.type, self.cacheBudget)
+        }
         for argument in arguments + [node] where !argument.keepsColumn && self.literalCount < Self.keptLiteralLimit {
             guard case .literal = argument.operation else { continue }
             argument.keepsColumn = true

@@ -17,6 +17,16 @@ extension Expression {
         }
     }
 
+    /// Whether the expression may be evaluated any number of times, and for values that no row has.
+    ///
+    /// This excludes user-defined functions, which may have side effects.
+    package var isPure: Bool { !self.contains { !$0.isPureItself } }
+
+    var isPureItself: Bool {
+        guard case .external(let function) = self.kind else { return !self.isVolatileItself }
+        return function.zones != nil || function.body?.isPure == true
+    }
+
     var isVolatileItself: Bool {
         if case .external(let function) = self.kind { return function.isVolatile }
         return self.arguments.isEmpty && self.function?.isVolatile == true

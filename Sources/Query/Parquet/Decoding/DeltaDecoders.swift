@@ -169,7 +169,13 @@ final class DeltaStringDecoder: ValueDecoder {
             _ = try Self.readLengths(&prefixLengths, count, into: self.values.workspace.numbers.cells())
             self.prefixLengths = prefixLengths
             let block = try self.expand(span, count, picks, into: views)
-            return try self.values.finishViews(wanted, span: block.bytes, owner: block, into: &column, at: offset)
+            return try self.values.finishViews(
+                wanted,
+                areValid: block.bytes.isASCII,
+                owner: block,
+                into: &column,
+                at: offset
+            )
         }
         var (position, picked) = (0, 0)
         for index in 0..<count {
@@ -179,7 +185,7 @@ final class DeltaStringDecoder: ValueDecoder {
             }
             position &+= Int(lengths[index])
         }
-        try self.values.finishViews(wanted, span: span, owner: self.values.page, into: &column, at: offset)
+        try self.values.finishViews(wanted, areValid: span.isASCII, owner: self.values.page, into: &column, at: offset)
     }
 
     /// Reads lengths, which are 32-bit integers, and returns their sum.

@@ -1,3 +1,4 @@
+internal import CPageKernels
 internal import Columns
 
 /// A sorted selection of positions within a sequence of encoded values.
@@ -93,7 +94,15 @@ struct HybridDecoder {
     }
 
     /// Consumes `count` values, and stores either all of them or only those that `picks` selects.
+    ///
+    /// The output must have space for all values.
     mutating func read(_ count: Int, _ picks: Picks? = nil, into values: Cells<UInt32>) throws(QueryError) {
+        // Unpacking all values with vector instructions is faster than extracting more than an eighth of them.
+        if let picks, picks.count * 8 > count {
+            try self.read(count, into: values)
+            for index in 0..<picks.count { values[index] = values[picks[index]] }
+            return
+        }
         var (done, picked) = (0, 0)
         while done < count {
             if self.left == 0 { try self.startRun() }
@@ -139,54 +148,20 @@ struct HybridDecoder {
     /// It may overwrite up to seven elements past the end of the output.
     private func unpack(_ count: Int, into values: Cells<UInt32>) {
         var (bit, done) = (self.bit, 0)
-        while done < count, bit & 7 != 0 || self.width > 20 {
+        while done < count, bit & 7 != 0 {
             values[done] = Self.value(self.bytes, bit: bit, width: self.width)
             bit &+= self.width
             done &+= 1
         }
         guard done < count else { return }
         let groups = (count &- done &+ 7) / 8
-        let from = self.bytes.dropping(bit / 8)
-        let to = unsafe Cells<UInt32>(UnsafeMutableRawPointer(values.dropping(done).base), count: groups * 8)
-        switch self.width {
-        case 1: Self.unpack(groups, 1, from, to)
-        case 2: Self.unpack(groups, 2, from, to)
-        case 3: Self.unpack(groups, 3, from, to)
-        case 4: Self.unpack(groups, 4, from, to)
-        case 5: Self.unpack(groups, 5, from, to)
-        case 6: Self.unpack(groups, 6, from, to)
-        case 7: Self.unpack(groups, 7, from, to)
-        case 8: Self.unpack(groups, 8, from, to)
-        case 9: Self.unpack(groups, 9, from, to)
-        case 10: Self.unpack(groups, 10, from, to)
-        case 11: Self.unpack(groups, 11, from, to)
-        case 12: Self.unpack(groups, 12, from, to)
-        case 13: Self.unpack(groups, 13, from, to)
-        case 14: Self.unpack(groups, 14, from, to)
-        case 15: Self.unpack(groups, 15, from, to)
-        case 16: Self.unpack(groups, 16, from, to)
-        case 17: Self.unpack(groups, 17, from, to)
-        case 18: Self.unpack(groups, 18, from, to)
-        case 19: Self.unpack(groups, 19, from, to)
-        default: Self.unpack(groups, 20, from, to)
-        }
-    }
-
-    /// Unpacks groups of eight values, using shifts that become constants after inlining.
-    @inline(__always) private static func unpack(_ groups: Int, _ width: Int, _ from: Bytes, _ to: Cells<UInt32>) {
-        for group in 0..<groups {
-            let (source, target) = (from.dropping(group &* width), to.dropping(group &* 8))
-            for index in 0..<8 { target[index] = self.value(source, bit: index &* width, width: width) }
-        }
+        unsafe weir_page_unpack(self.bytes.base + bit / 8, groups, self.width, values.base + done)
     }
 }
 
 extension Cells where Element == UInt32 {
-    /// Returns whether the first `count` values are all less than `limit`, which is at most `Int32.max`.
+    /// Returns whether the first `count` values are all less than `limit`.
     func allAreBelow(_ limit: Int, count: Int) -> Bool {
-        let last = UInt32(truncatingIfNeeded: limit &- 1)
-        var signs: UInt32 = 0
-        for index in 0..<count { signs |= self[index] | (last &- self[index]) }
-        return signs >> 31 == 0
+        unsafe count == 0 || Int(weir_page_maximum(self.base, count)) < limit
     }
 }

@@ -89,13 +89,13 @@ extension Leaf {
     func convert(
         views: Cells<TextView>,
         count: Int,
-        isASCII: Bool,
+        isUTF8: Bool,
         into column: inout Column,
         at offset: Int
     ) throws(QueryError) {
         switch self.annotation {
         case .text, .json:
-            guard !isASCII else { return }
+            guard !isUTF8 else { return }
             for index in 0..<count where !views.bytes(at: index).isValidUTF8 {
                 throw .invalidValue("a string is not valid UTF-8")
             }

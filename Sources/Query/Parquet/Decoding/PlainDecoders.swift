@@ -1,3 +1,4 @@
+internal import CPageKernels
 internal import Columns
 
 /// A decoder for booleans, which are either bit-packed or run-length encoded.
@@ -65,7 +66,7 @@ final class PlainStringDecoder: ValueDecoder {
     func read(_ count: Int, _ picks: Picks?, into column: inout Column, at offset: Int) throws(QueryError) {
         let (bytes, start, views) = (self.values.bytes, self.position, self.values.views(for: column, at: offset))
         let wanted = picks?.count ?? count
-        var (position, consumed) = (start, picks == nil ? count : 0)
+        var (position, consumed, lengthBits) = (start, picks == nil ? count : 0, 0)
         for index in 0..<wanted {
             if let picks {
                 position = Self.advance(bytes, from: position, by: picks[index] &- consumed)
@@ -76,13 +77,15 @@ final class PlainStringDecoder: ValueDecoder {
             guard position &+ 4 &+ length <= bytes.count else { throw EncodedValues.truncated }
             views[index] = TextView(padded: bytes.slice(at: position &+ 4, count: length))
             position &+= 4 &+ length
+            lengthBits |= length
         }
         self.position = position
         try self.skip(count - consumed)
         // Length prefixes below 128 are valid ASCII, so the whole span can usually be validated as UTF-8 in one pass.
+        let span = bytes[start..<position]
         try self.values.finishViews(
             wanted,
-            span: bytes[start..<position],
+            areValid: lengthBits < 128 && (picks == nil ? span.isValidUTF8 : wanted * 4 > count && span.isASCII),
             owner: self.values.page,
             into: &column,
             at: offset
@@ -164,17 +167,14 @@ final class DictionaryDecoder: ValueDecoder {
         guard indexes.allAreBelow(self.dictionary.count, count: wanted) else {
             throw .damaged("a dictionary index is out of range; the dictionary has \(self.dictionary.count) values")
         }
-        let (from, to) = (self.dictionary.values, column.values)
-        switch column.storage.width {
-        case 1: Self.gather(from.cells(UInt8.self), indexes, wanted, to.cells().dropping(offset))
-        case 8: Self.gather(from.cells(UInt64.self), indexes, wanted, to.cells().dropping(offset))
-        default: Self.gather(from.cells(SIMD2<UInt64>.self), indexes, wanted, to.cells().dropping(offset))
-        }
+        let width = column.storage.width
+        unsafe weir_page_gather(
+            self.dictionary.values.base,
+            width,
+            indexes.base,
+            wanted,
+            column.values.base + offset * width
+        )
         if column.owners.last !== self.dictionary.owners.last { column.owners += self.dictionary.owners }
-    }
-
-    private static func gather<Value>(_ from: Cells<Value>, _ indexes: Cells<UInt32>, _ count: Int, _ to: Cells<Value>)
-    {
-        for index in 0..<count { to[index] = from[Int(indexes[index])] }
     }
 }

@@ -33,17 +33,17 @@ struct EncodedValues {
 
     /// Converts the text views that were written to ``views(for:at:)`` to the column's type.
     ///
-    /// The views point into `span`, which is part of `owner`.
+    /// The views point into `owner`. `areValid` is a quick test that can prove that all of them are UTF-8.
     func finishViews(
         _ count: Int,
-        span: Bytes,
+        areValid: @autoclosure () -> Bool,
         owner: Buffer,
         into column: inout Column,
         at offset: Int
     ) throws(QueryError) {
-        let isASCII = self.leaf.keepsBytes && self.leaf.type != .bytea && span.isASCII
+        let isUTF8 = self.leaf.keepsBytes && self.leaf.type != .bytea && areValid()
         let views = self.views(for: column, at: offset)
-        try self.leaf.convert(views: views, count: count, isASCII: isASCII, into: &column, at: offset)
+        try self.leaf.convert(views: views, count: count, isUTF8: isUTF8, into: &column, at: offset)
         if self.leaf.keepsBytes, column.owners.last !== owner { column.owners.append(owner) }
     }
 
@@ -63,7 +63,7 @@ struct EncodedValues {
             for index in 0..<count {
                 views[index] = TextView(padded: source.slice(at: (picks?[index] ?? index) &* width, count: width))
             }
-            return try self.finishViews(count, span: source, owner: owner, into: &column, at: offset)
+            return try self.finishViews(count, areValid: source.isASCII, owner: owner, into: &column, at: offset)
         }
         guard let picks else { return try self.leaf.convert(numbers: source, into: column, at: offset) }
         let numbers = self.workspace.numbers

@@ -16,7 +16,8 @@ struct ChunkStatistics {
 
     /// Whether the minimum and maximum come from the deprecated fields, which were computed by signed comparison.
     var isDeprecated = false
-    var isMaximumExact = false
+    var isMinimumExact: Bool?
+    var isMaximumExact: Bool?
     var nullCount: Int?
     var distinctCount: Int?
     var nanCount: Int?
@@ -34,6 +35,7 @@ struct ChunkStatistics {
             case 5: self.maximum = reader.binary()
             case 6: self.minimum = reader.binary()
             case 7: self.isMaximumExact = reader.boolean()
+            case 8: self.isMinimumExact = reader.boolean()
             case 9: self.nanCount = reader.integer()
             default: reader.skip()
             }

@@ -10,8 +10,14 @@ final class PageBuffers {
 ///
 /// An entry is a value, a NULL or an empty list. In a column that is not repeated, each row has one entry.
 final class ChunkReader {
+    /// The size of a dictionary above which its codes are not reported and its entries are not tested.
+    private static let codedEntryLimit = 1 << 16
+
     let leaf: Leaf
     let entryCount: Int
+
+    /// Whether ``read(rows:_:)`` reports the codes of a dictionary whose values repeat.
+    var keepsCodes = false
     private let workspace: Workspace
     private let buffers: PageBuffers
     private var pages: PageStream
@@ -21,6 +27,10 @@ final class ChunkReader {
     private var pageEnd = 0
     private var dictionaryHeader: PageHeader?
     private var dictionary: Column?
+
+    /// The dictionary followed by an entry for NULL, if codes are reported.
+    private var codedDictionary: ColumnDictionary?
+    private var hasIndexes = false
 
     private var repetitions = HybridDecoder(.none, width: 0)
     private var definitions = HybridDecoder(.none, width: 0)
@@ -49,6 +59,7 @@ final class ChunkReader {
     /// The range must not start before the end of a previously read range.
     func read(rows: Range<Int>, _ selection: Selection?) throws(QueryError) -> Column {
         var column = Column(self.leaf.type.storage, count: selection?.count ?? rows.count)
+        var codes = self.keepsCodes ? Buffer(byteCount: 4 * column.count) : nil
         var done = 0
         while done < column.count {
             let first = selection.map { Int($0.rows[done]) } ?? done
@@ -72,10 +83,55 @@ final class ChunkReader {
                     at: done
                 )
             }
+            if !self.hasIndexes || self.codedDictionary == nil { codes = nil }
+            if let codes { self.copyCodes(done..<done + wanted, of: column, to: codes.cells()) }
             self.position += end - first
             done += wanted
         }
+        if let codes, let dictionary = self.codedDictionary { column.codes = DictionaryCodes(codes, in: dictionary) }
         return column
+    }
+
+    /// Copies the indexes that the decoder has left in the workspace for the non-NULL rows in a range.
+    private func copyCodes(_ rows: Range<Int>, of column: Column, to codes: Cells<UInt32>) {
+        guard let flags = column.nullFlags else {
+            return codes.dropping(rows.lowerBound).copy(self.workspace.indexes.prefix(4 * rows.count))
+        }
+        let (indexes, null) = (self.workspace.indexes.cells(UInt32.self), UInt32(self.dictionary?.count ?? 0))
+        var next = 0
+        for row in rows {
+            let isNull = UInt32(flags[row])
+            codes[row] = indexes[next] & (isNull &- 1) | null & (0 &- isNull)
+            next &+= Int(1 &- isNull)
+        }
+    }
+
+    private func isRepetitive(_ dictionary: PageHeader) -> Bool {
+        dictionary.entryCount <= min(Self.codedEntryLimit, self.entryCount / 2)
+    }
+
+    /// Returns whether all pages use the dictionary, and `rejects` returns true for each batch of its entries.
+    ///
+    /// No row may have been read yet.
+    func dictionary(isRejectedBy rejects: (Column) -> Bool) throws(QueryError) -> Bool {
+        var pages = self.pages
+        let header = if let header = self.dictionaryHeader { header } else { try pages.next() }
+        guard header.kind == .dictionary, self.isRepetitive(header) else { return false }
+        (self.pages, self.dictionaryHeader) = (pages, header)
+        let entries = try self.loadDictionary()
+        for start in stride(from: 0, to: entries.count, by: ColumnBatch.rowLimit) {
+            let codes = start..<min(start + ColumnBatch.rowLimit, entries.count)
+            guard rejects(self.codedDictionary?.column(Selection(range: codes)) ?? entries[codes]) else { return false }
+        }
+        // The footer does not reliably show whether the writer has fallen back to another encoding.
+        var count = 0
+        while count < self.entryCount {
+            let page = try pages.next()
+            guard page.kind == .data || page.kind == .dataV2, Encoding(rawValue: page.encoding)?.usesDictionary == true
+            else { return false }
+            count += page.entryCount
+        }
+        return true
     }
 
     /// Reads up to `limit` entries of a nested column, with their repetition and definition levels.
@@ -210,6 +266,7 @@ final class ChunkReader {
         self.definitions = try self.levels(header, isRepetition: false, from: &bytes)
         let values = EncodedValues(leaf: self.leaf, bytes: bytes, page: page, workspace: self.workspace)
         self.encoded = (values, header.encoding)
+        self.hasIndexes = Encoding(rawValue: header.encoding)?.usesDictionary == true
     }
 
     /// Consumes the repetition or definition levels at the start of a page, and returns their decoder.
@@ -274,6 +331,12 @@ final class ChunkReader {
         let values = EncodedValues(leaf: self.leaf, bytes: bytes, page: page, workspace: self.workspace)
         let dictionary = try DictionaryDecoder.dictionary(values, count: header.entryCount)
         self.dictionary = dictionary
+        if self.keepsCodes, self.isRepetitive(header) {
+            var entries = Selection(range: 0..<dictionary.count)
+            entries.rows[entries.count] = Selection.noRow
+            entries.count += 1
+            self.codedDictionary = ColumnDictionary(dictionary.gatheredOrNull(entries))
+        }
         return dictionary
     }
 }

@@ -9,6 +9,8 @@ final class ParquetReader: TableReader {
     private enum Source {
         case unopened
         case flat(ChunkReader)
+        /// A flat column whose values need validation or a wider type.
+        case converted(ChunkReader)
         case nested(NestedReader)
         case json(NestedJSONReader)
     }
@@ -36,6 +38,8 @@ final class ParquetReader: TableReader {
         self.table = table
         self.request = request
     }
+
+    var rowGroups: (any RowGroupReader)? { self }
 
     var consumedBytes: Int64 {
         let fraction = Double(self.rows.upperBound) / Double(max(self.groupRowCount, 1))
@@ -85,10 +89,9 @@ final class ParquetReader: TableReader {
     }
 
     func column(_ position: Int, rows selection: Selection?) throws(QueryError) -> Column {
-        let field = self.table.fields[self.request.columns[position]]
         do throws(QueryError) {
-            var column = try self.read(position, as: field.type, selection)
-            if !field.isNullable, let flags = column.nullFlags {
+            var column = try self.read(position, selection)
+            if let flags = column.nullFlags, !self.field(at: position).isNullable {
                 for row in 0..<column.count where flags[row] != 0 {
                     throw .damaged(
                         "the column contains a NULL, but it is declared NOT NULL or its statistics report no NULLs"
@@ -98,35 +101,50 @@ final class ParquetReader: TableReader {
             }
             return column
         } catch {
-            throw error.located(file: self.current?.file.name ?? "", column: field.name, rowGroup: self.group)
+            throw error.located(
+                file: self.current?.file.name ?? "",
+                column: self.field(at: position).name,
+                rowGroup: self.group
+            )
         }
     }
 
-    private func read(_ position: Int, as type: SQLType, _ selection: Selection?) throws(QueryError) -> Column {
-        switch self.sources[position] {
-        case .flat(let reader):
-            let column = try reader.leaf.validated(reader.read(rows: self.rows, selection))
-            return try Widening.convert(column, from: reader.leaf.type, to: type)
-        case .nested(let reader):
-            return try reader.read(rows: self.rows, selection)
-        case .json(let reader):
-            return try reader.read(rows: self.rows, selection)
+    private func field(at position: Int) -> Field { self.table.fields[self.request.columns[position]] }
+
+    private func read(_ position: Int, _ selection: Selection?) throws(QueryError) -> Column {
+        switch try self.source(at: position) {
+        case .flat(let reader): return try reader.read(rows: self.rows, selection)
+        case .converted(let reader):
+            let column = try reader.read(rows: self.rows, selection)
+            let type = self.field(at: position).type
+            var result = try Widening.convert(reader.leaf.validated(column), from: reader.leaf.type, to: type)
+            result.codes = column.codes
+            return result
+        case .nested(let reader): return try reader.read(rows: self.rows, selection)
+        case .json(let reader): return try reader.read(rows: self.rows, selection)
         case .unopened:
-            guard let projection = self.current?.scan.projections[self.request.columns[position]],
-                let node = projection.node
-            else { return Column(type.storage, repeating: .null, count: selection?.count ?? self.rows.count) }
-            if node.kind == .leaf {
-                self.sources[position] = .flat(try self.chunks(projection.leaves, for: position)[0])
-            } else if type.isNested {
-                self.sources[position] = .nested(try self.nestedReader(projection, for: position))
-            } else {
-                let chunks = try self.chunks(Array(node.leaves), for: position)
-                self.sources[position] = .json(
-                    try NestedJSONReader(node, readers: chunks, rowCount: self.groupRowCount)
-                )
-            }
-            return try self.read(position, as: type, selection)
+            let storage = self.field(at: position).type.storage
+            return Column(storage, repeating: .null, count: selection?.count ?? self.rows.count)
         }
+    }
+
+    /// Returns the reader of a column, which stays unopened if the file does not have the column.
+    private func source(at position: Int) throws(QueryError) -> Source {
+        guard case .unopened = self.sources[position],
+            let projection = self.current?.scan.projections[self.request.columns[position]], let node = projection.node
+        else { return self.sources[position] }
+        let type = self.field(at: position).type
+        if node.kind == .leaf {
+            let reader = try self.chunks(projection.leaves, for: position)[0]
+            reader.keepsCodes = self.request.codedFields.contains(self.request.columns[position])
+            self.sources[position] = reader.leaf.type == type && type != .json ? .flat(reader) : .converted(reader)
+        } else if type.isNested {
+            self.sources[position] = .nested(try self.nestedReader(projection, for: position))
+        } else {
+            let chunks = try self.chunks(Array(node.leaves), for: position)
+            self.sources[position] = .json(try NestedJSONReader(node, readers: chunks, rowCount: self.groupRowCount))
+        }
+        return self.sources[position]
     }
 
     /// Returns the unnested lists of the current batch, or nil if the file does not have them.
@@ -165,4 +183,22 @@ final class ParquetReader: TableReader {
         guard let (_, file, scan) = self.current, !self.rows.isEmpty else { return nil }
         return "\(file.name), row \(scan.footer.rowGroups[self.group].firstRow + self.rows.lowerBound + row + 1)"
     }
+}
+
+extension ParquetReader: RowGroupReader {
+    var startedGroupRowCount: Int? { self.rows.lowerBound == 0 ? self.groupRowCount : nil }
+
+    func range(of position: Int) -> ValueRange {
+        let range = self.current?.scan.range(of: self.request.columns[position], rowGroup: self.group)
+        return range?.checked(against: self.field(at: position)) ?? ValueRange()
+    }
+
+    func dictionary(of position: Int, isRejectedBy rejects: (Column) -> Bool) -> Bool {
+        // Errors are left for the scan to report.
+        guard case .flat(let reader)? = try? self.source(at: position) else { return false }
+        if self.range(of: position).mayHaveNulls, !rejects(Column(reader.leaf.type.storage, [.null])) { return false }
+        return (try? reader.dictionary(isRejectedBy: rejects)) == true
+    }
+
+    func skipGroup() { self.rows = self.groupRowCount..<self.groupRowCount }
 }

@@ -10,6 +10,7 @@ struct FileScan {
     /// The unnested list, whose children are the requested parts of its elements.
     private(set) var list: Projection?
     private let bounds: [ColumnBound]
+    private let storedFieldCount: Int
 
     /// The indexes of the leaf columns that store the requested columns.
     private var leaves: [Int] = []
@@ -31,6 +32,7 @@ struct FileScan {
         }
         self.footer = footer
         self.bounds = request.bounds
+        self.storedFieldCount = table.storedFields.count
         for index in request.columns + request.bounds.map(\.field) {
             if let part = table.part(index) { self.projections[index] = try project(part) }
         }
@@ -65,34 +67,17 @@ struct FileScan {
 
     /// Returns false if the footer's statistics prove that no row in the row group can satisfy the scan's filters.
     func mayMatch(rowGroup index: Int) -> Bool {
-        self.footer.rowGroups[index].rowCount > 0 && !self.bounds.contains { self.excludes($0, rowGroup: index) }
+        self.footer.rowGroups[index].rowCount > 0
+            && self.bounds.allSatisfy { self.range(of: $0.field, rowGroup: index).maySatisfy($0) }
     }
 
-    private func excludes(_ bound: ColumnBound, rowGroup index: Int) -> Bool {
-        let (schema, group) = (self.footer.schema, self.footer.rowGroups[index])
-        guard let projection = self.projections[bound.field] else { return false }
-        guard let node = projection.node else { return true }
-        guard node.kind == .leaf, projection.type != .json else { return false }
-        let leaf = node.leaves.lowerBound
-        let statistics = group.chunks[leaf].statistics
-        if statistics.nullCount == group.chunks[leaf].entryCount, schema.leaves[leaf].definitionLevel > 0 {
-            return true
-        }
-        guard let limits = self.footer.limits(ofLeaf: leaf, rowGroup: index, as: projection.type) else {
-            return false
-        }
-        if bound.upper?.isLess(than: limits.minimum) == true { return true }
-        guard let lower = bound.lower, limits.maximum.isLess(than: lower) else { return false }
-        switch (limits.maximum, lower) {
-        case (.double, _):
-            // The stored maximum ignores NaN. NaN sorts above all other values, so only an upper bound can exclude it.
-            if case .double(let upper) = bound.upper, !upper.isNaN { return true }
-            return statistics.nanCount == 0
-        case (.bytes(let maximum), .bytes(let lower)):
-            // A writer may have truncated the maximum without rounding it up.
-            return statistics.isMaximumExact || !lower.starts(with: maximum)
-        default:
-            return true
-        }
+    func range(of field: Int, rowGroup index: Int) -> ValueRange {
+        guard let projection = self.projections[field] else { return ValueRange() }
+        guard let node = projection.node else { return ValueRange(constant: .null) }
+        guard node.kind == .leaf, projection.type != .json else { return ValueRange() }
+        var range = self.footer.range(ofLeaf: node.leaves.lowerBound, rowGroup: index, as: projection.type)
+        // Writers disagree on whether the NULL count of a member includes the rows in which its parent is NULL.
+        if field >= self.storedFieldCount { range.nullCount = nil }
+        return range
     }
 }

@@ -9,9 +9,41 @@ extension Footer {
         guard self.isOrdered(leaf: index, isDeprecated: statistics.isDeprecated),
             let minimum = statistics.minimum.flatMap({ self.scalar(at: $0, leaf, as: type) }),
             let maximum = statistics.maximum.flatMap({ self.scalar(at: $0, leaf, as: type) }),
-            minimum.isLess(than: maximum) || minimum == maximum
+            Scalar.isLess(minimum, maximum) || minimum == maximum
         else { return nil }
         return (minimum, maximum)
+    }
+
+    /// Returns what the statistics of a chunk prove about its values.
+    func range(ofLeaf index: Int, rowGroup: Int, as type: SQLType) -> ValueRange {
+        let (leaf, chunk) = (self.schema.leaves[index], self.rowGroups[rowGroup].chunks[index])
+        let statistics = chunk.statistics
+        // Arrow's C++ library used to omit values and NULLs from the statistics of categorical text.
+        if leaf.keepsBytes, self.isFromArrow(before: 12) { return ValueRange() }
+        if leaf.definitionLevel > 0, statistics.nullCount == chunk.entryCount { return ValueRange(constant: .null) }
+        var range = ValueRange()
+        if leaf.definitionLevel == 0 {
+            range.nullCount = 0
+        } else if let count = statistics.nullCount, (0..<chunk.entryCount).contains(count) {
+            range.nullCount = count
+        }
+        guard let limits = self.limits(ofLeaf: index, rowGroup: rowGroup, as: type) else { return range }
+        (range.lower, range.upper) = (limits.minimum, limits.maximum)
+        range.mayHaveNaN = leaf.type == .double && statistics.nanCount != 0
+        // Only byte strings are truncated without notice. Writers store a zero with either sign.
+        range.isExact =
+            [statistics.isMinimumExact, statistics.isMaximumExact].allSatisfy { $0 ?? !leaf.keepsBytes }
+            && !range.mayHaveNaN && limits.minimum != .double(0) && limits.maximum != .double(0)
+        if leaf.keepsBytes, statistics.isMaximumExact != true, case .bytes(let maximum) = limits.maximum {
+            range.upper = Self.upperBound(ofPrefix: maximum, isText: type == .text).map(Scalar.bytes)
+        }
+        return range
+    }
+
+    /// Returns a bound for all values with a prefix, because a writer may truncate a maximum without rounding it up.
+    private static func upperBound(ofPrefix prefix: [UInt8], isText: Bool) -> [UInt8]? {
+        guard !isText else { return prefix + [0xFF] }
+        return prefix.lastIndex { $0 != 0xFF }.map { Array(prefix[..<$0]) + [prefix[$0] + 1] }
     }
 
     /// Returns whether a leaf column's min/max statistics use the same sort order as its SQL type.
@@ -24,8 +56,13 @@ extension Footer {
         if leaf.isNumber || leaf.physicalType == .boolean { return leaf.annotation != .unsigned || order != nil }
         guard case .decimal = leaf.annotation else { return order != nil }
         // Before version 4, Arrow's C++ library compared the bytes of decimals incorrectly (PARQUET-1655).
-        let faulty = ["parquet-cpp version"] + (0...3).map { "parquet-cpp-arrow version \($0)." }
-        return order != nil && !faulty.contains { self.createdBy.utf8.starts(with: $0.utf8) }
+        return order != nil && !self.isFromArrow(before: 4)
+    }
+
+    private func isFromArrow(before version: Int) -> Bool {
+        guard self.createdBy.utf8.starts(with: "parquet-cpp".utf8) else { return false }
+        let names = ["parquet-cpp version"] + (0..<version).map { "parquet-cpp-arrow version \($0)." }
+        return names.contains { self.createdBy.utf8.starts(with: $0.utf8) }
     }
 
     private func scalar(at range: Range<Int>, _ leaf: Leaf, as type: SQLType) -> Scalar? {
@@ -41,7 +78,7 @@ extension Footer {
                 let view = Column(.bytes, count: 1)
                 defer { withExtendedLifetime(view) {} }
                 view.texts[0] = TextView(padded: bytes)
-                try leaf.convert(views: view.texts, count: 1, isASCII: false, into: &column, at: 0)
+                try leaf.convert(views: view.texts, count: 1, isUTF8: false, into: &column, at: 0)
             }
             // Rebasing does not preserve the order, because a Julian leap day can become the first of March.
             if let calendar = leaf.calendar, column.int64s[0] < calendar.firstUnchanged { return nil }
@@ -53,20 +90,6 @@ extension Footer {
 }
 
 extension Scalar {
-    /// Returns whether this value is known to be less than another.
-    ///
-    /// The result is false if either is NaN or their storage types differ.
-    func isLess(than other: Scalar) -> Bool {
-        switch (self, other) {
-        case (.boolean(let left), .boolean(let right)): !left && right
-        case (.int64(let left), .int64(let right)): left < right
-        case (.int128(let left), .int128(let right)): left < right
-        case (.double(let left), .double(let right)): left < right
-        case (.bytes(let left), .bytes(let right)): left.lexicographicallyPrecedes(right)
-        default: false
-        }
-    }
-
     /// The stored number as a double, or nil if the value is not a finite number.
     var approximation: Double? {
         switch self {

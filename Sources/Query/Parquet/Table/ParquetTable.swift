@@ -216,16 +216,19 @@ package final class ParquetTable: MemberTable {
             var rowCount = 0
             for index in footer.rowGroups.indices where scan.mayMatch(rowGroup: index) {
                 var (start, weight) = (Int64(index), scan.weight(ofRowGroup: index))
+                var ranges: [Int: ValueRange] = [:]
+                for field in request.describedFields { ranges[field] = scan.range(of: field, rowGroup: index) }
                 if rowCount > 0, rowCount < Self.splitRowCount, let last = splits.last, last.end == start,
                     last.weightBytes < Self.splitBytes
                 {
                     (start, weight) = (last.start, weight + last.weightBytes)
-                    splits.removeLast()
+                    ranges.merge(splits.removeLast().ranges) { $0.union($1) }
                 } else {
                     rowCount = 0
                 }
                 rowCount += footer.rowGroups[index].rowCount
                 splits.append(TableSplit(resource: path, start: start, end: Int64(index + 1), weightBytes: weight))
+                splits[splits.count - 1].ranges = ranges
             }
         }
         return splits

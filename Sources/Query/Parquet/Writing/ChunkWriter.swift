@@ -1,3 +1,4 @@
+internal import CPageKernels
 internal import Columns
 
 /// A writer for one column chunk, which buffers the compressed pages until the row group is complete.
@@ -11,6 +12,10 @@ final class ChunkWriter {
     /// Once it is exceeded, the writer falls back to plain encoding.
     private static let dictionaryByteLimit = 1 << 20
 
+    /// The number of values after which the dictionary is assessed if the previous row group did not use one.
+    private static let shortTrialCount = 4_096
+
+    var expectsDistinctValues = false
     private let node: WrittenNode
     private let stored: StoredType
     private let pageWriter: PageWriter
@@ -44,6 +49,9 @@ final class ChunkWriter {
         if storage != .byte { self.dictionary = ValueDictionary(storage == .int128 ? .bytes : storage) }
     }
 
+    /// Whether the dictionary was dropped because most values were distinct.
+    private(set) var hasDistinctValues = false
+
     /// The memory that the writer holds, in bytes.
     var byteCount: Int {
         self.compressedBytes + self.levels.buffer.byteCount + self.values.buffer.byteCount
@@ -62,6 +70,7 @@ final class ChunkWriter {
             self.entryCount += entries.count
         }
         if present.count > 0 { try self.appendValues(self.stored.narrowed(present)) }
+        if self.expectsDistinctValues, self.values.count >= 4 * Self.shortTrialCount { self.dropUselessDictionary() }
         let isDictionaryFull = self.plainBytesOfDictionary > Self.dictionaryByteLimit
         if isDictionaryFull || self.pendingEntryCount >= Self.pageEntryCount || self.values.count >= Self.pageBytes {
             try self.finishPage()
@@ -100,6 +109,8 @@ final class ChunkWriter {
     private func appendValues(_ column: Column) throws(QueryError) {
         if column.storage == .bytes {
             let texts = column.texts
+            // The values of sorted or joined rows are scattered in memory.
+            unsafe weir_page_prefetch_texts(texts.base, column.count)
             self.textBytes += (0..<column.count).reduce(0) { $0 &+ texts[$1].count }
         }
         if column.storage != .bytes || self.dictionary == nil { self.statistics.add(column) }
@@ -136,7 +147,7 @@ final class ChunkWriter {
         rows.count = count
         self.values.count = 0
         self.stored.appendPlain(dictionary.column.gathered(rows), to: &self.values)
-        self.dictionary = nil
+        (self.dictionary, self.hasDistinctValues) = (nil, true)
     }
 
     private func finishPage() throws(QueryError) {

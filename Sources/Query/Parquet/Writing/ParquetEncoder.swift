@@ -41,10 +41,16 @@ package final class ParquetEncoder: TableEncoder {
     /// Larger batches are split, so that pages stay small.
     private static let batchByteLimit = 2 << 20
 
+    /// The number of row groups after which each column tries a dictionary for a whole page again.
+    private static let fullTrialPeriod = 8
+
     private let columns: [WrittenNode]
     private let options: Options
     private let pageWriter: PageWriter
     private var chunks: [ChunkWriter] = []
+
+    /// The leaf columns whose values were mostly distinct in the previous row group.
+    private var distinctLeaves: [Int] = []
     private var groupRowCount = 0
     private var rowCount = 0
     private var offset = 0
@@ -99,6 +105,7 @@ package final class ParquetEncoder: TableEncoder {
             }
             if self.chunks.isEmpty {
                 self.chunks = self.columns.flatMap(\.leaves).map { ChunkWriter($0, self.pageWriter) }
+                for index in self.distinctLeaves { self.chunks[index].expectsDistinctValues = true }
             }
             var chunks = self.chunks[...]
             for (node, column) in zip(self.columns, part.columns) {
@@ -159,6 +166,8 @@ package final class ParquetEncoder: TableEncoder {
             group.int64(6, self.offset - start)
         }
         self.groupCount += 1
+        let isTrialDue = self.groupCount % Self.fullTrialPeriod == 0
+        self.distinctLeaves = isTrialDue ? [] : self.chunks.indices.filter { self.chunks[$0].hasDistinctValues }
         self.rowCount += self.groupRowCount
         (self.chunks, self.groupRowCount) = ([], 0)
     }

@@ -50,8 +50,8 @@ struct StatisticsBuilder {
 
     private mutating func include<Value>(_ limits: (Value, Value), _ scalar: (Value) -> Scalar) {
         let (low, high) = (scalar(limits.0), scalar(limits.1))
-        if self.minimum == .null || low.isLess(than: self.minimum) { self.minimum = low }
-        if self.maximum == .null || self.maximum.isLess(than: high) { self.maximum = high }
+        if self.minimum == .null || Scalar.isLess(low, self.minimum) { self.minimum = low }
+        if self.maximum == .null || Scalar.isLess(self.maximum, high) { self.maximum = high }
     }
 
     /// Writes the fields of `Statistics`.

@@ -9,7 +9,14 @@ final class ScanCondition {
         case keys(KeyFilter)
     }
 
-    let kind: Kind
+    private var kind: Kind
+
+    /// The expression of a filter, whose columns are indexes into the scan request.
+    private(set) var expression: Expression?
+    private var rangeEvaluator: RangeEvaluator?
+
+    /// Whether all remaining rows of the row group are known to pass.
+    var isRedundant = false
 
     /// The columns that the condition reads, as indexes into the scan request, in the order that the condition expects.
     let columns: [Int]
@@ -23,6 +30,32 @@ final class ScanCondition {
         self.kind = kind
         self.columns = columns
         self.cost = cost
+    }
+
+    convenience init(_ expression: Expression, columns: [Int], cost: Double) throws(QueryError) {
+        self.init(.filter(try RowFilter([])), columns: columns, cost: cost)
+        try self.replace(with: expression)
+    }
+
+    /// Makes this condition a filter on some or all of its columns.
+    func replace(with expression: Expression) throws(QueryError) {
+        let renumbered = expression.replacingColumns { id, type in
+            self.columns.firstIndex(of: id).map { .column($0, type) }
+        }
+        self.kind = .filter(try RowFilter([renumbered]))
+        (self.expression, self.rangeEvaluator, self.isRedundant) = (expression, nil, expression == .always)
+    }
+
+    /// Returns the range of the condition in a row group whose columns have the given ranges.
+    func range(_ columns: (Int) -> ValueRange) -> ValueRange {
+        self.rangeEvaluator = self.rangeEvaluator ?? self.expression.map(RangeEvaluator.init)
+        return self.rangeEvaluator?.range(columns) ?? ValueRange()
+    }
+
+    /// Returns whether a filter on one column rejects all of the given values without an error.
+    func rejects(_ values: Column) -> Bool {
+        guard case .filter(let filter) = self.kind else { return false }
+        return (try? filter.select(ColumnBatch([values], count: values.count)))?.count == 0
     }
 
     /// Groups a scan's filters, starting a new group whenever a filter needs a column that the current group does not
@@ -40,11 +73,8 @@ final class ScanCondition {
         let fields = step.table.fields
         var filters: [ScanCondition] = []
         for (columns, conditions) in groups {
-            let renumbered = conditions.map { condition in
-                condition.replacingColumns { id, type in columns.firstIndex(of: id).map { .column($0, type) } }
-            }
             let cost = columns.reduce(0.0) { $0 + (fields[step.request.columns[$1]].type.storage == .bytes ? 3 : 1) }
-            filters.append(ScanCondition(.filter(try RowFilter(renumbered)), columns: columns, cost: cost))
+            filters.append(try ScanCondition(.all(conditions), columns: columns, cost: cost))
         }
         return filters
     }

@@ -1,4 +1,5 @@
 internal import Columns
+internal import Expressions
 internal import QueryPlan
 
 /// A table scan with late materialisation, which decodes each column only for the rows that have passed the preceding
@@ -9,6 +10,13 @@ final class TableScan {
     private let next: any BatchConsumer
     private let hasNoKeys: Bool
     private var order: ScanOrder
+    private let shortcuts: ScanShortcuts
+    private let filters: [ScanCondition]
+    private let aggregate: StatisticsAggregate?
+    private let tracker: ThresholdTracker?
+
+    /// The conditions that the threshold of a top N imposes on its first key and on all keys.
+    private var thresholds: (leading: ScanCondition, whole: ScanCondition)?
 
     /// The decoded columns for the current rows, indexed as in the scan request.
     private var columns: [Column?]
@@ -22,7 +30,12 @@ final class TableScan {
     /// Creates a scan.
     ///
     /// `keyFilters` is either empty or has one entry for each key filter in `step`.
-    init(_ step: ScanStep, keyFilters: [KeyFilter?], next: any BatchConsumer) throws(QueryError) {
+    init(
+        _ step: ScanStep,
+        keyFilters: [KeyFilter?],
+        _ tracker: ThresholdTracker?,
+        links: [OperatorLink]
+    ) throws(QueryError) {
         var request = step.request
         var conditions: [ScanCondition] = []
         var hasNoKeys = false
@@ -33,21 +46,43 @@ final class TableScan {
             let (field, range) = (request.columns[hint.position], filter.range)
             request.bounds.append(ColumnBound(field: field, lower: .int64(range.lower), upper: .int64(range.upper)))
         }
+        var filters = try ScanCondition.filters(of: step)
+        self.filters = filters
+        if let keys = tracker?.top.keys.map(\.expression) {
+            let leading = try ScanCondition(Expression.always, columns: keys[0].columnIDs.sorted(), cost: 1)
+            let whole = try ScanCondition(
+                Expression.always,
+                columns: Set(keys.flatMap(\.columnIDs)).sorted(),
+                cost: .infinity
+            )
+            self.thresholds = (leading, whole)
+            if keys[0].canFail { filters.append(leading) } else { conditions.append(leading) }
+            filters.append(whole)
+        }
         self.order = ScanOrder(
-            filters: try ScanCondition.filters(of: step),
+            filters: filters,
             keyFilters: conditions,
             output: step.output,
             columnCount: request.columns.count
         )
         self.reader = try step.table.makeReader(for: request)
         self.output = step.output
-        self.next = next
+        self.next = links[0]
+        self.shortcuts = step.shortcuts
+        self.aggregate = step.shortcuts.aggregate.map { StatisticsAggregate($0, links: links) }
+        self.tracker = tracker
         self.hasNoKeys = hasNoKeys
         self.columns = Array(repeating: nil, count: request.columns.count)
     }
 
     /// Whether the scan can stop because no more rows are needed.
     var isSatisfied: Bool { self.hasNoKeys || self.next.isSatisfied }
+
+    /// Opens the split that has the given position in row order.
+    func open(_ split: TableSplit, position: Int) throws(QueryError) {
+        self.tracker?.open(position: position)
+        try self.reader.open(split)
+    }
 
     /// Processes the next batch of the open split.
     ///
@@ -56,11 +91,21 @@ final class TableScan {
         guard !self.isSatisfied else { return false }
         let count = try self.reader.advance()
         guard count > 0 else { return false }
+        if let conditions = self.tracker?.changedConditions() {
+            try self.thresholds?.leading.replace(with: conditions.leading)
+            try self.thresholds?.whole.replace(with: conditions.whole)
+        }
+        if let groups = self.reader.rowGroups, let rowCount = groups.startedGroupRowCount,
+            try !self.needsRows(groups, rowCount: rowCount)
+        {
+            groups.skipGroup()
+            return true
+        }
         self.rowCount += count
         self.selection = nil
         defer { for position in self.columns.indices { self.columns[position] = nil } }
         self.order.advance()
-        for (index, condition) in self.order.conditions.enumerated() {
+        for (index, condition) in self.order.conditions.enumerated() where !condition.isRedundant {
             let batch = try self.decode(condition.columns, count: count)
             let passed: Selection
             do { passed = try condition.select(batch) } catch { throw self.locate(error) }
@@ -69,6 +114,35 @@ final class TableScan {
         }
         let batch = try self.decode(self.output, count: count)
         do { try self.next.consume(batch) } catch { throw self.locate(error) }
+        return true
+    }
+
+    /// Applies the statistics and dictionaries of a new row group, and returns whether its rows must be read.
+    private func needsRows(_ group: any RowGroupReader, rowCount: Int) throws(QueryError) -> Bool {
+        var known: [Int: ValueRange] = [:]
+        func range(of position: Int) -> ValueRange {
+            let range = known[position] ?? group.range(of: position)
+            known[position] = range
+            return range
+        }
+        if self.shortcuts.usesStatistics {
+            guard self.thresholds?.whole.range(range).mayBeTrue != false else { return false }
+            for filter in self.filters {
+                let result = filter.range(range)
+                guard result.mayBeTrue else { return false }
+                filter.isRedundant = result.isAlwaysTrue
+            }
+        }
+        let remaining = self.filters.filter { !$0.isRedundant }
+        if remaining.isEmpty, try self.aggregate?.emit(rowCount: rowCount, range) == true {
+            self.rowCount += rowCount
+            return false
+        }
+        for filter in remaining where self.shortcuts.usesDictionaries && filter.columns.count == 1 {
+            // An earlier filter may guard a fallible one against values for which it is very expensive.
+            guard let test = filter.expression, test.isPure, filter === remaining[0] || !test.canFail else { continue }
+            if group.dictionary(of: filter.columns[0], isRejectedBy: filter.rejects) { return false }
+        }
         return true
     }
 

@@ -115,7 +115,7 @@ final class OperatorLink: BatchConsumer {
 
     /// Whether the row index in a downstream error also identifies a row in the scan's current batch.
     private let keepsErrorRow: Bool
-    private(set) var rowCount = 0
+    var rowCount = 0
 
     init(to next: any BatchConsumer, keepsErrorRow: Bool) {
         self.next = next

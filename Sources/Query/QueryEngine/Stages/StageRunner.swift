@@ -9,6 +9,9 @@ package struct StageInputs {
     /// The join key filters for the scan, one per hint, or an empty array if the hints are ignored.
     package var keyFilters: [KeyFilter?]
 
+    /// The threshold of the stage's `top` operator, which its subtasks may share.
+    package var threshold = TopThreshold()
+
     /// A function that returns a partition of one of the stage's partitioned inputs.
     ///
     /// It is called once for each use, just before the rows are needed, so that it can release its own reference.
@@ -69,10 +72,16 @@ package final class StageRunner {
         var limits: [LimitOperator] = []
         var builds = inputs.builds
         let located = stage.locatedOperatorCount
+        var tracker: ThresholdTracker?
         for (index, step) in stage.operators.enumerated().reversed() {
-            let consumer = try Self.makeOperator(step, &builds, index: index, of: stage, context, next: links[0])
+            var consumer = try Self.makeOperator(step, &builds, index: index, of: stage, context, next: links[0])
             if let limit = consumer as? LimitOperator { limits.append(limit) }
             if let transform = consumer as? TransformOperator { self.transforms.append(transform) }
+            // The rows that a join defers cannot be attributed to their splits.
+            if let top = stage.scanTop, top.operatorIndex == index, !inputs.builds.contains(where: \.defersRows) {
+                tracker = ThresholdTracker(top, inputs.threshold, context, next: consumer)
+                consumer = tracker ?? consumer
+            }
             links.insert(OperatorLink(to: consumer, keepsErrorRow: index < located), at: 0)
         }
         self.stage = stage
@@ -83,7 +92,7 @@ package final class StageRunner {
         self.nextPartition = subtask
         self.defersRows = inputs.builds.contains { $0.defersRows }
         switch stage.source {
-        case .scan(let step): self.scan = try TableScan(step, keyFilters: inputs.keyFilters, next: links[0])
+        case .scan(let step): self.scan = try TableScan(step, keyFilters: inputs.keyFilters, tracker, links: links)
         case .join(_, let build, let step):
             self.join = try PartitionedJoin(step, buildStorages: build.types.map(\.storage), context, next: links[0])
         default: break
@@ -131,7 +140,7 @@ package final class StageRunner {
         if position < self.lastPosition { self.restartLimits() }
         self.isSplitOpen = false
         guard let scan = self.scan, !scan.isSatisfied else { return }
-        try scan.reader.open(split)
+        try scan.open(split, position: position)
         self.lastPosition = position
         self.isSplitOpen = true
     }

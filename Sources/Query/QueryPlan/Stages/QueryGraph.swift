@@ -140,6 +140,7 @@ package struct ScanStep: Sendable {
     /// Their column references are indexes into the scan request.
     package var filters: [Expression] = []
     package var keyFilters: [KeyFilterStep] = []
+    package var shortcuts = ScanShortcuts()
 
     /// The output columns, as indexes into the scan request.
     package var output: [Int]

@@ -61,7 +61,8 @@ extension StagePlanner {
         let columns = requested.map(\.0)
         let bound = self.ordered(filters).map(self.binding(to: columns))
         let output = columns.indices.filter { needed.contains(columns[$0].id) }
-        let bounds = self.options.optimises ? bound.compactMap { Self.bound(of: $0, fields: requested.map(\.1)) } : []
+        let bounds =
+            self.options.uses(.statistics) ? bound.compactMap { Self.bound(of: $0, fields: requested.map(\.1)) } : []
         var step = ScanStep(
             table: table,
             request: ScanRequest(columns: requested.map(\.1), bounds: bounds),

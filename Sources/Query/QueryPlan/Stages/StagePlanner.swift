@@ -89,7 +89,7 @@ final class StagePlanner {
         let first = self.stages.count
         for var stage in fragment.stages {
             (stage.output, stage.types) = (output, types ?? fragment.types)
-            self.stages.append(stage)
+            self.stages.append(self.addingScanShortcuts(to: stage))
         }
         let count =
             switch output {

@@ -46,32 +46,45 @@ final class ProjectedTable: Table {
         return self.stored.fields[index].type == self.fields[field].type ? index : nil
     }
 
+    private func storedIndex(_ field: Int) -> Int? {
+        if case .stored(let index) = self.origins[field] { index } else { nil }
+    }
+
     private func storedRequest(for request: ScanRequest) -> ScanRequest {
-        ScanRequest(
-            columns: request.columns.compactMap {
-                if case .stored(let index) = self.origins[$0] { index } else { nil }
-            },
+        var stored = ScanRequest(
+            columns: request.columns.compactMap(self.storedIndex),
             bounds: request.bounds.compactMap { bound in
                 self.unconverted(bound.field).map { ColumnBound(field: $0, lower: bound.lower, upper: bound.upper) }
             }
         )
+        stored.describedFields = request.describedFields.compactMap(self.unconverted)
+        stored.codedFields = Set(request.codedFields.compactMap(self.storedIndex))
+        return stored
     }
 
     func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit] {
         var splits: [TableSplit] = []
-        for split in try self.stored.splits(for: self.storedRequest(for: request)) {
+        for var split in try self.stored.splits(for: self.storedRequest(for: request)) {
             var isRelevant = true
             for bound in request.bounds where isRelevant {
-                isRelevant = try self.pathValue(of: bound.field, in: split.resource).map(bound.admits) ?? true
+                guard let value = try self.pathValue(of: bound.field, in: split.resource) else { continue }
+                isRelevant = ValueRange(constant: value).maySatisfy(bound)
             }
-            if isRelevant { splits.append(split) }
+            guard isRelevant else { continue }
+            var ranges: [Int: ValueRange] = [:]
+            for field in request.describedFields {
+                let stored = self.unconverted(field).flatMap { split.ranges[$0]?.checked(against: self.fields[field]) }
+                ranges[field] = try self.pathValue(of: field, in: split.resource).map(ValueRange.init) ?? stored
+            }
+            split.ranges = ranges
+            splits.append(split)
         }
         return splits
     }
 
     func makeReader(for request: ScanRequest) throws(QueryError) -> any TableReader {
         let reader = try self.stored.makeReader(for: self.storedRequest(for: request))
-        return try ProjectedReader(self, columns: request.columns, reader: reader)
+        return try ProjectedReader(self, request, reader: reader)
     }
 
     /// Returns the constant value that a field takes from a file's path, or nil if the field is stored in the file.
@@ -136,36 +149,44 @@ extension ProjectedTable: InferredTable {
 private final class ProjectedReader: TableReader {
     private let table: ProjectedTable
     private let columns: [Int]
+    private let codedFields: Set<Int>
     private let reader: any TableReader
 
     /// For each requested column, its index in the underlying table's scan request and the cast to apply, if any.
     private var stored: [(position: Int, cast: Evaluator?)] = []
-    private var constants: [Scalar?] = []
+    private var castRanges: [Int: RangeEvaluator] = [:]
+    private var constants: [ColumnDictionary?] = []
     private var resource = ""
     private var count = 0
 
-    init(_ table: ProjectedTable, columns: [Int], reader: any TableReader) throws(QueryError) {
+    init(_ table: ProjectedTable, _ request: ScanRequest, reader: any TableReader) throws(QueryError) {
         self.table = table
-        self.columns = columns
+        self.columns = request.columns
+        self.codedFields = request.codedFields
         self.reader = reader
         var position = 0
-        for column in columns {
+        for column in request.columns {
             self.stored.append((position, nil))
             guard case .stored(let index) = table.origins[column] else { continue }
             position += 1
             let (from, to) = (table.stored.fields[index].type, table.fields[column].type)
             guard from != to else { continue }
-            self.stored[self.stored.count - 1].cast = try Evaluator([Expression.makeCast(.column(0, from), to: to)])
+            let cast = try Expression.makeCast(.column(0, from), to: to)
+            self.stored[self.stored.count - 1].cast = try Evaluator([cast])
+            self.castRanges[self.stored.count - 1] = RangeEvaluator(cast)
         }
     }
 
+    var rowGroups: (any RowGroupReader)? { self }
     var consumedBytes: Int64 { self.reader.consumedBytes }
     var rejectedCount: Int64 { self.reader.rejectedCount }
 
     func open(_ split: TableSplit) throws(QueryError) {
         self.resource = split.resource
         self.constants = try self.columns.map { column throws(QueryError) in
-            try self.table.pathValue(of: column, in: split.resource)
+            try self.table.pathValue(of: column, in: split.resource).map {
+                ColumnDictionary(Column(self.table.fields[column].type.storage, [$0]))
+            }
         }
         try self.reader.open(split)
     }
@@ -178,7 +199,9 @@ private final class ProjectedReader: TableReader {
     func column(_ position: Int, rows: Selection?) throws(QueryError) -> Column {
         let field = self.table.fields[self.columns[position]]
         if let constant = self.constants[position] {
-            return Column(field.type.storage, repeating: constant, count: rows?.count ?? self.count)
+            var column = constant.repeatingFirst(count: rows?.count ?? self.count)
+            if !self.codedFields.contains(self.columns[position]) { column.codes = nil }
+            return column
         }
         let column = try self.reader.column(self.stored[position].position, rows: rows)
         do throws(QueryError) {
@@ -195,16 +218,20 @@ private final class ProjectedReader: TableReader {
     func location(ofRow row: Int) -> String? { self.reader.location(ofRow: row) }
 }
 
-extension ColumnBound {
-    /// Returns false if the value is known to be outside the bound.
-    fileprivate func admits(_ value: Scalar) -> Bool {
-        func isOrdered(_ low: Scalar?, _ high: Scalar?) -> Bool {
-            switch (low, high) {
-            case (.int64(let low), .int64(let high)): low <= high
-            case (.bytes(let low), .bytes(let high)): !high.lexicographicallyPrecedes(low)
-            default: true
-            }
-        }
-        return value != .null && isOrdered(self.lower, value) && isOrdered(value, self.upper)
+extension ProjectedReader: RowGroupReader {
+    var startedGroupRowCount: Int? { self.reader.rowGroups?.startedGroupRowCount }
+
+    func range(of position: Int) -> ValueRange {
+        if let constant = self.constants[position] { return ValueRange(constant: constant.values[0]) }
+        let range = self.reader.rowGroups?.range(of: self.stored[position].position) ?? ValueRange()
+        let converted = self.castRanges[position]?.range { _ in range } ?? range
+        return converted.checked(against: self.table.fields[self.columns[position]])
     }
+
+    func dictionary(of position: Int, isRejectedBy rejects: (Column) -> Bool) -> Bool {
+        guard self.constants[position] == nil, self.stored[position].cast == nil else { return false }
+        return self.reader.rowGroups?.dictionary(of: self.stored[position].position, isRejectedBy: rejects) == true
+    }
+
+    func skipGroup() { self.reader.rowGroups?.skipGroup() }
 }

@@ -79,15 +79,7 @@ struct JobEnds: Sendable {
         switch self.work.kind {
         case .graph(let job):
             guard !isCancelled() else { return [] }
-            return try job.splits(ofStage: stage).enumerated().map { position, split in
-                Split(
-                    id: SplitID(stage: stage, position: position),
-                    resource: split.resource,
-                    start: split.start,
-                    end: split.end,
-                    weightBytes: split.weightBytes
-                )
-            }
+            return try job.splits(ofStage: stage)
         case .mapReduce(let job, let endpoints):
             do throws(ConnectorError) {
                 let listed = try endpoints.source.enumerateSplits(

@@ -136,7 +136,7 @@ package final class QueryJob: GraphJob {
     package func splits(ofStage stage: Int) throws(JobFailure) -> [Split] {
         guard let scan = self.graph.stages[stage].scan else { return [] }
         do {
-            return try scan.table.splits(for: scan.request).enumerated().map { position, split in
+            return try scan.orderedSplits().map { position, split in
                 Split(
                     id: SplitID(stage: stage, position: position),
                     resource: split.resource,

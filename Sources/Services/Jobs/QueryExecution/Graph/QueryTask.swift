@@ -133,8 +133,10 @@ final class QueryTask: StageTask {
 
     /// Whether each split's rows are stored separately, so that the output can be arranged in split order.
     ///
-    /// A stage with a single subtask already reads the splits in that order.
-    private var ordersSplits: Bool { self.stage.partitionCount == 1 && self.stage.parallelism > 1 }
+    /// A stage with a single subtask already reads the splits in that order, unless it has a top-N threshold.
+    private var ordersSplits: Bool {
+        self.stage.partitionCount == 1 && (self.stage.parallelism > 1 || self.stage.scanTop != nil)
+    }
 
     private func isPartitioned(_ producer: Int) -> Bool {
         self.stage.partitionedInputs.contains { $0.stages.contains(producer) }

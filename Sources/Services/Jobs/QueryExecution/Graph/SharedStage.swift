@@ -7,6 +7,7 @@ internal import Synchronization
 final class SharedStage: Sendable {
     private let joins: [(edge: Edge, step: JoinStep, build: Once<BroadcastBuild>)]
     private let hints: [(step: KeyFilterStep, filter: Once<KeyFilter?>)]
+    private let threshold = TopThreshold()
 
     /// The rows that the subtasks have produced for a result callback, and the number of unfinished subtasks.
     private let result: Mutex<(pieces: [(order: Int, rows: HeldRows)], remaining: Int)>
@@ -46,7 +47,11 @@ final class SharedStage: Sendable {
                 }
             }
         }
-        return StageInputs(builds: builds.compactMap(\.self), keyFilters: filters) { edges.take($0, partition: $1) }
+        var inputs = StageInputs(builds: builds.compactMap(\.self), keyFilters: filters) {
+            edges.take($0, partition: $1)
+        }
+        inputs.threshold = self.threshold
+        return inputs
     }
 
     /// Returns whether all join tables and key filters that depend on a stage's output have been built.

@@ -45,8 +45,8 @@ package protocol GraphJob: Sendable {
 
     /// Lists the splits of a stage that reads splits.
     ///
-    /// Only the managing process calls this method, once per stage and before any stage starts. The caller reassigns
-    /// the split IDs. Positions must not be negative.
+    /// Only the managing process calls this method, once per stage and before any stage starts. Each split's ID
+    /// consists of the stage and a distinct position, which must not be negative.
     func splits(ofStage stage: Int) throws(JobFailure) -> [Split]
 
     /// Returns the channels of an input stage's stored outputs that a subtask receives.
@@ -107,7 +107,7 @@ package protocol StageTask: AnyObject {
 
     /// Starts reading a split.
     ///
-    /// `position` is its index in the list that ``GraphJob/splits(ofStage:)`` returned.
+    /// `position` is the position in the ID that ``GraphJob/splits(ofStage:)`` gave it.
     func open(_ split: Split, position: Int) throws(JobFailure)
 
     /// Does a few milliseconds of work, and returns false once the open split, or the input of a stage without splits,

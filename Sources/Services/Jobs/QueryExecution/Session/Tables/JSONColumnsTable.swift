@@ -33,6 +33,7 @@ final class JSONColumnsTable: Table {
     private func withoutJSONBounds(_ request: ScanRequest) -> ScanRequest {
         var request = request
         request.bounds.removeAll { self.fields[$0.field].type == .json }
+        request.describedFields.removeAll { self.fields[$0].type == .json }
         return request
     }
 
