@@ -6,6 +6,7 @@ import dataclasses
 import re
 from collections.abc import Callable
 
+import sql_joins
 from sql_generator import COLUMNS, Generator
 
 SCOPE = list(COLUMNS.items())
@@ -76,6 +77,7 @@ RULES: dict[str, list[str]] = {
     "union": ["UNION", "UNION ALL"],
     "qualified": ["one.t1", "two.t1", "two.recent", "t1", "public.t2"],
     "outer": ["", "LEFT"],
+    **sql_joins.RULES,
     "inequality": [">=", ">", "<=", "<"],
     "names": ["a, c", "c, b, a", "d AS a, e", "f, c", "*"],
     "columns": ["COLUMNS('[abd]')", "COLUMNS(* EXCLUDE (c, e))", "COLUMNS(['a', 'f'])"],
@@ -147,6 +149,8 @@ FAMILIES = {
         "SELECT l.*, r.e AS x FROM «table» l ASOF «outer» JOIN «table» r ON l.b = r.b AND l.e «inequality» r.e",
         "SELECT l.*, r.d AS x FROM «table» l ASOF «outer» JOIN (FROM «table» WHERE «condition») r ON r.d «inequality» l.a",
         "SELECT b, a, l.c FROM «table» l ASOF «outer» JOIN «table» r USING (b, a)")),
+    "joins": Family("duckdb", templates(*sql_joins.JOINS), sql_joins.SETUP),
+    "rewrites": Family("duckdb", templates(*sql_joins.REWRITES), sql_joins.SETUP),
     "pivot": Family("duckdb", templates(
         "PIVOT t1 ON e USING «total»(«int») GROUP BY c",
         "PIVOT (SELECT a, b, d FROM «table» WHERE «condition») ON b IN (1, 2, 9) USING «total»(d) AS x, count(*) AS y",

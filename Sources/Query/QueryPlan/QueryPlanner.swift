@@ -64,13 +64,14 @@ package enum QueryPlanner {
             )
         }
         if options.uses(.filterPushdown) { shared.rewrite(&plans, with: FilterPushdown.rewrite) }
+        if options.uses(.sharedPlans) { shared.pushConsumerFilters(of: plans) }
+        if options.uses(.subqueryFilters) { shared.rewrite(&plans, with: shared.addingSubqueryFilters) }
         if options.uses(.memberPushdown) {
             shared.rewrite(&plans) { MemberPushdown.rewrite($0, identifiers: identifiers) }
         }
         shared.rewrite(&plans, with: MarkLowering(shared: shared).rewrite)
-        shared.rewrite(&plans, with: DistinctLowering(identifiers: identifiers).rewrite)
         let ordering = JoinOrdering(shared: shared, reorders: options.uses(.joinOrder))
-        shared.rewrite(&plans, with: ordering.rewrite)
+        shared.rewrite(&plans, with: CostBasedRewrites(shared: shared, ordering: ordering, options: options).rewrite)
         let planner = StagePlanner(plans, shared: shared, estimator: ordering.estimator, options: options)
         for (index, plan) in plans.enumerated() {
             planner.addRoot(plan, sink: index, isSingleOutput: roots[index].isSingleOutput)

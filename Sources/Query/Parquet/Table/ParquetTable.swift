@@ -133,7 +133,7 @@ package final class ParquetTable: MemberTable {
     }
 
     package func separatesMembers(of field: Int) -> Bool {
-        self.fields.count == self.storedFields.count && self.fields[field].type.isNested
+        self.fields.count == self.storedFields.count
     }
 
     package func adding(_ scan: MemberScan) -> any Table {

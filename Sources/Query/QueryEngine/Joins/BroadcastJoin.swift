@@ -20,10 +20,10 @@ package struct BroadcastBuild: Sendable {
             self.contents = .table(table)
             return
         }
-        let size = JoinTable.byteCount(of: rows)
+        let size = JoinTable.byteCount(of: rows, step)
         let reservation = Reservation(size, from: context.memory)
         if reservation != nil || size <= min(Self.unreservedBytesLimit, context.memory.operatorBytes) {
-            self.contents = .table(try JoinTable(loading: rows, keys: step.keys, reservation: reservation, context))
+            self.contents = .table(try JoinTable(loading: rows, step, reservation: reservation, context))
             return
         }
         let (count, keys) = (PartitionedJoin.fanOut(rows, step, context), step.keys.map(\.build))

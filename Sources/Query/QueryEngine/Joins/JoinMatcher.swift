@@ -13,6 +13,7 @@ final class JoinMatcher {
 
     /// The columns that the residual condition reads, as indexes into the combined probe and build columns.
     private let residualColumns: [Int]
+    private let bounds: [BoundEncoder]
     private let probeWidth: Int
     private let context: OperatorContext
 
@@ -23,6 +24,7 @@ final class JoinMatcher {
         }
         self.residual = conditions.isEmpty ? nil : try RowFilter(conditions)
         self.residualColumns = columns
+        self.bounds = try step.bounds.map { bound throws(QueryError) in try BoundEncoder(bound, isBuild: false) }
         self.probeWidth = step.probeTypes.count
         self.context = context
     }
@@ -33,6 +35,14 @@ final class JoinMatcher {
         _ table: JoinTable,
         _ body: (RowPairs) throws(QueryError) -> Bool
     ) throws(QueryError) {
+        if var search = try self.search(batch, table) {
+            while var pairs = search.next() {
+                try self.applyResidual(to: &pairs, batch, table)
+                if pairs.count > 0, try !body(pairs) { return }
+                try self.context.checkCancellation()
+            }
+            return
+        }
         var found = table.find(batch)
         guard let links = table.next else {
             try self.applyResidual(to: &found, batch, table)
@@ -47,6 +57,15 @@ final class JoinMatcher {
             try self.applyResidual(to: &pairs, batch, table)
             if pairs.count > 0, try !body(pairs) { return }
         }
+    }
+
+    private func search(_ batch: ColumnBatch, _ table: JoinTable) throws(QueryError) -> RangeSearch? {
+        guard let index = table.ranges else { return nil }
+        var words: [Column] = []
+        for (bound, ranks) in zip(self.bounds, index.ranks) {
+            words.append(try bound.words(of: batch, ranks: ranks, self.context))
+        }
+        return RangeSearch(index, found: table.find(batch), words: words)
     }
 
     /// Prefetches the first links of many chains, because following a single chain would incur the cache misses one
@@ -86,6 +105,19 @@ final class JoinMatcher {
 
     /// Returns the probe rows that have a match, in ascending order.
     func probeRowsWithMatch(_ batch: ColumnBatch, _ table: JoinTable) throws(QueryError) -> Selection {
+        if var search = try self.search(batch, table) {
+            let matched = Buffer(byteCount: batch.count, isZeroed: true)
+            var quota = 1
+            repeat {
+                while var pairs = search.next(quota: quota) {
+                    try self.context.checkCancellation()
+                    try self.applyResidual(to: &pairs, batch, table)
+                    pairs.probe.flag(in: matched)
+                }
+                quota = min(2 * quota, ColumnBatch.rowLimit / 2)
+            } while search.rewind(dropping: matched)
+            return Selection(0..<batch.count, whose: matched, is: 1)
+        }
         var active = table.find(batch)
         guard self.residual != nil, let links = table.next else {
             try self.applyResidual(to: &active, batch, table)
@@ -141,6 +173,14 @@ final class JoinMatcher {
     /// ``removesLinks(of:)`` is true.
     func flagBuildRows(_ batch: ColumnBatch, _ table: JoinTable, in matched: Buffer, links: Buffer?) throws(QueryError)
     {
+        if var search = try self.search(batch, table) {
+            while var pairs = search.next(removing: matched) {
+                try self.context.checkCancellation()
+                try self.applyResidual(to: &pairs, batch, table)
+                pairs.build.flag(in: matched)
+            }
+            return
+        }
         var found = table.find(batch)
         if let links {
             var position = 0
@@ -168,7 +208,7 @@ final class JoinMatcher {
 
     /// Returns whether to unlink matched rows from their chains, as is done if rows with the same key can match
     /// independently.
-    func removesLinks(of table: JoinTable) -> Bool { self.residual != nil && table.next != nil }
+    func removesLinks(of table: JoinTable) -> Bool { self.residual != nil && table.next != nil && table.ranges == nil }
 
     private static func follow(
         _ links: Buffer,

@@ -16,6 +16,9 @@ package final class JoinTable: Sendable {
 
     /// The next row with the same key for each row, or nil if the keys are unique.
     let next: Buffer?
+
+    /// The index for the join's bounds, or nil if the chains are searched instead.
+    let ranges: RangeIndex?
     private let keys: [JoinStep.Key]
     private let index: JoinIndex
     private let reservation: Reservation?
@@ -25,7 +28,11 @@ package final class JoinTable: Sendable {
         rows.rowCount > self.rowLimit ? .max / 2 : rows.byteCount + rows.rowCount * self.indexBytesPerRow
     }
 
-    init(_ rows: ColumnBatch, keys: [JoinStep.Key], reservation: Reservation? = nil) {
+    static func byteCount(of rows: HeldRows, _ step: JoinStep) -> Int {
+        self.byteCount(of: rows) + rows.rowCount * RangeIndex.bytesPerRow(step)
+    }
+
+    init(_ rows: ColumnBatch, keys: [JoinStep.Key]) {
         // If the build side has no NULL keys, a NULL probe key cannot match even under null-safe equality.
         self.keys = keys.map {
             JoinStep.Key(
@@ -39,6 +46,21 @@ package final class JoinTable: Sendable {
         self.index = JoinIndex(columns, matchesNull: self.keys.map(\.matchesNull), chains: &chains)
         self.rows = rows
         self.next = chains.next
+        self.ranges = nil
+        self.reservation = nil
+    }
+
+    init(
+        _ rows: ColumnBatch,
+        _ step: JoinStep,
+        reservation: Reservation?,
+        _ context: OperatorContext
+    ) throws(QueryError) {
+        let table = JoinTable(rows, keys: step.keys)
+        var ranges: RangeIndex?
+        if let links = table.next { ranges = try RangeIndex(rows, links: links, step, context) }
+        (self.rows, self.next, self.keys, self.index) = (rows, table.next, table.keys, table.index)
+        self.ranges = ranges
         self.reservation = reservation
     }
 
@@ -46,7 +68,7 @@ package final class JoinTable: Sendable {
 
     convenience init(
         loading rows: HeldRows,
-        keys: [JoinStep.Key],
+        _ step: JoinStep,
         reservation: Reservation?,
         _ context: OperatorContext
     ) throws(QueryError) {
@@ -56,7 +78,7 @@ package final class JoinTable: Sendable {
             try context.checkCancellation()
             builder.append(batch)
         }
-        self.init(builder.batch, keys: keys, reservation: reservation)
+        try self.init(builder.batch, step, reservation: reservation, context)
     }
 
     /// Looks up a batch, and pairs each matching probe row with the first build row in its chain.

@@ -41,6 +41,8 @@ package final class PartitionedJoin {
         self.next = next
     }
 
+    var isSatisfied: Bool { self.next.isSatisfied }
+
     func add(_ pair: Pair) { self.pending.append(pair) }
 
     package func add(probe: HeldRows, build: HeldRows) { self.add(Pair(probe: probe, build: build)) }
@@ -65,6 +67,8 @@ package final class PartitionedJoin {
         let count = Self.fanOut(pair.build, self.step, self.context)
         if count > 1, pair.depth < Self.depthLimit, pair.probe.rowCount > 0 {
             try self.split(&pair, into: count)
+        } else if !self.step.bounds.isEmpty, pair.probe.rowCount > 0 {
+            try RangeSweep(self.step, build: pair.build, self.context).run(pair, in: self)
         } else {
             try self.joinInBlocks(pair)
         }
@@ -73,11 +77,11 @@ package final class PartitionedJoin {
 
     private func makeTable(_ build: HeldRows) throws(QueryError) -> JoinTable? {
         if let table = JoinTable(testingExistenceOf: build, self.step) { return table }
-        let size = JoinTable.byteCount(of: build)
+        let size = JoinTable.byteCount(of: build, self.step)
         let isWithinAllowance = size <= self.context.memory.operatorBytes
         let reservation = isWithinAllowance ? nil : Reservation(size, from: self.context.memory)
         guard isWithinAllowance || reservation != nil else { return nil }
-        return try JoinTable(loading: build, keys: self.step.keys, reservation: reservation, self.context)
+        return try JoinTable(loading: build, self.step, reservation: reservation, self.context)
     }
 
     private func join(_ rows: HeldRows, with table: JoinTable) throws(QueryError) {
@@ -93,7 +97,7 @@ package final class PartitionedJoin {
     /// Returns the number of partitions into which a build side is split, or 1 if a split cannot help.
     static func fanOut(_ build: HeldRows, _ step: JoinStep, _ context: OperatorContext) -> Int {
         guard !step.keys.isEmpty else { return 1 }
-        let needed = JoinTable.byteCount(of: build) / max(context.memory.operatorBytes, 1)
+        let needed = JoinTable.byteCount(of: build, step) / max(context.memory.operatorBytes, 1)
         let count = min(needed + needed / 2 + 2, self.fanOutLimit, build.rowCount / self.minimumPartitionRows)
         return max(count, 1)
     }
@@ -176,15 +180,16 @@ package final class PartitionedJoin {
     /// Loads a block of at least one batch.
     ///
     /// It stops at half of the operator's memory limit, because the builder may double in size.
-    private func loadBlock(_ cursor: HeldRows.Cursor, _ storages: [Storage]) throws(QueryError) -> JoinTable {
+    func loadBlock(_ cursor: HeldRows.Cursor, _ storages: [Storage]) throws(QueryError) -> JoinTable {
         var builder = BatchBuilder(storages)
         while let batch = try cursor.next() {
             try self.context.checkCancellation()
             builder.append(batch)
-            let size = builder.byteCount + builder.count * JoinTable.indexBytesPerRow
+            let size =
+                builder.byteCount + builder.count * (JoinTable.indexBytesPerRow + RangeIndex.bytesPerRow(self.step))
             if size > self.context.memory.operatorBytes / 2 || builder.count > JoinTable.rowLimit / 2 { break }
         }
-        return JoinTable(builder.batch, keys: self.step.keys)
+        return try JoinTable(builder.batch, self.step, reservation: nil, self.context)
     }
 }
 

@@ -1,26 +1,33 @@
 package import Columns
 
-/// A filter built from the `int64` keys of a join's build side, which lets a scan drop non-matching rows before
+/// A filter built from the keys of a join's build side, which lets a scan drop non-matching rows before
 /// decoding them.
 ///
-/// It is an exact bitmap if the range of the keys is small enough, and a blocked Bloom filter otherwise.
+/// It is an exact bitmap if the range of the keys is small enough, and a blocked Bloom filter otherwise. Text keys
+/// are represented by their hashes.
 package final class KeyFilter: Sendable {
     /// The size up to which a bitmap is used even if a Bloom filter would be smaller.
     private static let smallBitmapBytes: UInt64 = 1 << 20
 
     let range: KeyRange
+
+    /// Whether ``range`` is that of hashes, and so cannot be compared with a column's statistics.
+    let isHashed: Bool
     private let isExact: Bool
     private let words: Buffer
     private let reservation: Reservation
 
     /// Creates a filter from one key column, or returns nil if the pool does not have enough memory.
     package init?(_ rows: HeldRows, key: Int, _ context: OperatorContext) throws(QueryError) {
-        guard rows.storages[key] == .int64, rows.rowCount <= JoinTable.rowLimit else { return nil }
+        self.isHashed = rows.storages[key] == .bytes
+        guard rows.storages[key] == .int64 || rows.storages[key] == .bytes, rows.rowCount <= JoinTable.rowLimit else {
+            return nil
+        }
         let bloomWords = rows.rowCount / 4 + 1
         var range = KeyRange()
         try rows.forEach { batch throws(QueryError) in
             try context.checkCancellation()
-            range.include(batch.columns[key])
+            range.include(Self.integers(batch.columns[key]))
             return true
         }
         // The bitmap has one extra bit, which is always clear and represents all out-of-range keys.
@@ -34,9 +41,19 @@ package final class KeyFilter: Sendable {
         self.words = Buffer(byteCount: byteCount, isZeroed: true)
         try rows.forEach { batch throws(QueryError) in
             try context.checkCancellation()
-            self.insert(batch.columns[key])
+            self.insert(Self.integers(batch.columns[key]))
             return true
         }
+    }
+
+    private static func integers(_ keys: Column) -> Column {
+        guard keys.storage == .bytes else { return keys }
+        return Column(
+            .int64,
+            count: keys.count,
+            values: RowHashes(of: [keys], count: keys.count).buffer,
+            nulls: keys.nulls
+        )
     }
 
     /// Returns the Bloom filter position of a key: a word index and a mask of four bits.
@@ -66,6 +83,7 @@ package final class KeyFilter: Sendable {
     ///
     /// The result may include false positives.
     func select(_ column: Column) -> Selection {
+        guard column.storage == .int64 else { return self.select(Self.integers(column)) }
         var selection = Selection(capacity: column.count)
         guard !self.range.isEmpty else { return selection }
         let (keys, words, rows, range) = (column.int64s, self.words.cells(UInt64.self), selection.rows, self.range)

@@ -29,7 +29,8 @@ final class TableScan {
         for case (let hint, let filter?) in zip(step.keyFilters, keyFilters) {
             hasNoKeys = hasNoKeys || filter.range.isEmpty
             guard !filter.range.isEmpty else { continue }
-            conditions.append(ScanCondition(.keys(filter), columns: [hint.position], cost: 1))
+            conditions.append(ScanCondition(.keys(filter), columns: [hint.position], cost: filter.isHashed ? 4 : 1))
+            guard !filter.isHashed else { continue }
             let (field, range) = (request.columns[hint.position], filter.range)
             request.bounds.append(ColumnBound(field: field, lower: .int64(range.lower), upper: .int64(range.upper)))
         }

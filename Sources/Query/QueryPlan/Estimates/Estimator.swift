@@ -14,6 +14,12 @@ struct Estimator {
         var range: ClosedRange<Double>?
         var byteCount: Double
 
+        /// The number of distinct values that filters have left at most.
+        var remainingCount = Double.infinity
+
+        /// The table of the column, identified by its first column, and the number of rows that filters have left of it.
+        var source: (id: Int, rows: Double)?
+
         var isUnique: Bool { self.distinctCount >= 0.9 * self.rowCount }
     }
 
@@ -25,6 +31,12 @@ struct Estimator {
 
     /// The number of elements that an array is assumed to have.
     static let arrayLength = 10.0
+
+    /// The assumed number of distinct values of a truncated time.
+    private static let periodCount = 5_000.0
+
+    /// The assumed number of matches for each row of the larger side of a join on a band.
+    private static let bandMatches = 2.0
 
     /// The assumed number of iterations of a recursion, and of rows in its working table.
     private static let recursionSize = 10.0
@@ -38,10 +50,10 @@ struct Estimator {
         switch plan.operation {
         case .scan(let table, let fields): return self.add(table, fields, as: plan.columns)
         case .values(let rows): return self.define(plan.columns, rows: Double(rows.count))
-        case .filter(let condition): return input * self.selectivity(of: condition.conjuncts)
+        case .filter(let condition): return self.narrow(plan, by: condition.conjuncts)
         case .project(let values): return self.define(plan.columns, as: values, rows: input)
         case .extend(let values): return self.define(plan.addedColumns, as: values, rows: input)
-        case .expand(let rows): return self.define(plan.columns, as: rows[0], rows: input * Double(rows.count))
+        case .expand(let rows): return self.define(plan.columns, asAnyOf: rows, rows: input * Double(rows.count))
         case .transform: return self.define(plan.columns, rows: input)
         case .window, .timeWindow: return self.define(plan.addedColumns, rows: input)
         case .sort: return input
@@ -52,12 +64,16 @@ struct Estimator {
             return self.define(plan.columns, rows: (input + plan.inputs[1].estimatedRows) * Self.recursionSize)
         case .unionAll:
             let rows = plan.inputs.reduce(0) { $0 + $1.estimatedRows }
-            return self.define(plan.columns, as: plan.input.columns.map(\.expression), rows: rows)
+            return self.define(plan.columns, asAnyOf: plan.inputs.map { $0.columns.map(\.expression) }, rows: rows)
         case .shared(let reference):
             let definition = shared.definitions[reference.id] ?? reference.plan
-            return self.define(plan.columns, as: definition.columns.map(\.expression), rows: definition.estimatedRows)
+            return self.define(
+                plan.columns,
+                asAnyOf: [definition.columns.map(\.expression)],
+                rows: definition.estimatedRows
+            )
         case .aggregate(let keys, let calls):
-            let rows = min(input, keys.reduce(1) { $0 * self.distinctCount(of: $1, among: input) })
+            let rows = self.groupCount(of: keys, among: input)
             _ = self.define(plan.columns.suffix(calls.count), rows: rows)
             _ = self.define(Array(plan.columns.prefix(keys.count)), as: keys, rows: rows)
             if keys.count == 1, let count = self.profiles[plan.columns[0].id]?.distinctCount {
@@ -82,7 +98,8 @@ struct Estimator {
                 distinctCount: max(distinct, 1),
                 rowCount: rows,
                 range: known.range,
-                byteCount: Double(column.type.storage.width) + (text > Double(TextView.inlineLimit) ? text : 0)
+                byteCount: Double(column.type.storage.width) + (text > Double(TextView.inlineLimit) ? text : 0),
+                source: (columns[0].id, rows)
             )
         }
         return rows
@@ -99,9 +116,66 @@ struct Estimator {
         return rows
     }
 
+    /// Defines columns that combine the rows of several lists of values.
+    private mutating func define(_ columns: [PlanColumn], asAnyOf lists: [[Expression]], rows: Double) -> Double {
+        for (index, column) in columns.enumerated() {
+            let profiles = lists.map { self.profile(of: $0[index], rows: rows) }
+            guard var profile = profiles.max(by: { $0.distinctCount < $1.distinctCount }) else { continue }
+            if profile.distinctCount == 1 { profile.distinctCount = Double(lists.count) }
+            profile.remainingCount = profiles.reduce(0) { $0 + min($1.remainingCount, $1.distinctCount) }
+            profile.source = (columns[0].id, rows)
+            self.profiles[column.id] = profile
+        }
+        return rows
+    }
+
+    /// Returns the rows of a filter, and records how many values of each column remain.
+    private mutating func narrow(_ plan: LogicalPlan, by conditions: [Expression]) -> Double {
+        let rows = max(plan.input.estimatedRows * self.selectivity(of: conditions), 1)
+        let byColumns = Dictionary(grouping: conditions, by: \.columnIDs)
+        for column in plan.columns {
+            guard var profile = self.profiles[column.id] else { continue }
+            let share = byColumns[[column.id]].map { self.selectivity(of: $0) } ?? 1
+            profile.remainingCount = max(min(profile.remainingCount, profile.distinctCount * share, rows), 1)
+            profile.source = profile.source.map { ($0.id, min($0.rows, rows)) }
+            self.profiles[column.id] = profile
+        }
+        return rows
+    }
+
+    /// Estimates the number of groups, given that the columns of a table have no more combinations than it has rows.
+    func groupCount(of keys: [Expression], among rows: Double) -> Double {
+        var counts: [Int: Double] = [:]
+        for key in keys.withoutDuplicates {
+            if let count = self.bucketCount(of: key), count < self.distinctCount(of: key, among: rows) {
+                counts[-1, default: 1] *= count
+                continue
+            }
+            for id in key.columnIDs.sorted() {
+                let source = self.profiles[id]?.source ?? (id: id, rows: rows)
+                let count = self.profiles[id].map { min($0.distinctCount, $0.remainingCount) } ?? rows
+                counts[source.id] = min(counts[source.id, default: 1] * count, source.rows)
+            }
+        }
+        return min(rows, counts.values.sorted().reduce(1, *))
+    }
+
+    /// Returns the number of results of an expression that maps many values to few, or nil for any other.
+    private func bucketCount(of value: Expression) -> Double? {
+        guard value.columnID == nil else { return nil }
+        if value.type == .boolean { return 2 }
+        switch value.kind {
+        case .arithmetic(.remainder) where value.type.isInteger:
+            return value.arguments[1].leastNumber(times: 1).map { max(abs($0), 1) }
+        case .cast where value.type == .date, .call("date_trunc"), .call("date_part"), .call("time_bucket"):
+            return Self.periodCount
+        default: return nil
+        }
+    }
+
     private func profile(of value: Expression, rows: Double) -> Profile {
         self.profile(ofColumn: value)
-            ?? Profile(value.type, distinctCount: self.distinctCount(of: value, among: rows), rowCount: rows)
+            ?? Profile(value.type, distinctCount: self.groupCount(of: [value], among: rows), rowCount: rows)
     }
 
     private func profile(ofColumn value: Expression) -> Profile? {
@@ -169,6 +243,7 @@ struct Estimator {
         case .compare(.notEqual): max(1 - self.equalitySelectivity(of: condition), 0.5)
         case .inList: min(Double(condition.arguments.count - 1) * self.equalitySelectivity(of: condition), 0.9)
         case .compare: 0.4
+        case .conditional: max(self.selectivity(of: condition.arguments.suffix(1)), 0.01)
         case .isNull, .call("like"), .call("ilike"): 0.08
         default: Self.unknownSelectivity
         }
@@ -194,7 +269,36 @@ struct Estimator {
     ///
     /// A unique key is assumed to be a primary key, which contains all values of the other keys.
     static func domainSize(of keys: [Profile]) -> Double {
-        keys.filter(\.isUnique).map(\.distinctCount).min() ?? keys.map(\.distinctCount).max() ?? 1
+        guard let primary = keys.filter(\.isUnique).min(by: { $0.distinctCount < $1.distinctCount }) else {
+            return keys.map(\.distinctCount).max() ?? 1
+        }
+        // If the facts refer to a small range of a table such as a calendar, a filter on it probably selects from
+        // that range.
+        guard let range = primary.range,
+            let narrowest = keys.compactMap(\.range).map({ $0.upperBound - $0.lowerBound }).min(),
+            2 * narrowest < range.upperBound - range.lowerBound, (range.upperBound - range.lowerBound).isFinite
+        else { return primary.distinctCount }
+        let referenced = primary.distinctCount * narrowest / (range.upperBound - range.lowerBound)
+        return min(primary.distinctCount, max(referenced, 2 * primary.remainingCount))
+    }
+
+    /// Returns the fraction of pairs that satisfy a condition between several tables.
+    func selectivity(ofJoin condition: Expression) -> Double {
+        switch condition.kind {
+        case .and where condition.contains(where: \.equatesExpressions):
+            condition.arguments.reduce(1) { $0 * self.selectivity(ofJoin: $1) }
+        case .or: min(condition.arguments.reduce(0) { $0 + self.selectivity(ofJoin: $1) }, 1)
+        case _ where condition.equatesExpressions:
+            1 / Self.domainSize(of: condition.arguments.map(self.profile(ofKey:)))
+        default: self.selectivity(of: [condition])
+        }
+    }
+
+    /// Returns the assumed maximum number of pairs if the conditions form a band, or nil if they do not.
+    static func rowLimit(ofBandIn conditions: [Expression], _ left: LogicalPlan, _ right: LogicalPlan) -> Double? {
+        let bounds = BoundAnalysis(probe: left.columnIDs, build: right.columnIDs).bounds(of: conditions)
+        return bounds.first?.isInBand == true
+            ? min(self.bandMatches * max(left.estimatedRows, right.estimatedRows), self.rowLimit) : nil
     }
 
     /// Estimates the number of distinct values of a composite join key between two tables.
@@ -207,7 +311,7 @@ struct Estimator {
         return min(sizes.reduce(1, *), max(rows, sizes.max() ?? 1))
     }
 
-    private func rows(ofJoin plan: LogicalPlan, _ kind: JoinKind, _ condition: Expression) -> Double {
+    func rows(ofJoin plan: LogicalPlan, _ kind: JoinKind, _ condition: Expression) -> Double {
         let (left, right) = (plan.inputs[0].estimatedRows, plan.inputs[1].estimatedRows)
         let (leftIDs, rightIDs) = (plan.inputs[0].columnIDs, plan.inputs[1].columnIDs)
         var rest = condition.conjuncts
@@ -216,7 +320,8 @@ struct Estimator {
         let domain = Self.domainSize(
             ofPairs: keys.map { (self.profile(ofKey: $0.left), self.profile(ofKey: $0.right)) }
         )
-        let matchesPerRow = right / domain * self.selectivity(of: rest)
+        let limit = Self.rowLimit(ofBandIn: rest, plan.inputs[0], plan.inputs[1]) ?? .infinity
+        let matchesPerRow = min(right / domain * self.selectivity(ofJoin: .all(rest)), limit / left)
         return switch kind {
         case .inner: left * matchesPerRow
         case .left, .right: left * max(matchesPerRow, 1)
@@ -233,5 +338,12 @@ extension Estimator.Profile {
     fileprivate init(_ type: SQLType, distinctCount: Double, rowCount: Double) {
         let byteCount = Double(type.storage.width + (type.storage == .bytes ? 20 : 0))
         self.init(distinctCount: max(distinctCount, 1), rowCount: max(rowCount, 1), byteCount: byteCount)
+    }
+}
+
+extension Expression {
+    /// Whether this is an equality in which neither operand is a constant.
+    var equatesExpressions: Bool {
+        (self.kind == .compare(.equal) || self.kind == .isSame) && self.arguments.allSatisfy { $0.literalValue == nil }
     }
 }

@@ -1,7 +1,7 @@
 internal import Columns
 internal import Expressions
 
-/// The last pass of the optimiser, which orders inner joins and records a row count estimate in every operator.
+/// The pass that orders inner joins and records a row count estimate in every operator.
 ///
 /// It repeatedly joins the two connected inputs with the smallest estimated result. A cross product is used only if no
 /// condition connects any two inputs.
@@ -15,13 +15,25 @@ final class JoinOrdering {
         self.reorders = reorders
     }
 
-    func rewrite(_ original: LogicalPlan) -> LogicalPlan {
+    func rewrite(_ plan: LogicalPlan) -> LogicalPlan { self.order(plan, before: []) }
+
+    /// Orders the joins of a plan whose rows are later filtered by the given conditions.
+    private func order(_ original: LogicalPlan, before later: [Expression]) -> LogicalPlan {
         guard self.reorders, case .join(.inner, _) = original.operation else {
-            return self.estimated(original.mapInputs(self.rewrite))
+            let passed: [Expression] =
+                switch original.operation {
+                case .filter(let condition): condition.conjuncts + later
+                case .extend: later
+                case .join(let kind, _) where kind != .full && kind != .right: later
+                default: []
+                }
+            return self.estimated(
+                original.over(original.inputs.enumerated().map { self.order($1, before: $0 == 0 ? passed : []) })
+            )
         }
         let region = JoinRegion(original)
-        let relations = region.relations.map(self.rewrite)
-        var search = JoinSearch(region, relations: relations, estimator: self.estimator)
+        let relations = region.relations.map { self.order($0, before: later) }
+        var search = JoinSearch(region, relations: relations, later: later, estimator: self.estimator)
         return search.run()
     }
 
@@ -57,7 +69,9 @@ private struct JoinSearch {
     private struct Link {
         var keys: [(Member, Member)] = []
         var selectivity = 1.0
-        var hasEquality = false
+        var conditions: [Expression] = []
+        var rowLimit = Estimator.rowLimit
+        var isIndexed = false
     }
 
     private let estimator: Estimator
@@ -72,10 +86,16 @@ private struct JoinSearch {
     private var classes: [[Member]] = []
     private var conditions: [(condition: Expression, relations: [Int], selectivity: Double)] = []
 
+    /// The conditions of filters above the joins, from which a join may derive bounds.
+    private var later: [(condition: Expression, relations: [Int])]
+
     /// The maximum size of an equivalence class for which all pairs of members are considered as join candidates.
     private static let pairedMemberLimit = 12
 
-    init(_ region: JoinRegion, relations: [LogicalPlan], estimator: Estimator) {
+    init(_ region: JoinRegion, relations: [LogicalPlan], later: [Expression], estimator: Estimator) {
+        self.later = later.filter { $0.columnIDs.allSatisfy { region.owner(of: $0) != nil } }.map {
+            ($0, region.owners(of: $0))
+        }
         self.estimator = estimator
         self.plans = relations
         self.homes = Array(relations.indices)
@@ -101,17 +121,15 @@ private struct JoinSearch {
     }
 
     private func selectivity(of condition: Expression, between relations: [Int]) -> Double {
-        guard relations.count > 1, condition.kind == .compare(.equal) || condition.kind == .isSame else {
-            return self.estimator.selectivity(of: [condition])
-        }
-        return 1 / Estimator.domainSize(of: condition.arguments.map(self.estimator.profile))
+        relations.count > 1
+            ? self.estimator.selectivity(ofJoin: condition) : self.estimator.selectivity(of: [condition])
     }
 
     mutating func run() -> LogicalPlan {
         for _ in 1..<self.plans.count {
             let links = self.links()
             let candidates = links.map {
-                (pair: $0.key, rank: $0.value.hasEquality ? 0 : 1, rows: self.rows($0.key, $0.value))
+                (pair: $0.key, rank: $0.value.isIndexed ? 0 : 1, rows: self.rows($0.key, $0.value))
             }
             let best =
                 candidates.min { ($0.rank, $0.rows, $0.pair) < ($1.rank, $1.rows, $1.pair) }?.pair ?? self.smallestPair
@@ -136,7 +154,7 @@ private struct JoinSearch {
                     links[pair, default: Link()].keys.append(
                         one.relation < other.relation ? (one, other) : (other, one)
                     )
-                    links[pair]?.hasEquality = true
+                    links[pair]?.isIndexed = true
                 }
             }
         }
@@ -147,29 +165,43 @@ private struct JoinSearch {
             links[pair, default: Link()].selectivity *= selectivity
             // A join with a single row acts as a filter, so it is as cheap as a hash join.
             let isFilter = min(self.rows(of: pair.first), self.rows(of: pair.second)) <= 1
-            if isFilter || condition.kind == .compare(.equal) || condition.kind == .isSame {
-                links[pair]?.hasEquality = true
+            if isFilter || condition.disjuncts.allSatisfy({ $0.conjuncts.contains(where: \.equatesExpressions) }) {
+                links[pair]?.isIndexed = true
             }
+            links[pair]?.conditions.append(condition)
+        }
+        for (condition, relations) in self.later {
+            let homes = Set(relations.map { self.homes[$0] }).sorted()
+            if homes.count == 2 { links[Pair(homes[0], homes[1]), default: Link()].conditions.append(condition) }
+        }
+        for (pair, link) in links where !link.conditions.isEmpty {
+            guard let left = self.plans[pair.first], let right = self.plans[pair.second],
+                let limit = Estimator.rowLimit(ofBandIn: link.conditions, left, right)
+            else { continue }
+            links[pair]?.rowLimit = limit
+            links[pair]?.isIndexed = true
         }
         return links
     }
 
     private func rows(_ pair: Pair, _ link: Link) -> Double {
-        var rows = self.rows(of: pair.first) * self.rows(of: pair.second) * link.selectivity
-        var keys = link.keys
+        let pairs = self.rows(of: pair.first) * self.rows(of: pair.second) * link.selectivity
+        var (keys, domain) = (link.keys, 1.0)
         while let (one, other) = keys.first {
             // Assume that keys form one composite key if their columns come from tables with the same pair of row
             // counts.
             func sizes(_ key: (Member, Member)) -> Set<Double> { [key.0.profile.rowCount, key.1.profile.rowCount] }
             let composite = keys.filter { sizes($0) == sizes((one, other)) }
             keys.removeAll { sizes($0) == sizes((one, other)) }
-            rows /= Estimator.domainSize(
+            domain *= Estimator.domainSize(
                 ofPairs: composite.map {
                     $0.profile.rowCount < $1.profile.rowCount ? ($0.profile, $1.profile) : ($1.profile, $0.profile)
                 }
             )
         }
-        return min(max(rows, 1), Estimator.rowLimit)
+        // The keys have no more combinations than their largest table has rows.
+        let largest = link.keys.map { max($0.profile.rowCount, $1.profile.rowCount) }.max() ?? 1
+        return min(max(pairs / min(domain, largest), 1), link.rowLimit)
     }
 
     private mutating func join(_ pair: Pair, rows: Double) {
@@ -192,6 +224,8 @@ private struct JoinSearch {
         self.conditions.removeAll { isComplete($0.relations) }
         var joined = left.joined(.inner, right, on: .all(applied))
         joined.estimatedRows = rows
+        joined.laterConditions = self.later.filter { isComplete($0.relations) }.map(\.condition)
+        self.later.removeAll { isComplete($0.relations) }
         (self.plans[pair.first], self.plans[pair.second]) = (joined, nil)
     }
 }

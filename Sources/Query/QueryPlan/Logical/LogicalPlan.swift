@@ -139,6 +139,9 @@ package struct LogicalPlan: Sendable {
     /// The estimated number of output rows, which the last pass of the optimiser sets.
     var estimatedRows = 1.0
 
+    /// For an inner join, the conditions of filters above it that could not be moved into it because they may fail.
+    var laterConditions: [Expression] = []
+
     package init(_ operation: Operation, _ inputs: [LogicalPlan] = [], columns: [PlanColumn]) {
         self.operation = operation
         self.inputs = inputs

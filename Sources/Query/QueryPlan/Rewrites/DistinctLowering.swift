@@ -1,7 +1,7 @@
 internal import Columns
 internal import Expressions
 
-/// The pass that replaces `DISTINCT` in aggregate calls with a second aggregate, which can be partitioned and spilled.
+/// The rewrite that replaces `DISTINCT` in aggregate calls with a second aggregate, which can be partitioned and spilled.
 ///
 /// The lower aggregate also groups by the distinct arguments. If the calls need different sets of rows, each input row
 /// is repeated once for each set, with a number that identifies the set.
@@ -9,7 +9,7 @@ struct DistinctLowering {
     let identifiers: PlanIdentifiers
 
     /// The arguments and filter of a `DISTINCT` aggregate call.
-    private struct DistinctSet: Hashable {
+    struct DistinctSet: Hashable {
         let values: [Expression]
         let filter: Expression?
 
@@ -19,8 +19,6 @@ struct DistinctLowering {
             self.filter = call.filter
         }
     }
-
-    func rewrite(_ plan: LogicalPlan) -> LogicalPlan { self.lower(plan.mapInputs(self.rewrite)) }
 
     func lower(_ plan: LogicalPlan) -> LogicalPlan {
         guard case .aggregate(let keys, let calls) = plan.operation, calls.contains(where: \.isDistinct) else {
@@ -43,7 +41,7 @@ struct DistinctLowering {
         )
     }
 
-    private static func withoutDistinct(
+    static func withoutDistinct(
         _ call: AggregateCall,
         filter: Expression?,
         _ transform: (Expression) -> Expression

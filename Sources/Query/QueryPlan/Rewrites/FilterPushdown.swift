@@ -139,11 +139,21 @@ struct FilterPushdown {
             }
             return rebuild(root).filtered(last)
         }
+        for index in local.indices { local[index] += Self.nullTests(for: region.relations[index], impliedBy: joining) }
         var plan = self.push(local[0], into: region.relations[0])
         for index in region.relations.indices.dropFirst() {
             plan = plan.joined(.inner, self.push(local[index], into: region.relations[index]), on: .all(joining[index]))
         }
         return plan.filtered(last)
+    }
+
+    /// Returns the conditions that turn a left join into an inner join, because a later join rejects its NULLs.
+    private static func nullTests(for relation: LogicalPlan, impliedBy joining: [[Expression]]) -> [Expression] {
+        guard case .join(.left, _) = relation.operation else { return [] }
+        let keys = Set(joining.joined().compactMap(\.equatedColumns).flatMap { [$0, $1] })
+        return relation.inputs[1].columns.filter { keys.contains($0.id) && $0.type != .boolean }.map(
+            \.expression.isNullTest.negated
+        )
     }
 
     /// Returns the single-relation conditions that are implied by a join region's conditions.

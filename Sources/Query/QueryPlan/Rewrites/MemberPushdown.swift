@@ -33,7 +33,8 @@ struct MemberPushdown {
         var isNeeded = false
         plan.forEach {
             guard case .scan(let table as any MemberTable, let fields) = $0.operation else { return }
-            isNeeded = isNeeded || fields.contains(where: table.separatesMembers)
+            isNeeded =
+                isNeeded || zip($0.columns, fields).contains { $0.type.isNested && table.separatesMembers(of: $1) }
         }
         guard isNeeded else { return plan }
         var pass = MemberPushdown(identifiers: identifiers)
@@ -128,7 +129,7 @@ struct MemberPushdown {
     @inline(never)
     private mutating func scan(_ plan: LogicalPlan, unnesting: (list: Access, columns: [PlanColumn])?) -> LogicalPlan? {
         guard case .scan(let table as any MemberTable, let fields) = plan.operation else { return nil }
-        var sources = zip(plan.columns, fields).filter { table.separatesMembers(of: $1) }
+        var sources = zip(plan.columns, fields).filter { $0.type.isNested && table.separatesMembers(of: $1) }
             .map { (column: $0.id, part: MemberScan.Part(field: $1)) }
         var (scan, columns) = (MemberScan(), [PlanColumn]())
         if let (list, added) = unnesting {

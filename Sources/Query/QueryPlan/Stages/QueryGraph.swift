@@ -157,7 +157,7 @@ package struct ScanStep: Sendable {
 package struct KeyFilterStep: Hashable, Sendable {
     /// The filtered column, as an index into the scan request.
     ///
-    /// It must have `int64` storage.
+    /// It must have `int64` or `bytes` storage.
     package var position: Int
     package var edge: Edge
 
@@ -171,7 +171,7 @@ package struct KeyFilterStep: Hashable, Sendable {
     }
 }
 
-/// A hash join, or a nested-loop join if there are no keys.
+/// A hash join, or a nested-loop join if there are neither keys nor bounds.
 package struct JoinStep: Sendable {
     package enum Kind: Hashable, Sendable {
         case inner
@@ -211,6 +211,9 @@ package struct JoinStep: Sendable {
 
     /// An additional join condition, evaluated over the probe columns followed by the build columns.
     package var residual: Expression?
+
+    /// Inequalities that let the join skip pairs which the residual condition or a later filter would reject.
+    package var bounds: [JoinBound] = []
 
     /// The types of the probe columns.
     package var probeTypes: [SQLType]

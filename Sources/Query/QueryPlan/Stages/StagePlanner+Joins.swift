@@ -9,6 +9,10 @@ extension StagePlanner {
         let build: LogicalPlan
         var keys: [(probe: Expression, build: Expression, matchesNull: Bool)] = []
         var residual: [Expression] = []
+        var bounds: [JoinBound] = []
+
+        /// Whether some key compares the two sides, so that the rows can be partitioned by the keys.
+        var isPartitionable = false
 
         /// Whether unmatched probe rows can be discarded without affecting the result.
         var dropsUnmatchedProbeRows: Bool {
@@ -57,10 +61,15 @@ extension StagePlanner {
         let keys = join.keys.indices.map {
             JoinStep.Key(probe: probeKeys[$0], build: buildKeys[$0], matchesNull: join.keys[$0].matchesNull)
         }
-        let step = JoinStep(join.kind, keys: keys, residual: residual, probeTypes: probe.types, output: output)
+        var step = JoinStep(join.kind, keys: keys, residual: residual, probeTypes: probe.types, output: output)
+        for var bound in join.bounds {
+            bound.probe.bind(self.binding(to: probe.layout))
+            bound.build.bind(self.binding(to: build.layout))
+            step.bounds.append(bound)
+        }
         let (layout, rows) = (output.map { columns[$0] }, self.rows(of: plan))
         let label =
-            "\(Self.name(of: kind)) join"
+            "\(Self.name(of: kind)) \(join.bounds.isEmpty ? "" : "range ")join"
             + (condition == .always ? "" : " on \(self.text(condition.conjuncts, separator: " AND "))")
         guard let count else {
             probe.append(.probe(build: buildEdge, step), label, layout: layout, rows: rows)
@@ -88,11 +97,18 @@ extension StagePlanner {
         let (left, right) = (plan.inputs[0], plan.inputs[1])
         let (leftIDs, rightIDs) = (left.columnIDs, right.columnIDs)
         let hasKeys = condition.conjuncts.contains { $0.keyPair(left: leftIDs, right: rightIDs) != nil }
+        func bounds(probe: Set<Int>, build: Set<Int>) -> [JoinBound] {
+            // An index does not pay off for the result of a scalar subquery.
+            guard self.options.uses(.rangeJoin), !left.hasAtMostOneRow, !right.hasAtMostOneRow else { return [] }
+            return BoundAnalysis(probe: probe, build: build)
+                .bounds(of: condition.conjuncts + plan.laterConditions, names: self.identifiers.names)
+        }
         var isLeftSmaller = left.estimatedRows < right.estimatedRows
         // A loop builds the hash table of an invariant input only once.
         if self.isInvariant(left) != self.isInvariant(right) { isLeftSmaller = self.isInvariant(left) }
         let reverses =
-            hasKeys && self.loop == nil && self.rows(of: right) >= Self.smallRowLimit
+            (hasKeys || !bounds(probe: rightIDs, build: leftIDs).isEmpty) && self.loop == nil
+            && self.rows(of: right) >= Self.smallRowLimit
             && left.estimatedRows * Self.reversalFactor < right.estimatedRows
         let (step, buildsLeft): (JoinStep.Kind, Bool) =
             switch kind {
@@ -106,14 +122,20 @@ extension StagePlanner {
             case .mark: (.mark, false)
             }
         var join = OrientedJoin(kind: step, probe: buildsLeft ? right : left, build: buildsLeft ? left : right)
+        let (probeIDs, buildIDs) = buildsLeft ? (rightIDs, leftIDs) : (leftIDs, rightIDs)
+        join.bounds = bounds(probe: probeIDs, build: buildIDs)
         for conjunct in condition.conjuncts {
-            if let (probe, build) = conjunct.keyPair(
-                left: buildsLeft ? rightIDs : leftIDs,
-                right: buildsLeft ? leftIDs : rightIDs
-            ),
+            if let (probe, build) = conjunct.keyPair(left: probeIDs, right: buildIDs),
                 probe.type.storage == build.type.storage
             {
                 join.keys.append((probe, build, conjunct.kind == .isSame))
+                join.isPartitionable = true
+            } else if self.options.uses(.rangeJoin), !hasKeys || !join.bounds.isEmpty, !conjunct.canFail,
+                !conjunct.isVolatile,
+                conjunct.readsAny(probeIDs) != conjunct.readsAny(buildIDs)
+            {
+                // As a key, a condition on one side is tested once for each row instead of once for each pair.
+                join.keys.append(conjunct.readsAny(probeIDs) ? (conjunct, .always, false) : (.always, conjunct, false))
             } else {
                 join.residual.append(conjunct)
             }
@@ -123,7 +145,7 @@ extension StagePlanner {
 
     /// Returns the partition count for both join inputs, or nil if the build side is broadcast.
     private func partitionCount(for join: OrientedJoin, build: Fragment) -> Int? {
-        guard !join.keys.isEmpty, self.loop == nil else { return join.tracksBuildRows ? 1 : nil }
+        guard join.isPartitionable, self.loop == nil else { return join.tracksBuildRows ? 1 : nil }
         let bytes = build.estimatedRows * (self.estimator.byteCount(ofRow: build.layout) + 12)
         guard join.tracksBuildRows || bytes > min(Double(self.options.memoryBytes) / 4, Self.broadcastBytesLimit) else {
             return nil
@@ -133,9 +155,11 @@ extension StagePlanner {
 
     /// Returns the runtime join filters that the build side can provide to scans on the probe side.
     private func hints(of join: OrientedJoin, _ edge: Edge, _ keys: [Int]) -> [KeyHint] {
-        guard self.options.optimises, join.dropsUnmatchedProbeRows else { return [] }
+        guard self.options.uses(.joinFilters), join.dropsUnmatchedProbeRows else { return [] }
         return zip(join.keys, keys).compactMap { key, position in
-            guard let column = key.probe.columnID, key.probe.type.storage == .int64, !key.matchesNull else {
+            guard let column = key.probe.columnID, key.probe.type.storage == .int64 || key.probe.type == .text,
+                !key.matchesNull
+            else {
                 return nil
             }
             // An unfiltered table usually contains a match for every foreign key, so a join filter would drop no rows.

@@ -116,7 +116,11 @@ final class StagePlanner {
     /// Rows are partitioned by hash, so that a recomputed stage puts each row into the same partition.
     private func spread(_ fragment: Fragment) -> Edge {
         let count = fragment.isSingle ? 1 : self.partitionCount(rows: fragment.estimatedRows, layout: fragment.layout)
-        return self.close(fragment, keys: Array(fragment.layout.indices.prefix(2)), partitionCount: count)
+        return self.close(
+            fragment,
+            keys: Array(fragment.layout.indices.prefix(2)),
+            partitionCount: min(count, 4 * self.options.parallelism)
+        )
     }
 
     private func read(_ edge: Edge, as layout: [PlanColumn], rows: Double) -> Fragment {
