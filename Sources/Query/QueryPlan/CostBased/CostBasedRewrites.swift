@@ -112,6 +112,8 @@ struct CostBasedRewrites {
             self.estimator.groupCount(of: specification.partition, among: rows) * Self.significantFactor <= rows,
             self.applies(.windowAggregates, to: plan)
         else { return nil }
+        // A single partition needs no sort, and storing its rows would change their order.
+        guard !specification.partition.isEmpty || plan.input.isCheapToRepeat else { return nil }
         let (extended, partition) = self.computing(specification.partition, over: plan.input)
         let input = self.reusable(extended, as: "window rows")
         let (copy, columns) = self.copy(input)

@@ -6,7 +6,7 @@ extension CostBasedRewrites {
     static let groupCost = 20.0
 
     /// The number of groups above which a hash table no longer fits in the cache.
-    private static let cachedGroupLimit = 150_000.0
+    private static let cachedGroupLimit = 32_000.0
 
     /// Aggregates the input of a join that provides all arguments, if that greatly reduces the work above it.
     ///
