@@ -70,17 +70,19 @@
 
     package var keyCount: Int { unsafe self.entries.keyCount }
     package var memoryBytes: Int { unsafe self.pool.memoryBytes }
-    /// The size of the scratch file.
-    package var diskBytes: Int64 { unsafe Int64(self.pool.log?.fileBytes ?? 0) }
+    /// The size of the scratch file, or zero if the state has always fitted in memory.
+    package var diskBytes: Int64 { unsafe self.pool.hasOverflowed ? Int64(self.pool.log?.fileBytes ?? 0) : 0 }
     /// The number and the total size of all writes to the scratch file.
     package var writes: (count: Int, bytes: Int64) { unsafe self.pool.log?.writes ?? (0, 0) }
 
     /// Evicts pages if the budget is exceeded, which invalidates all pointers into pages.
     @inline(__always) func makeRoom() throws(RowStateError) {
+        self.pool.limitRetired()
         if self.pool.isFull { try self.evict() }
     }
 
     private func evict() throws(RowStateError) {
+        self.pool.hasOverflowed = true
         while self.pool.isFull {
             if self.pool.shouldSpillRetired {
                 try self.pool.spillRetired()

@@ -93,6 +93,12 @@ internal import CKernels
         return !self[place].hasTail || self.compareBound(at: place, position) <= 0
     }
 
+    /// Returns whether a position is below the upper bound of a slot's range.
+    @inline(__always) func ends(_ place: Place, after position: Position) -> Bool {
+        guard let next = self.place(after: place) else { return true }
+        return !self.starts(next, atOrBefore: position)
+    }
+
     @inline(never) private func compareBound(at place: Place, _ position: Position) -> Int {
         self[place].lowerBound.compare(position)
     }
@@ -102,6 +108,11 @@ internal import CKernels
         let hint = self.remembered(for: position.lead)
         if self.contains(hint), self.starts(hint, atOrBefore: position) {
             guard let next = self.place(after: hint), self.starts(next, atOrBefore: position) else { return hint }
+            // Sorted changes continue in the following page.
+            if self.ends(next, after: position) {
+                self.remember(next, for: position.lead)
+                return next
+            }
         }
         return self.search(position)
     }
@@ -110,10 +121,11 @@ internal import CKernels
         var place = self.refine(self.estimate(position.lead), position.lead)
         if !self.starts(place, atOrBefore: position) {
             // Several pages start with this `lead`, so their keys and entry keys break the tie.
-            let segment = Self.last(below: place.segment + 1) {
+            let segment = Self.last(near: place.segment + 1) {
                 self.starts(Place(segment: $0, index: 0), atOrBefore: position)
             }
-            let index = unsafe Self.last(below: Int(self.segments[segment].count)) {
+            let count = unsafe segment == place.segment ? place.index : Int(self.segments[segment].count)
+            let index = Self.last(below: count) {
                 self.starts(Place(segment: segment, index: $0), atOrBefore: position)
             }
             place = Place(segment: segment, index: index)
@@ -133,6 +145,12 @@ internal import CKernels
             length &-= half
         }
         return base
+    }
+
+    /// Returns the same as ``last(below:where:)``, but sooner if the result is one of the last two indexes.
+    @inline(__always) private static func last(near count: Int, where condition: (Int) -> Bool) -> Int {
+        if condition(count &- 1) { return count &- 1 }
+        return condition(count &- 2) ? count &- 2 : self.last(below: count &- 2, where: condition)
     }
 
     /// Returns the last segment that starts at or before `lead`, and estimates the slot by linear interpolation.

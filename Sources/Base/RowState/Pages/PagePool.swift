@@ -27,8 +27,16 @@
     @exclusivity(unchecked) private var retiredBytes = 0
     private var retiredTails: [Slot] = []
 
+    /// The size above which such pages are spilled even within the budget, or `.max` after that has failed.
+    @exclusivity(unchecked) var retiredByteLimit = 16 << 20
+    /// Whether the budget has ever been exceeded, so that the trees may refer to the scratch file.
+    var hasOverflowed = false
+
+    private let freePages: FreePages
+
     init(budgetBytes: Int, makeScratchFile: @escaping () throws -> any ScratchFile) {
         self.budgetBytes = max(budgetBytes, 1024)
+        self.freePages = FreePages(budgetBytes: budgetBytes)
         self.makeScratchFile = makeScratchFile
     }
 
@@ -52,8 +60,8 @@
 
     /// Returns an empty page with capacity for `count` bytes.
     func allocate(_ count: Int) -> Page {
-        let byteCount = (Page.headerBytes + count + count >> 4 + 63) & ~63
-        let page = unsafe Page(address: .allocate(byteCount: byteCount, alignment: 8))
+        let byteCount = (Page.headerBytes + count + 15) & ~15
+        let page = unsafe Page(address: self.freePages.allocate(byteCount))
         page.diskCopy = 0
         page.frozenIndex = 0
         page.allocatedBytes = byteCount
@@ -66,7 +74,7 @@
     func free(_ page: Page) {
         unsafe self.pageBytes -= page.allocatedBytes + Self.allocatorOverheadBytes
         unsafe self.memoryBytes -= page.allocatedBytes + Self.allocatorOverheadBytes
-        unsafe page.address.deallocate()
+        self.freePages.free(page)
     }
 
     func copy(_ page: Page, capacity: Int) -> Page {
@@ -194,6 +202,13 @@
     /// Whether the pages kept only for the snapshot use enough memory to be worth spilling.
     var shouldSpillRetired: Bool { unsafe self.retiredBytes > self.budgetBytes >> 5 }
 
+    /// Limits the memory that a slow checkpoint adds, which could otherwise equal the size of the state.
+    @inline(__always) func limitRetired() {
+        guard unsafe self.retiredBytes > self.retiredByteLimit else { return }
+        // The pages fit in the budget, so a full disk must not fail the job.
+        do { try self.spillRetired() } catch { unsafe self.retiredByteLimit = .max }
+    }
+
     /// Spills the pages that are kept only for the snapshot to the scratch file.
     func spillRetired() throws(RowStateError) {
         guard let snapshot = unsafe self.snapshot else { return }
@@ -220,5 +235,8 @@
         for slot in self.retiredTails { self.discardTail(of: slot) }
         unsafe (self.retired, self.retiredTails, self.retiredBytes) = ([], [], 0)
         unsafe self.log?.unpinAll()
+        guard !self.hasOverflowed else { return }
+        unsafe self.memoryBytes -= self.logBytes
+        unsafe (self.log, self.logBytes) = (nil, 0)
     }
 }

@@ -2,6 +2,7 @@ extension PageTree {
     /// The entry and byte limits up to which a key's data stays in one page, so that a single read loads all of it.
     private static var undividedEntryLimit: Int { 32 }
     private static var undividedByteLimit: Int { 8192 }
+    private static var undividedRunLimit: Int { 5 }
 
     /// Returns the value at a position for modification.
     ///
@@ -72,6 +73,11 @@ extension PageTree {
         unsafe Varint.write(entry.count + 1, &cursor)
         unsafe Varint.write(byteCount, &cursor)
         unsafe entry.copy(to: cursor)
+        if spot.hasRun {
+            var added = spot
+            added.page = page
+            unsafe self.lastAdded = unsafe (added, self.version)
+        }
         return offset + size
     }
 
@@ -101,7 +107,12 @@ extension PageTree {
         unsafe self.version &+= 1
         let newCount = old.count - (end - start) + count
         let spareBytes = old.allocatedBytes - Page.headerBytes - newCount
-        let page = spareBytes < 0 || spareBytes > 128 + newCount / 2 ? self.pool.allocate(newCount) : old
+        var page = old
+        if spareBytes < 0 {
+            page = self.pool.allocate(newCount + Self.spareBytes(for: newCount, growth: newCount - old.count))
+        } else if spareBytes > 160 + newCount / 4 {
+            page = self.pool.allocate(newCount)
+        }
         if unsafe page.address != old.address || count != end - start {
             unsafe (page.content + start + count).copyMemory(from: old.content + end, byteCount: old.count - end)
         }
@@ -114,12 +125,26 @@ extension PageTree {
         return page
     }
 
+    /// Returns the spare capacity for a page that has grown, which is useful only if a similar entry fits in it.
+    private static func spareBytes(for count: Int, growth: Int) -> Int {
+        let limit = max(count >> 4, 128)
+        return min(limit / growth * growth, max(8 * growth, count >> 4))
+    }
+
     // MARK: Splitting
+
+    /// Returns whether a page has a few wide rows, for which a page each would waste a third of the memory.
+    private func hasFewRuns(_ page: Page) -> Bool {
+        guard page.count <= 2 * PagePool.basePageBytes, page.end(ofRun: 0) < page.count else { return false }
+        var end = 0
+        for _ in 0..<Self.undividedRunLimit where end < page.count { end = page.end(ofRun: end) }
+        return end == page.count && self.pool.fixedSplitBytes == nil
+    }
 
     /// Splits a page until its parts are small enough or cannot be split further, and returns whether it was split.
     private func split(at place: Place, isAppending: Bool) -> Bool {
         let page = unsafe self.index[place].page
-        guard unsafe page.count > self.pool.splitBytes else { return false }
+        guard unsafe page.count > self.pool.splitBytes, !self.hasFewRuns(page) else { return false }
         // Entries that arrive in order would otherwise leave every page half empty.
         let target = isAppending ? page.count - page.count / 8 : page.count / 2
         var slot = unsafe Slot(lead: 0, reference: Slot.changed | Slot.used, tail: nil)

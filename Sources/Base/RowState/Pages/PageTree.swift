@@ -26,6 +26,9 @@
     /// A number that changes whenever a ``Spot`` may have become invalid.
     @exclusivity(unchecked) var version = 0
 
+    /// The entry that was last added, from which the search for a later entry of the same key resumes.
+    @exclusivity(unchecked) var lastAdded: (spot: Spot, version: Int)?
+
     init(_ pool: PagePool) {
         var slot = unsafe Slot(lead: 0, reference: Slot.changed, tail: nil)
         slot.page = pool.allocate(0)
@@ -77,8 +80,19 @@
 
     /// Finds the page whose range contains a position, and returns the position's location in that page.
     func find(_ position: Position) throws(RowStateError) -> Spot {
+        if let spot = self.findAfterLastAdded(position) { return spot }
         let place = unsafe self.index.place(of: position)
         return Self.find(position, in: try self.page(at: place), at: place)
+    }
+
+    @inline(__always) private func findAfterLastAdded(_ position: Position) -> Spot? {
+        guard let (last, version) = unsafe self.lastAdded, unsafe version == self.version,
+            last.page.lead(ofRun: last.run) == position.lead, case let entry = last.decoded,
+            entry.key.compare(position.entry) < 0, last.page.key(ofRun: last.run).compare(position.key) == 0
+        else { return nil }
+        let spot = Self.find(position.entry, in: last, from: entry.end)
+        // A position after the last entry of a page may belong to the next page.
+        return unsafe spot.entry < spot.page.count || self.index.ends(spot.place, after: position) ? spot : nil
     }
 
     @inline(__always) private static func find(_ position: Position, in page: Page, at place: Place) -> Spot {
@@ -91,12 +105,17 @@
             if order >= 0 { break }
             spot.run = page.end(ofRun: spot.run)
         }
-        guard spot.hasRun else { return spot }
-        let end = page.end(ofRun: spot.run)
-        spot.entry = page.firstEntry(ofRun: spot.run)
+        return spot.hasRun ? self.find(position.entry, in: spot, from: page.firstEntry(ofRun: spot.run)) : spot
+    }
+
+    /// Returns the location of an entry key in a run, searching from the given offset.
+    @inline(__always) private static func find(_ key: RawBytes, in run: Spot, from offset: Int) -> Spot {
+        var spot = run
+        let end = spot.page.end(ofRun: spot.run)
+        (spot.entry, spot.hasEntry) = (offset, false)
         while spot.entry < end {
-            let entry = page.entry(at: spot.entry)
-            let order = entry.key.compare(position.entry)
+            let entry = spot.page.entry(at: spot.entry)
+            let order = entry.key.compare(key)
             spot.hasEntry = order == 0
             if order >= 0 { break }
             spot.entry = entry.end

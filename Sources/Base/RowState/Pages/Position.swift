@@ -41,12 +41,23 @@
             if left != right { return left.bigEndian < right.bigEndian ? -1 : 1 }
             offset &+= 8
         }
+        if offset < common, common >= 4 {
+            // Two overlapping loads cover the remaining bytes.
+            let first = min(offset, common &- 4)
+            let left = self.halfWord(at: first) << 32 | self.halfWord(at: common &- 4)
+            let right = other.halfWord(at: first) << 32 | other.halfWord(at: common &- 4)
+            return left == right ? self.count &- other.count : left < right ? -1 : 1
+        }
         while offset < common {
             let difference = Int(self[offset]) &- Int(other[offset])
             if difference != 0 { return difference }
             offset &+= 1
         }
         return self.count &- other.count
+    }
+
+    @inline(__always) private func halfWord(at offset: Int) -> UInt64 {
+        unsafe UInt64(self.start.loadUnaligned(fromByteOffset: offset, as: UInt32.self).bigEndian)
     }
 
     subscript(offset: Int) -> UInt8 { unsafe self.start.load(fromByteOffset: offset, as: UInt8.self) }
@@ -70,7 +81,7 @@ struct Position {
 
     func with(_ entry: RawBytes) -> Position { Position(lead: self.lead, key: self.key, entry: entry) }
 
-    func compare(_ other: Position) -> Int {
+    @inline(__always) func compare(_ other: Position) -> Int {
         guard self.lead == other.lead else { return self.lead < other.lead ? -1 : 1 }
         let order = self.key.compare(other.key)
         return order != 0 ? order : self.entry.compare(other.entry)
