@@ -94,13 +94,20 @@ final class Harness {
     let stage: StreamQuery.Stage
     let spill = MemorySpillStore()
     private let memoryBytes: Int
+    private let makeScratchFile: () -> any ScratchFile
     private(set) var operators: [any StreamOperator] = []
     private var checkpoint: Int64 = 0
     private var stored: [[Int64]: [[UInt8]]] = [:]
     private var total = Bag()
     private var emitted: [[Change]] = []
 
-    init(_ stage: StreamQuery.Stage, parallelism: Int = 1, memoryBytes: Int = 1 << 24) throws {
+    init(
+        _ stage: StreamQuery.Stage,
+        parallelism: Int = 1,
+        memoryBytes: Int = 1 << 24,
+        makeScratchFile: @escaping () -> any ScratchFile = { MemoryFile() }
+    ) throws {
+        self.makeScratchFile = makeScratchFile
         self.stage = stage
         self.memoryBytes = memoryBytes
         try self.start(parallelism)
@@ -120,7 +127,7 @@ final class Harness {
                 parallelism: parallelism,
                 memoryBytes: self.memoryBytes,
                 batch: Self.context(self.spill, memoryBytes: self.memoryBytes),
-                makeScratchFile: { MemoryFile() }
+                makeScratchFile: self.makeScratchFile
             )
             return try UpdatingOperators.make(self.stage, context)
         }

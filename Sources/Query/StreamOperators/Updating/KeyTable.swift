@@ -82,11 +82,25 @@ struct KeyTable {
     }
 }
 
+extension KeyTable {
+    /// Returns the index of each row's key in the buffer.
+    mutating func numbers(of keys: StreamKeys) -> Selection {
+        var result = Selection(capacity: keys.count)
+        let (numbers, hashes) = (result.rows, keys.hashes.values)
+        self.prefetch(hashes, count: keys.count)
+        for row in 0..<keys.count {
+            numbers[row] = UInt32(truncatingIfNeeded: self.number(of: keys.exact(row), hash: hashes[row]))
+        }
+        result.count = keys.count
+        return result
+    }
+}
+
 extension Bytes {
     /// Loads the remaining bytes from an offset as one word.
     ///
     /// There may be fewer than 8, so they must be followed by padding.
-    @inline(__always) private func tail(at offset: Int) -> UInt64 {
+    @inline(__always) func tail(at offset: Int) -> UInt64 {
         self.word(at: offset) & ((1 &<< UInt64(truncatingIfNeeded: 8 &* (self.count &- offset))) &- 1)
     }
 
@@ -124,6 +138,14 @@ extension ByteRows {
         unsafe (space + first.count).copyMemory(from: second.base, byteCount: second.count)
         self.commit(first.count &+ second.count)
     }
+
+    /// Appends a copy of one of the list's own rows.
+    @inline(__always) mutating func repeatRow(_ row: Int) {
+        let count = self[row].count
+        let space = unsafe self.reserve(count)
+        unsafe space.copyMemory(from: self[row].base, byteCount: count)
+        self.commit(count)
+    }
 }
 
 /// A reusable copy of one byte string, which is followed by padding.
@@ -139,6 +161,14 @@ struct ByteString {
         if self.count > self.buffer.byteCount { self.buffer = Buffer(byteCount: 2 * self.count) }
         for index in 0..<first.count { self.buffer.cells(UInt8.self)[index] = first[index] }
         unsafe (self.buffer.base + first.count).copyMemory(from: second.base, byteCount: second.count)
+    }
+
+    /// Replaces the string with another one, followed by the first `length` bytes of a word.
+    @inline(__always) mutating func assign(_ first: Bytes, word: UInt64, length: Int) {
+        self.count = first.count &+ length
+        if self.count > self.buffer.byteCount { self.buffer = Buffer(byteCount: 2 * self.count) }
+        for index in 0..<first.count { self.buffer.cells(UInt8.self)[index] = first[index] }
+        unsafe self.buffer.base.storeBytes(of: word, toByteOffset: first.count, as: UInt64.self)
     }
 
     @inline(__always) mutating func assign(_ bytes: Bytes) { self.assign(bytes[0..<0], bytes) }

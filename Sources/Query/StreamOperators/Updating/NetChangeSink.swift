@@ -6,9 +6,12 @@ internal import StreamQuery
 ///
 /// Rows are encoded with the key first. If the buffered changes exceed the memory limit, they move to an external sort,
 /// whose output keeps identical rows and rows with the same key adjacent.
+///
+/// Changes that mostly add rows do not cancel each other, so they move to a scratch file long before that limit. They
+/// are consolidated one partition at a time.
 final class NetChangeSink: StatelessOperator {
     /// The total weight of a row, and the sequence number of its last insertion.
-    private struct Sum {
+    struct Sum {
         var weight: Int64
         var sequence: Int64
     }
@@ -25,6 +28,14 @@ final class NetChangeSink: StatelessOperator {
     private var sequence: Int64 = 0
     private var encoded = ByteRows()
     private var sort: ExternalSort?
+
+    /// The number of insertions minus the number of retractions since the table was last emptied.
+    private var growth = 0
+    private var partitions = PartitionedChanges()
+    private var isLoading = false
+
+    /// Whether some changes are not in the partitions, so that all partitions must be loaded before any output.
+    private var loadsAll = false
 
     /// The rows that remain to be output during an in-memory flush, in reverse order.
     private var order: [UInt32] = []
@@ -60,6 +71,31 @@ final class NetChangeSink: StatelessOperator {
         self.codec.append(batch.rows.selecting(columns: self.positions), to: &self.encoded)
         try Self.add(self.encoded, batch.weights, after: self.sequence, to: &self.table, &self.sums)
         self.sequence += Int64(batch.count)
+        let weights = batch.weights?.int64s
+        self.growth += (0..<batch.count).reduce(0) { $0 &+ Int((weights?[$1] ?? 1).signum()) }
+        if self.contentBytes > self.context.bufferBytes, 2 * self.growth > self.sums.count, !self.partitions.isFull,
+            self.sort == nil
+        {
+            self.partition()
+        }
+        try self.limitMemory()
+    }
+
+    private func partition() {
+        let (codec, keyCount) = (self.codec, self.keyCount)
+        let isWritten = self.partitions.write(self.table, self.sums, self.context) { row in
+            row[0..<(keyCount.map { codec.length(ofFirst: $0, in: row) } ?? row.count)].transientHash
+        }
+        if isWritten { self.removeRows() }
+    }
+
+    private func removeRows() {
+        self.table.removeAll()
+        self.sums.removeAll(keepingCapacity: true)
+        self.growth = 0
+    }
+
+    private func limitMemory() throws(QueryError) {
         guard self.contentBytes > min(self.context.memoryBytes / 4, 1 << 30) else { return }
         let live = self.sums.indices.filter { self.sums[$0].weight != 0 }
         guard 2 * live.count <= self.sums.count else { return try self.spill(live) }
@@ -102,13 +138,39 @@ final class NetChangeSink: StatelessOperator {
             let sequences = Column(integers: numbers.map { self.sums[$0].sequence })
             try sort.append(ColumnBatch([rows, weights, sequences], count: numbers.count))
         }
-        self.table.removeAll()
-        self.sums.removeAll(keepingCapacity: true)
+        self.removeRows()
     }
 
     func flush() throws(QueryError) {
+        (self.isFlushing, self.isLoading) = (true, !self.partitions.isEmpty)
+        guard self.isLoading else { return try self.startOutput() }
+        if self.sort == nil { self.partition() }
+        self.loadsAll = self.sort != nil || !self.sums.isEmpty
+    }
+
+    /// Loads one segment of the current partition, and starts the output after its last segment.
+    private func load() throws(QueryError) {
+        guard try !Self.load(&self.partitions, into: &self.table, &self.sums) else { return try self.limitMemory() }
+        guard !self.loadsAll || self.partitions.isEmpty else { return }
+        self.isLoading = false
+        try self.startOutput()
+    }
+
+    private static func load(
+        _ partitions: inout PartitionedChanges,
+        into table: inout KeyTable,
+        _ sums: inout [Sum]
+    ) throws(QueryError) -> Bool {
+        try partitions.read { row, sum throws(QueryError) in
+            let number = table.number(of: row, hash: row.transientHash)
+            guard number < sums.count else { return sums.append(sum) }
+            let known = sums[number]
+            sums[number] = Sum(weight: try known.weight.plus(sum.weight), sequence: max(known.sequence, sum.sequence))
+        }
+    }
+
+    private func startOutput() throws(QueryError) {
         let live = self.sums.indices.filter { self.sums[$0].weight != 0 }
-        self.isFlushing = true
         guard let sort = self.sort else { return self.order = self.groupedByKey(live).reversed() }
         try self.spill(live)
         self.sorted = try sort.finish().read([0, 1, 2])
@@ -139,12 +201,13 @@ final class NetChangeSink: StatelessOperator {
 
     func next() throws(QueryError) -> ChangeBatch? {
         guard self.isFlushing else { return nil }
-        let isDone = try self.sorted == nil ? self.readTable(into: &self.output) : self.readSort(into: &self.output)
-        if isDone {
+        if self.isLoading {
+            try self.load()
+        } else if try self.sorted == nil ? self.readTable(into: &self.output) : self.readSort(into: &self.output) {
             self.output.endKey()
-            self.table.removeAll()
-            self.sums.removeAll()
-            (self.isFlushing, self.sorted, self.order) = (false, nil, [])
+            self.removeRows()
+            (self.isLoading, self.sorted, self.order) = (!self.partitions.isEmpty, nil, [])
+            if !self.isLoading { (self.isFlushing, self.sums, self.partitions) = (false, [], PartitionedChanges()) }
         }
         let (rows, weights) = try self.output.removeBatch()
         var columns = Array(rows.columns.prefix(Set(self.positions).count))

@@ -79,6 +79,9 @@ extension StreamContext {
     /// The buffer size in bytes at which an operator applies its buffered changes.
     var bufferBytes: Int { min(self.memoryBytes / 8, 8 << 20) }
 
+    /// The buffer size for distinct values, which is larger so that each page receives several values at a time.
+    var distinctBufferBytes: Int { min(self.memoryBytes / 8, 32 << 20) }
+
     /// The memory reserved for a buffer of ``bufferBytes``, including spare capacity.
     var reservedBytes: Int { 2 * self.bufferBytes }
 }

@@ -198,6 +198,18 @@ private struct JoinScan {
     private var effects: [Probe] = []
     private var isScanning = false
 
+    /// The number of each row's key, if the batch's rows are stored and paired once for each key.
+    private var groups: Selection?
+    private var groupKeys = KeyTable()
+    private var groupRows = ValueChanges()
+
+    /// For each key that has been reached, its pairs if the current step contains all of them.
+    private var groupPairs: [Range<Int>?] = []
+
+    /// The number of batches to process row by row, because the keys of a recent batch rarely repeated.
+    private var (groupingDelay, otherGroupingDelay) = (0, 0)
+    private static var groupingDelayLimit: Int { 8 }
+
     /// The candidate pairs of the current step, each consisting of an input row and a stored row from the other side
     /// with its multiplicity.
     private(set) var probes: [UInt32] = []
@@ -221,6 +233,7 @@ private struct JoinScan {
         if input != self.input {
             swap(&self.own, &self.other)
             swap(&self.keys, &self.otherKeys)
+            swap(&self.groupingDelay, &self.otherGroupingDelay)
             self.input = input
         }
         self.keys.load(batch.rows)
@@ -228,6 +241,28 @@ private struct JoinScan {
         self.weights = batch.weights
         self.nullKeys = Column.nulls(inAnyOf: self.own.strictKeys.map { batch.rows.columns[$0] })
         self.effects.removeAll(keepingCapacity: true)
+        self.groups = self.groupByKey()
+    }
+
+    /// Groups the rows by key if keys repeat, and if the result does not depend on the order in which rows are stored.
+    private mutating func groupByKey() -> Selection? {
+        self.groupPairs.removeAll(keepingCapacity: true)
+        guard !self.own.mayRetract, !self.own.isTracked, !self.other.isTracked, self.keys.codec.formBytes == 0 else {
+            return nil
+        }
+        guard self.groupingDelay == 0 else {
+            self.groupingDelay -= 1
+            return nil
+        }
+        self.groupKeys.removeAll()
+        let groups = self.groupKeys.numbers(of: self.keys)
+        guard 2 * self.groupKeys.count <= groups.count else {
+            self.groupingDelay = Self.groupingDelayLimit
+            return nil
+        }
+        self.groupRows.removeAll()
+        self.groupRows.add(self.encoded, groups: groups, groupCount: self.groupKeys.count, weights: nil)
+        return groups
     }
 
     /// Collects the next batch of candidate pairs, and returns the range of input rows that have been fully processed.
@@ -235,10 +270,15 @@ private struct JoinScan {
         self.probes.removeAll(keepingCapacity: true)
         self.multiplicities.removeAll(keepingCapacity: true)
         self.entries.removeAll()
-        let start = self.effects.count - (self.isScanning ? 1 : 0)
+        for group in self.groupPairs.indices { self.groupPairs[group] = nil }
+        let (start, groups) = (self.effects.count - (self.isScanning ? 1 : 0), self.groups?.rows)
+        var firstPair: Int?
         while self.isScanning || self.effects.count < self.keys.count {
             guard self.isScanning else {
-                self.isScanning = try self.store(self.effects.count)
+                let row = self.effects.count
+                firstPair = self.probes.count
+                self.isScanning =
+                    if let groups { try self.store(row, group: Int(groups[row])) } else { try self.store(row) }
                 continue
             }
             let row = self.effects.count &- 1
@@ -250,6 +290,7 @@ private struct JoinScan {
                 self.probes.append(UInt32(truncatingIfNeeded: row))
             } else {
                 self.isScanning = false
+                if let groups, let firstPair { self.groupPairs[Int(groups[row])] = firstPair..<self.probes.count }
                 guard self.forgetsMatched else { continue }
                 try self.state.removeAll(self.keys.key(row), from: self.other.lowerBound, to: self.other.upperBound)
             }
@@ -259,6 +300,32 @@ private struct JoinScan {
 
     func weight(ofPair pair: Int) throws(QueryError) -> Int64 {
         try self.effects[Int(self.probes[pair])].weight.times(self.multiplicities[pair])
+    }
+
+    /// Stores all rows of a key at its first row, and returns whether a scan of the other side was started for a row.
+    private mutating func store(_ row: Int, group: Int) throws(QueryError) -> Bool {
+        self.effects.append(Probe(weight: 1))
+        let isFirst = group == self.groupPairs.count
+        if isFirst {
+            self.groupPairs.append(nil)
+            self.state.prefetch(self.groupKeys.hashes, at: group)
+        }
+        guard self.nullKeys?.cells(UInt8.self)[row] != 1 else { return false }
+        if isFirst {
+            _ = try self.groupRows.store(group, in: self.state, self.keys.key(row), prefix: self.own.lowerBound)
+        }
+        guard let pairs = self.groupPairs[group], self.probes.count &+ pairs.count <= ColumnBatch.rowLimit,
+            self.entries.contentBytes < PendingChanges.stepBytesLimit
+        else {
+            self.cursor.start(self.keys.key(row), from: self.other.lowerBound, to: self.other.upperBound)
+            return true
+        }
+        for pair in pairs {
+            self.multiplicities.append(self.multiplicities[pair])
+            self.entries.repeatRow(pair)
+            self.probes.append(UInt32(truncatingIfNeeded: row))
+        }
+        return false
     }
 
     /// Applies an input row to the state, and returns whether a scan of the other side was started for it.

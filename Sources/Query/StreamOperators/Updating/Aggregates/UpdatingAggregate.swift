@@ -45,7 +45,6 @@ final class UpdatingAggregate: ExpiringOperator {
     init(_ stage: StreamQuery.Stage, keys: [Int], calls: [AggregateCall], _ context: StreamContext) throws(QueryError) {
         // A global aggregate's state must not expire, or its single row would be emitted twice.
         let timeToLive = keys.isEmpty ? nil : stage.timeToLive
-        self.state = OperatorState(context, timeToLive: timeToLive, reservedBytes: context.reservedBytes)
         self.types = stage.types
         self.isAppending = !stage.mayRetract(input: 0)
         self.withheld = self.isAppending ? nil : context.withheld
@@ -53,7 +52,8 @@ final class UpdatingAggregate: ExpiringOperator {
         self.evaluator = try StateEvaluator(self.layout.inputs)
         self.codec = RowCodec([.bigint] + self.layout.slots.flatMap(\.types))
         self.absent = self.codec.encode(ColumnBatch(self.codec.types.map { Column($0.storage, [.null]) }, count: 1))
-        self.bufferBytes = context.bufferBytes
+        self.bufferBytes = calls.contains(where: \.isDistinct) ? context.distinctBufferBytes : context.bufferBytes
+        self.state = OperatorState(context, timeToLive: timeToLive, reservedBytes: 2 * self.bufferBytes)
         self.keys = StreamKeys(keys, of: stage.inputTypes[0])
         self.groups = KeyTable(suffixBytes: self.keys.codec.formBytes)
         self.keys.load(ColumnBatch(stage.inputTypes[0].map { Column($0.storage, [.null]) }, count: 1))
@@ -201,20 +201,6 @@ final class UpdatingAggregate: ExpiringOperator {
         let columns = zip(before, after).map { $0.followed(by: $1).gathered(selection).droppingUnusedNulls }
         let keyColumns = try self.keys.codec.decode(keys).gathered(Selection(numbers: groups)).columns
         return ChangeBatch(keyColumns + columns, weights: weights)
-    }
-}
-
-extension KeyTable {
-    /// Returns the index of each row's key in the buffer.
-    fileprivate mutating func numbers(of keys: StreamKeys) -> Selection {
-        var result = Selection(capacity: keys.count)
-        let (numbers, hashes) = (result.rows, keys.hashes.values)
-        self.prefetch(hashes, count: keys.count)
-        for row in 0..<keys.count {
-            numbers[row] = UInt32(truncatingIfNeeded: self.number(of: keys.exact(row), hash: hashes[row]))
-        }
-        result.count = keys.count
-        return result
     }
 }
 
