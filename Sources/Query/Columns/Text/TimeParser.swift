@@ -18,6 +18,28 @@ enum TimeParser {
         return date.isValid && date.year != 0 ? date.days : nil
     }
 
+    /// Parses the form `2024-01-31 12:30:45`, which may have a `T`, up to six fractional digits and a `Z`.
+    @inline(__always) private static func plainTimestamp(_ text: Bytes) -> Int64? {
+        guard text.count >= 19, text[10] == UInt8(ascii: " ") || text[10] == UInt8(ascii: "T") else { return nil }
+        let end = text.count &- (text[text.count &- 1] == UInt8(ascii: "Z") ? 1 : 0)
+        let clock = text.word(at: 11) ^ 0x3030_3A30_303A_3030
+        var fraction: UInt64 = 0
+        if end > 19 {
+            guard end <= 26, text[19] == UInt8(ascii: ".") else { return nil }
+            fraction =
+                (text.word(at: 20) ^ 0x3030_3030_3030) & ((1 &<< UInt64(truncatingIfNeeded: 8 &* (end &- 20))) &- 1)
+        }
+        // The addends set the high bit of each byte that exceeds its limit, which is 5 for tens and 0 for a colon.
+        let others = (clock &+ 0x767A_7F76_7A7F_7676) | clock | (fraction &+ 0x7676_7676_7676) | fraction
+        let (units, pairs) = (clock &* 10 &+ clock &>> 8, fraction &* 10 &+ fraction &>> 8)
+        guard others & 0x8080_8080_8080_8080 == 0, units & 0xFF < 24, let days = self.plainDate(text) else {
+            return nil
+        }
+        let seconds = (units & 0xFF) &* 3_600 &+ ((units &>> 24) & 0xFF) &* 60 &+ ((units &>> 48) & 0xFF)
+        let millionths = (pairs & 0xFF) &* 10_000 &+ ((pairs &>> 16) & 0xFF) &* 100 &+ ((pairs &>> 32) & 0xFF)
+        return days &* Interval.dayMicroseconds &+ Int64(truncatingIfNeeded: seconds &* 1_000_000 &+ millionths)
+    }
+
     /// Parses a date without a time of day.
     @inline(__always) static func date(_ text: Bytes) -> Int64? {
         if text.count == 10, let days = self.plainDate(text) { return days }
@@ -29,6 +51,7 @@ enum TimeParser {
     ///
     /// Its UTC offset is ignored unless `hasZone` is set.
     static func timestamp(_ text: Bytes, hasZone: Bool) -> Int64? {
+        if let plain = self.plainTimestamp(text) { return plain }
         guard let parts = self.parts(text) else { return nil }
         return CivilDate.timestamp(days: parts.days, time: (parts.time ?? 0) - (hasZone ? parts.offset : 0))
     }

@@ -272,13 +272,23 @@ final class JSONCellReader: CellReader {
         return cells.finish(count: values.count, owners: values.owners)
     }
 
+    /// Returns whether the content of a valid string has an escape sequence.
+    @inline(__always) private static func hasEscape(_ content: Columns.Bytes) -> Bool {
+        var offset = 0
+        while offset < content.count {
+            let stops = unsafe weir_string_stops(content.address(offset))
+            guard stops == 0 else { return offset &+ stops.trailingZeroBitCount < content.count }
+            offset &+= 32
+        }
+        return false
+    }
+
     @inline(__always) private func cell(_ value: Columns.Bytes, form: Form, in arena: inout TextArena) -> TextView {
         // The ASCII codes of `[` and `{` differ in only one bit, so this matches both.
         if value[0] | 0x20 == UInt8(ascii: "{") { return Self.compacted(value, in: &arena) }
         guard form == .content, value[0] == UInt8(ascii: "\"") else { return TextView(padded: value) }
         let content = value[1..<value.count &- 1]
-        let start = unsafe content.base.assumingMemoryBound(to: UInt8.self)
-        guard unsafe weir_find_byte(start, UInt8(ascii: "\\"), content.count) < content.count,
+        guard Self.hasEscape(content),
             let text = JSONText.unescaped(content.engineBytes, in: &self.unescaped)?.text
         else { return TextView(padded: content) }
         defer { self.unescaped.reset() }

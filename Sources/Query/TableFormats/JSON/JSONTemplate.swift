@@ -1,3 +1,4 @@
+internal import CKernels
 internal import Columns
 internal import Engine
 
@@ -95,38 +96,42 @@ struct JSONTemplate {
         guard offset &+ separator.count <= text.count else { return false }
         var done = 0
         while true {
-            let difference = text.word(at: offset &+ done) ^ example.word(at: separator.offset &+ done)
-            let left = separator.count &- done
-            guard left > 8 else { return difference &<< UInt64(truncatingIfNeeded: 64 &- 8 &* left) == 0 }
-            guard difference == 0 else { return false }
-            done &+= 8
+            let equal = unsafe weir_equal16(text.address(offset &+ done), example.address(separator.offset &+ done))
+            let count = (~equal).trailingZeroBitCount
+            guard done &+ count < separator.count else { return true }
+            guard count == 16 else { return false }
+            done &+= 16
         }
     }
 
-    /// Returns the end of a positive integer or of an ASCII string without escapes, or -1 for any other value.
+    /// Returns the end of a positive integer or of a string without escapes, or -1 for any other value.
     @inline(__always)
     private static func plainValueEnd(_ text: Columns.Bytes, _ start: Int) -> Int {
-        let (ones, highs): (UInt64, UInt64) = (0x0101_0101_0101_0101, 0x8080_8080_8080_8080)
         let first = UInt8(truncatingIfNeeded: text.word(at: start))
         let isString = first == UInt8(ascii: "\"")
-        guard isString || first &- UInt8(ascii: "1") < 9 else { return -1 }
-        var offset = start &+ 1
-        while offset < text.count {
-            // The lowest set bit marks the first byte that cannot continue the value.
-            let word = text.word(at: offset)
-            let stops =
-                isString
-                ? ((word ^ (0x22 &* ones)) &- ones) | ((word ^ (0x5C &* ones)) &- ones) | (word &- 0x20 &* ones) | word
-                : (word &+ 0x46 &* ones) | (word &- 0x30 &* ones) | word
-            guard stops & highs != 0 else {
-                offset &+= 8
-                continue
-            }
-            let end = offset &+ (stops & highs).trailingZeroBitCount &>> 3
-            guard end < text.count else { return -1 }
-            if isString { return text[end] == UInt8(ascii: "\"") ? end &+ 1 : -1 }
+        var end = start &+ 1
+        guard isString else {
+            guard first &- UInt8(ascii: "1") < 9 else { return -1 }
+            let count = unsafe weir_digit_stops(text.address(end)).trailingZeroBitCount
+            end &+= count
+            guard count < 16, end < text.count else { return -1 }
             return text[end] == UInt8(ascii: ".") || text[end] | 0x20 == UInt8(ascii: "e") ? -1 : end
         }
+        while end < text.count {
+            let stops = unsafe weir_string_stops(text.address(end))
+            guard stops != 0 else {
+                end &+= 32
+                continue
+            }
+            end &+= stops.trailingZeroBitCount
+            return end < text.count && text[end] == UInt8(ascii: "\"") ? end &+ 1 : -1
+        }
         return -1
+    }
+}
+
+extension Columns.Bytes {
+    @inline(__always) func address(_ offset: Int) -> UnsafePointer<UInt8> {
+        unsafe (self.base + offset).assumingMemoryBound(to: UInt8.self)
     }
 }

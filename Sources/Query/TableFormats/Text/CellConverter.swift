@@ -161,7 +161,11 @@ struct CellConverter {
         for row in 0..<cells.count {
             let view = texts[row]
             if view.isInline, (view.head | view.tail) & 0x8080_8080_8080_8080 == 0 { continue }
-            if !texts.bytes(at: row).isUTF8 { rows.append(row) }
+            let text = texts.bytes(at: row)
+            // The bytes after the text can only cause an unnecessary check.
+            var union: UInt64 = 0
+            for word in 0..<(text.count &+ 7) &>> 3 { union |= text.word(at: 8 &* word) }
+            if union & 0x8080_8080_8080_8080 != 0, !text.isUTF8 { rows.append(row) }
         }
         return rows
     }
