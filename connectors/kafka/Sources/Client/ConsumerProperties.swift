@@ -45,10 +45,12 @@ enum ConsumerProperties {
     /// Returns the properties of a client that fetches individual records to verify that a topic has not been replaced.
     static func witness(group: String?) -> [String: String] {
         var properties = self.reader(group: group)
-        properties["queued.min.messages"] = "1"
+        // librdkafka counts its own events against this limit, and postpones a fetch by up to a second at the limit.
+        properties["queued.min.messages"] = "1000000"
         // Brokers send a whole batch even if it exceeds this limit.
         properties["fetch.message.max.bytes"] = "1"
-        properties["fetch.wait.max.ms"] = "100"
+        // A check must wait for the response to the last fetch of the previous check.
+        properties["fetch.wait.max.ms"] = "10"
         return properties
     }
 }

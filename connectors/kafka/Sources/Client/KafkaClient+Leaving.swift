@@ -11,21 +11,39 @@ extension KafkaClient {
     private static let leaveTimeout = Duration.seconds(2)
     private static let pauseMilliseconds: Int32 = 5
 
+    /// The queues of partitions that have been unassigned but not drained, which must not outlive their client.
+    struct Unassignment {
+        fileprivate let queues: [MessageQueue]
+        fileprivate let silence = TimeLimit(KafkaClient.quiet)
+    }
+
     /// Unassigns the given partitions before this client is destroyed or assigned other partitions.
     ///
     /// In older library versions, a message queued for a partition of a deleted topic blocks shutdown indefinitely. The
     /// queues are therefore drained until no more messages arrive.
-    func leave(_ partitions: [TopicPartition]) {
-        guard !partitions.isEmpty else { return }
-        guard rd_kafka_version() >> 8 < Self.fixedVersion else { return self.unassign(partitions) }
+    func leave(_ partitions: [TopicPartition]) { self.finishLeaving(self.startLeaving(partitions)) }
+
+    /// Unassigns partitions without waiting, and returns the argument for ``finishLeaving(_:)``.
+    func startLeaving(_ partitions: [TopicPartition]) -> Unassignment? {
+        guard !partitions.isEmpty else { return nil }
+        guard rd_kafka_version() >> 8 < Self.fixedVersion else {
+            self.unassign(partitions)
+            return nil
+        }
         // A deleted partition can be looked up by name only while it is assigned.
         let queues = partitions.compactMap {
             unsafe MessageQueue(rd_kafka_queue_get_partition(self.handle, $0.topic, $0.partition))
         }
         self.unassign(partitions)
-        guard let main = unsafe MessageQueue(rd_kafka_queue_get_consumer(self.handle)) else { return }
-        let limit = TimeLimit(Self.leaveTimeout)
-        var silence = TimeLimit(Self.quiet)
+        return Unassignment(queues: queues)
+    }
+
+    /// Drains the queues of unassigned partitions, which takes no time if they were unassigned long enough ago.
+    func finishLeaving(_ unassignment: Unassignment?) {
+        guard let unassignment, let main = unsafe MessageQueue(rd_kafka_queue_get_consumer(self.handle)) else { return }
+        let (queues, limit) = (unassignment.queues, TimeLimit(Self.leaveTimeout))
+        for queue in queues + [main] { queue.dropMessages(milliseconds: 0) }
+        var silence = queues.allSatisfy(\.isEmpty) ? unassignment.silence : TimeLimit(Self.quiet)
         while !silence.isOver, !limit.isOver {
             for queue in queues where !queue.isEmpty {
                 queue.dropMessages(milliseconds: 0)

@@ -22,10 +22,15 @@ final class LogWitness: StreamWitness {
     /// It is created on first use and then reused, because authentication takes longer than a check.
     private var client: KafkaClient?
 
+    /// The partitions of the last check, which are drained later so that its checkpoint does not wait for that.
+    private var unassignment: KafkaClient.Unassignment?
+
     init(_ configuration: KafkaConfiguration, _ landmarks: LogLandmarks) {
         self.configuration = configuration
         self.landmarks = landmarks
     }
+
+    deinit { self.close() }
 
     func check(_ splits: [StreamSplit]) throws(ConnectorError) -> Bool {
         var logs: [TopicPartition: PartitionProgress] = [:]
@@ -36,7 +41,8 @@ final class LogWitness: StreamWitness {
         guard !logs.isEmpty else { return true }
         guard self.connect() else { return false }
         let partitions = Array(logs.keys)
-        defer { self.client?.leave(partitions) }
+        self.drain()
+        defer { self.unassignment = self.client?.startLeaving(partitions) }
         guard self.assign(Array(logs.values)) else { return false }
         let (limit, shortness) = (TimeLimit(Self.timeout), TimeLimit(PartitionProgress.shortnessTimeout))
         while logs.values.contains(where: \.isInDoubt) {
@@ -55,7 +61,13 @@ final class LogWitness: StreamWitness {
     }
 
     func close() {
+        self.drain()
         self.client = nil
+    }
+
+    private func drain() {
+        self.client?.finishLeaving(self.unassignment)
+        self.unassignment = nil
     }
 
     /// Returns, for each topic, the split whose last record is the newest.
