@@ -241,7 +241,8 @@ struct StreamRunner {
                 tickedAt = now
                 self.tick(now)
             }
-            self.job.wakeup.wait(milliseconds: Self.tickMilliseconds)
+            // An event, such as the end of a checkpoint, must not postpone the tick that starts the next checkpoint.
+            self.job.wakeup.wait(milliseconds: max(tickedAt + Self.tickMilliseconds - self.job.now, 1))
         }
         self.takeEvents()
         // A checkpoint that is still being written must be completed.
