@@ -275,6 +275,18 @@ struct QueryJobTests {
         #expect(counts == [1, 0, 0, 1])
     }
 
+    @Test(arguments: [true, false])
+    func `workers are sent numerous keys if the output that they may filter is much larger`(isWeighed: Bool) {
+        var graph = Self.filteredJoin(buildRows: 1_000)
+        graph.weighsKeyFilters = isWeighed
+        graph.stages[1].estimates = [1_500, 100_000]
+
+        let source = graph.keepingKeyFiltersForWorkers.stages[1].source
+
+        let count = if case .scan(let scan) = source { scan.keyFilters.count } else { -1 }
+        #expect(count == (isWeighed ? 1 : 0))
+    }
+
     @Test func `a batch that is too large for another process is divided`() throws {
         let rows: [[Scalar]] = (0..<12).map { [.int64($0), .bytes(Array(repeating: 7, count: 200_000 + Int($0)))] }
         let edge = Edge(stages: [0], types: [.bigint, .bytea], partitionCount: 1)

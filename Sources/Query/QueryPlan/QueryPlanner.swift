@@ -76,6 +76,8 @@ package enum QueryPlanner {
             planner.addRoot(plan, sink: index, isSingleOutput: roots[index].isSingleOutput)
         }
         if let error = planner.error { throw error }
-        return QueryGraph(stages: planner.stages, isRepeatable: planner.stages.areRepeatable)
+        var graph = QueryGraph(stages: planner.stages, isRepeatable: planner.stages.areRepeatable)
+        graph.weighsKeyFilters = options.uses(.workerKeyFilters)
+        return graph
     }
 }

@@ -19,7 +19,12 @@ extension QueryGraph {
                 // rows that now match.
                 guard !self.isRepeatable || filter.edge.stages.allSatisfy({ isStable[$0] }) else { return true }
                 let keyCount = filter.edge.stages.reduce(0) { $0 + (self.stages[$1].estimates.last ?? .infinity) }
-                return keyCount * Double(stage.parallelism) > stage.estimates.first ?? 0
+                let sentCount = keyCount * Double(stage.parallelism)
+                let outputValues = (stage.estimates.last ?? 0) * Double(stage.types.count)
+                if self.weighsKeyFilters, 2 * sentCount * Double(filter.edge.types.count) < outputValues {
+                    return false
+                }
+                return sentCount > stage.estimates.first ?? 0
             }
             graph.stages[index].source = .scan(scan)
         }

@@ -11,6 +11,9 @@ package struct QueryGraph: Sendable {
     /// Whether a stage that is recomputed produces rows that are consistent with what other stages have already read.
     package var isRepeatable: Bool
 
+    /// Whether the widths of rows are considered in choosing the key filters of a multi-process job.
+    package var weighsKeyFilters = false
+
     package init(stages: [QueryStage], isRepeatable: Bool = true) {
         self.stages = stages
         self.isRepeatable = isRepeatable

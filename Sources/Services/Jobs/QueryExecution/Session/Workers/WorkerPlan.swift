@@ -65,6 +65,11 @@ struct WorkerPlan {
         var hash = SHA256()
         hash.update(Array(graph.text().utf8))
         for stage in graph.stages { hash.update(Array("\(stage.types) \(stage.output)".utf8)) }
+        // A version that does not weigh key filters can take part only if it would keep the same ones.
+        let kept = [graph, QueryGraph(stages: graph.stages, isRepeatable: graph.isRepeatable)].map {
+            $0.keepingKeyFiltersForWorkers.stages.map { $0.scan?.keyFilters.count }
+        }
+        if kept[0] != kept[1] { hash.update(Array("weighed key filters".utf8)) }
         return hash.finish()
     }
 
