@@ -24,7 +24,7 @@ import Testing
         let file = MemoryFile()
         if isFull { file.state.withLock { $0.byteLimit = 100_000 } }
         let store = RowStateStore(budgetBytes: 2 << 20, file: file)
-        unsafe store.pool.retiredByteLimit = 20_000
+        store.pool.retiredByteLimit = 20_000
         try self.fill(store, with: 1)
         let stateBytes = store.memoryBytes
         let pieces = try store.freeze(1)
