@@ -125,13 +125,35 @@ internal import CKernels
                 self.starts(Place(segment: $0, index: 0), atOrBefore: position)
             }
             let count = unsafe segment == place.segment ? place.index : Int(self.segments[segment].count)
-            let index = Self.last(below: count) {
-                self.starts(Place(segment: segment, index: $0), atOrBefore: position)
-            }
-            place = Place(segment: segment, index: index)
+            place = self.search(position, in: segment, below: count)
         }
         self.remember(place, for: position.lead)
         return place
+    }
+
+    /// Searches the first slots of a segment, and overlaps the cache misses for their bounds and for the page.
+    private func search(_ position: Position, in segment: Int, below count: Int) -> Place {
+        let slots = unsafe self.segments[segment].slots
+        var base = Self.last(below: count) { unsafe slots[$0].lead < position.lead }
+        var length = count &- base
+        while length > 1 {
+            let step = (length &+ 11) / 12
+            let probeCount = (length &+ step &- 1) / step
+            for probe in 1..<probeCount { unsafe weir_prefetch(slots[base &+ probe &* step].tail) }
+            let found = Self.last(below: probeCount) {
+                self.starts(Place(segment: segment, index: base &+ $0 &* step), atOrBefore: position)
+            }
+            (base, length) = (base &+ found &* step, min(step, length &- found &* step))
+        }
+        unsafe Self.prefetchPage(of: slots[base])
+        return Place(segment: segment, index: base)
+    }
+
+    @inline(__always) private static func prefetchPage(of slot: Slot) {
+        guard !slot.isSpilled else { return }
+        for line in 0..<min(slot.lineCount, Self.prefetchedLineLimit) {
+            unsafe weir_prefetch(slot.page.address + line &* 64)
+        }
     }
 
     /// Returns the last index that satisfies a condition.
@@ -193,11 +215,7 @@ internal import CKernels
                 for index in 0..<count {
                     let place = unsafe self.refine(places[index], leads[start &+ index])
                     unsafe self.remember(place, for: leads[start &+ index])
-                    let slot = self[place]
-                    guard !slot.isSpilled else { continue }
-                    for line in 0..<min(slot.lineCount, Self.prefetchedLineLimit) {
-                        unsafe weir_prefetch(slot.page.address + line &* 64)
-                    }
+                    Self.prefetchPage(of: self[place])
                 }
             }
         }
