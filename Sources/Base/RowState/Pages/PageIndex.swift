@@ -93,6 +93,12 @@ internal import CKernels
         return !self[place].hasTail || self.compareBound(at: place, position) <= 0
     }
 
+    /// Returns whether a position is below the upper bound of a slot's range.
+    @inline(__always) func ends(_ place: Place, after position: Position) -> Bool {
+        guard let next = self.place(after: place) else { return true }
+        return !self.starts(next, atOrBefore: position)
+    }
+
     @inline(never) private func compareBound(at place: Place, _ position: Position) -> Int {
         self[place].lowerBound.compare(position)
     }
@@ -102,6 +108,11 @@ internal import CKernels
         let hint = self.remembered(for: position.lead)
         if self.contains(hint), self.starts(hint, atOrBefore: position) {
             guard let next = self.place(after: hint), self.starts(next, atOrBefore: position) else { return hint }
+            // Sorted changes continue in the following page.
+            if self.ends(next, after: position) {
+                self.remember(next, for: position.lead)
+                return next
+            }
         }
         return self.search(position)
     }
@@ -110,16 +121,39 @@ internal import CKernels
         var place = self.refine(self.estimate(position.lead), position.lead)
         if !self.starts(place, atOrBefore: position) {
             // Several pages start with this `lead`, so their keys and entry keys break the tie.
-            let segment = Self.last(below: place.segment + 1) {
+            let segment = Self.last(near: place.segment + 1) {
                 self.starts(Place(segment: $0, index: 0), atOrBefore: position)
             }
-            let index = unsafe Self.last(below: Int(self.segments[segment].count)) {
-                self.starts(Place(segment: segment, index: $0), atOrBefore: position)
-            }
-            place = Place(segment: segment, index: index)
+            let count = unsafe segment == place.segment ? place.index : Int(self.segments[segment].count)
+            place = self.search(position, in: segment, below: count)
         }
         self.remember(place, for: position.lead)
         return place
+    }
+
+    /// Searches the first slots of a segment, and overlaps the cache misses for their bounds and for the page.
+    private func search(_ position: Position, in segment: Int, below count: Int) -> Place {
+        let slots = unsafe self.segments[segment].slots
+        var base = Self.last(below: count) { unsafe slots[$0].lead < position.lead }
+        var length = count &- base
+        while length > 1 {
+            let step = (length &+ 11) / 12
+            let probeCount = (length &+ step &- 1) / step
+            for probe in 1..<probeCount { unsafe weir_prefetch(slots[base &+ probe &* step].tail) }
+            let found = Self.last(below: probeCount) {
+                self.starts(Place(segment: segment, index: base &+ $0 &* step), atOrBefore: position)
+            }
+            (base, length) = (base &+ found &* step, min(step, length &- found &* step))
+        }
+        unsafe Self.prefetchPage(of: slots[base])
+        return Place(segment: segment, index: base)
+    }
+
+    @inline(__always) private static func prefetchPage(of slot: Slot) {
+        guard !slot.isSpilled else { return }
+        for line in 0..<min(slot.lineCount, Self.prefetchedLineLimit) {
+            unsafe weir_prefetch(slot.page.address + line &* 64)
+        }
     }
 
     /// Returns the last index that satisfies a condition.
@@ -133,6 +167,12 @@ internal import CKernels
             length &-= half
         }
         return base
+    }
+
+    /// Returns the same as ``last(below:where:)``, but sooner if the result is one of the last two indexes.
+    @inline(__always) private static func last(near count: Int, where condition: (Int) -> Bool) -> Int {
+        if condition(count &- 1) { return count &- 1 }
+        return condition(count &- 2) ? count &- 2 : self.last(below: count &- 2, where: condition)
     }
 
     /// Returns the last segment that starts at or before `lead`, and estimates the slot by linear interpolation.
@@ -175,11 +215,7 @@ internal import CKernels
                 for index in 0..<count {
                     let place = unsafe self.refine(places[index], leads[start &+ index])
                     unsafe self.remember(place, for: leads[start &+ index])
-                    let slot = self[place]
-                    guard !slot.isSpilled else { continue }
-                    for line in 0..<min(slot.lineCount, Self.prefetchedLineLimit) {
-                        unsafe weir_prefetch(slot.page.address + line &* 64)
-                    }
+                    Self.prefetchPage(of: self[place])
                 }
             }
         }
