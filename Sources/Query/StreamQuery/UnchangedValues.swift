@@ -17,11 +17,15 @@ package struct UnchangedValues: Sendable {
     private let fields: [Field]
     private let table: String
 
+    /// The placeholder of a format that has its own, which replaces those of Debezium.
+    private let marker: Buffer?
+
     /// For each nested column, the forms that are values of its type, in that type's encoding.
     private let encodedForms: [[Buffer]]
 
     /// Creates an instance for batches that have the given fields of a table.
-    package init(_ fields: [Field], of table: String) {
+    package init(_ fields: [Field], of table: String, marker: [UInt8]? = nil) {
+        self.marker = marker.map { Buffer(copying: $0) }
         self.fields = fields
         self.table = table
         self.encodedForms = fields.map { field -> [Buffer] in
@@ -38,10 +42,10 @@ package struct UnchangedValues: Sendable {
     /// Returns the columns that contain the placeholder, for each row that has any.
     package func find(in rows: ColumnBatch) -> [Int: [Int]] {
         var found: [Int: [Int]] = [:]
-        let shortest = Self.placeholder.utf8.count
+        let shortest = self.marker?.bytes.count ?? Self.placeholder.utf8.count
         for (position, column) in rows.columns.enumerated() where column.storage == .bytes {
             let texts = column.texts
-            let forms = (Self.forms + self.encodedForms[position]).map(\.bytes)
+            let forms = (self.marker.map { [$0] } ?? Self.forms + self.encodedForms[position]).map(\.bytes)
             for row in 0..<rows.count where texts[row].count >= shortest {
                 let text = texts.bytes(at: row)
                 if forms.contains(where: { $0.equals(text) }) { found[row, default: []].append(position) }
@@ -52,10 +56,14 @@ package struct UnchangedValues: Sendable {
 
     /// Returns the error for a placeholder whose value is not known.
     package func unknownValue(in column: Int) -> QueryError {
-        QueryError(
+        let problem =
+            self.marker == nil
+            ? "contains \(Self.placeholder), which Debezium sends for an unchanged value"
+            : "was not sent because it is large and unchanged"
+        return QueryError(
             "unavailable-value",
-            "the column '\(self.fields[column].name)' of '\(self.table)' contains \(Self.placeholder), which Debezium "
-                + "sends for an unchanged value, but the earlier value of the row is not known",
+            "the column '\(self.fields[column].name)' of '\(self.table)' \(problem), but the earlier value of the row is "
+                + "not known",
             help: "set REPLICA IDENTITY FULL on the source table, and take a new snapshot"
         )
     }

@@ -16,6 +16,10 @@ final class NormaliseOperator: ExpiringOperator {
     private var keys: StreamKeys
     private var encoded = ByteRows()
     private var pending = PendingChanges()
+    private var isTruncating = false
+
+    /// The size at which a batch of the rows of a truncated table is complete.
+    private static let truncationBytes = 256 << 10
 
     init(_ stage: StreamQuery.Stage, keys: [Int], replaces: Bool, _ context: StreamContext) {
         let (types, all) = (stage.inputTypes[0], Array(stage.inputTypes[0].indices))
@@ -29,6 +33,7 @@ final class NormaliseOperator: ExpiringOperator {
     }
 
     func take(_ batch: ChangeBatch, input: Int) throws(QueryError) {
+        guard !batch.isTruncation else { return self.isTruncating = true }
         self.keys.load(batch.rows)
         guard let stored = self.stored else { return self.pending.assign(try self.count(batch)) }
         stored.encode(batch.rows, into: &self.encoded)
@@ -39,7 +44,41 @@ final class NormaliseOperator: ExpiringOperator {
 
     func next() throws(QueryError) -> ChangeBatch? {
         if let batch = self.pending.next() { return batch }
+        if self.isTruncating { return try self.retractStoredRows() }
         return try self.state.expiryStep(self.types)
+    }
+
+    /// Removes and retracts the next rows of a truncated table.
+    private func retractStoredRows() throws(QueryError) -> ChangeBatch {
+        var (keys, values, weights) = (ByteRows(), ByteRows(), [Int64]())
+        while weights.count < ColumnBatch.rowLimit, keys.contentBytes + values.contentBytes < Self.truncationBytes {
+            let first: RowKey?
+            do { first = try self.state.store.firstKey() } catch { throw QueryError(error) }
+            guard let key = first, let value = try self.state.get(key, .empty) else {
+                self.isTruncating = false
+                break
+            }
+            if self.stored == nil {
+                unsafe keys.append(Bytes(key.bytes), value.dropFirst(8))
+                unsafe weights.append(-value.raw.loadUnaligned(as: Int64.self))
+            } else {
+                unsafe keys.append(Bytes(key.bytes))
+                values.append(value)
+                weights.append(-1)
+            }
+            try self.state.remove(key, .empty)
+        }
+        var columns = ChangeBatch.empty(self.types).rows.columns
+        let codec = RowCodec(self.keys.codec.types, keepsForms: self.stored == nil)
+        for (position, column) in zip(self.keys.positions, try codec.decode(keys).columns) {
+            columns[position] = column
+        }
+        if let stored {
+            for (position, column) in zip(stored.positions, try stored.codec.decode(values).columns) {
+                columns[position] = column
+            }
+        }
+        return ChangeBatch(columns, weights: weights)
     }
 
     private func replace(_ batch: ChangeBatch, _ stored: StoredColumns) throws(QueryError) -> ChangeBatch {

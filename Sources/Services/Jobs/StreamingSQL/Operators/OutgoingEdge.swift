@@ -23,6 +23,7 @@ final class OutgoingEdge {
     private let watermark = Watermark()
     private let edge: EdgeOperator
     private let channel: ExternalChannel
+    private let parallelism: Int
     /// A factory that creates the edge's steps without the routing step.
     ///
     /// It is set only if rows that cause errors are skipped.
@@ -46,6 +47,7 @@ final class OutgoingEdge {
         skipsErrors: Bool
     ) throws(QueryError) {
         self.channel = channel
+        self.parallelism = context.parallelism
         self.watermark.milliseconds.store(channel.sentWatermark, ordering: .relaxed)
         var edge = edge
         edge.steps = edge.steps.map { [watermark] step in
@@ -130,6 +132,11 @@ final class OutgoingEdge {
     }
 
     func flush() throws(QueryError) { try self.edge.flush() }
+
+    /// Sends a batch to every subtask without applying the steps, after the edge has been flushed.
+    func broadcast(_ batch: ChangeBatch) {
+        for subtask in 0..<self.parallelism { self.channel.send(ChannelBatch(batch), to: subtask) }
+    }
 
     /// Sends at most one batch, and returns false if no work is left.
     func step() throws(QueryError) -> Bool {

@@ -136,6 +136,7 @@ final class QuerySource: ExternalSource {
                 return nil
             }
             try self.refuseTruncation(in: decoded)
+            if decoded.changes.isTruncation { return try self.truncate(decoded) }
             return try self.process(decoded)
         }
     }
@@ -185,6 +186,23 @@ final class QuerySource: ExternalSource {
         unsafe result.times = times.map { unsafe UnsafePointer($0.int64s.base) }
         unsafe result.records = UnsafePointer(records.rows.base)
         return result
+    }
+
+    /// Sends a truncation to the stage that stores the table's rows, after all earlier changes.
+    private func truncate(_ decoded: DecodedChanges) throws(QueryError) -> ExternalRecords {
+        guard self.versionKeys == nil else {
+            throw QueryError(
+                "truncated-table",
+                "cannot apply TRUNCATE to '\(self.place(of: decoded.consumed - 1).resource)', because a temporal join "
+                    + "reads its versions",
+                help: "start the job without its checkpoint and with empty sinks; use DELETE instead of TRUNCATE"
+            )
+        }
+        try self.edge.flush()
+        try self.drain()
+        self.edge.broadcast(decoded.changes)
+        self.consumed = decoded.consumed
+        return ExternalRecords(consumed: decoded.consumed)
     }
 
     /// Returns the rows that have an event time, and rejects the others.
