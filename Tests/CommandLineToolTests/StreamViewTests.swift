@@ -93,7 +93,9 @@ import WireFormat
 
         #expect(full.hasPrefix(#"{"job":"","state":"","warning":null,"checkpointProblem":null,"slowestSplit":null,"#))
         #expect(full.contains(#""checkpointInterval":null,"delivering":null,"recoveryMilliseconds":null,"#))
-        #expect(full.contains(#""expiredKeys":null,"restoredCheckpoint":null,"operators":[],"graph":[],"health":{"#))
+        #expect(
+            full.contains(#""restoredCheckpoint":null,"retainedLogBytes":null,"operators":[],"graph":[],"health":{"#)
+        )
     }
 }
 

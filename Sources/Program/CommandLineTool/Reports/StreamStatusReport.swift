@@ -49,7 +49,12 @@ struct StreamStatusReport {
             "\(self.status.job): \(self.status.state)"
             + (health.hasProblem ? "\n  health: \(health.status.rawValue)" : "")
         let lines = StreamDiagnosis(self.status, now: now).verdicts.map { "  \(PlainText.line($0.description))" }
-        return ([headline] + lines + self.operators(now: now) + self.counts).joined(separator: "\n")
+        return ([headline] + lines + self.retainedLog + self.operators(now: now) + self.counts).joined(separator: "\n")
+    }
+
+    private var retainedLog: [String] {
+        guard let bytes = self.status.retainedLogBytes else { return [] }
+        return ["  the replication slot retains \(Quantity.bytes(bytes)) of the source database's log"]
     }
 
     private var counts: [String] {

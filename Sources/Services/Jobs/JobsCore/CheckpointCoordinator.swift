@@ -140,6 +140,9 @@ package struct CheckpointCoordinator: Sendable {
     /// The number of the newest complete checkpoint.
     package var newest: Int64? { self.retained.last }
 
+    /// The number of the oldest checkpoint from which the stream can resume.
+    package var oldest: Int64? { self.retained.first }
+
     /// Returns whether the given checkpoint is the final one before a stop, and therefore a savepoint.
     package func isLast(_ number: Int64) -> Bool {
         if case .afterCheckpoint(number) = self.stopping { return true }

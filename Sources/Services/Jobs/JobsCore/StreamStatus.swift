@@ -87,6 +87,9 @@ package struct StreamStatus: Hashable, Sendable {
     package var unknownRetractions: Int64?
     package var expiredKeys: Int64?
 
+    /// The size of the transaction logs that source databases retain for the stream.
+    package var retainedLogBytes: Int64?
+
     /// The number of the newest complete checkpoint.
     ///
     /// The next properties give its age, duration and size on disk.
@@ -185,7 +188,7 @@ package struct StreamStatus: Hashable, Sendable {
             ("checkpoint-bytes", \.checkpointBytes), ("checkpoint-interval", \.checkpointInterval),
             ("delivering", \.delivering), ("recovery-milliseconds", \.recoveryMilliseconds),
             ("unknown-retractions", \.unknownRetractions), ("expired-keys", \.expiredKeys),
-            ("restored-checkpoint", \.restoredCheckpoint),
+            ("restored-checkpoint", \.restoredCheckpoint), ("retained-log-bytes", \.retainedLogBytes),
         ]
     }
 

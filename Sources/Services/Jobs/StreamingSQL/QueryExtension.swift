@@ -12,7 +12,7 @@ internal import StreamQuery
 internal import WorkerService
 
 /// A factory that creates a streaming query's sources and operators in one process.
-struct QueryExtension: StreamExtension, JoiningExtension {
+struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
     /// The destination of a sink stage.
     struct Output: Sendable {
         /// The connector and the encoding, or nil if the rows are returned to the session.
@@ -43,6 +43,8 @@ struct QueryExtension: StreamExtension, JoiningExtension {
     var alignsTicks: Bool {
         !self.resources.hasCheckpoints && self.lowered.query.stages.contains { $0.edges.contains(where: \.updates) }
     }
+
+    var spillDirectory: String { self.resources.spillDirectory }
 
     var skipAdvice: String { "set the table option on_error = 'skip' to skip such records" }
 

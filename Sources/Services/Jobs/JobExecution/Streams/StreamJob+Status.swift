@@ -95,6 +95,7 @@ extension StreamJob {
         status.idleCount = Int64(splits.idle)
         status.heldCount = Int64(splits.held)
         status.lagRecords = state.failure == nil ? self.lagRecords : nil
+        status.retainedLogBytes = self.endpoints.sources.retainedLogBytes
         status.sourcePressure = Int64(state.monitor.sourcePressure)
         status.windowPressure = Int64(state.monitor.windowPressure)
         status.lateRecords = self.counters.lateRecords

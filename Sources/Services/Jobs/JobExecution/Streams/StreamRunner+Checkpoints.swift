@@ -315,5 +315,6 @@ extension StreamRunner {
         Failpoint.sinksCommitted.reach()
         self.deliver(outputs, checkpoint: number)
         self.post(.completed(number))
+        self.releaseLogs()
     }
 }

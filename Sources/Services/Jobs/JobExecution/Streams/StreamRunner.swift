@@ -45,6 +45,7 @@ struct StreamRunner {
     /// The number of the end-of-input checkpoint, once its output has been delivered.
     var endNumber: Int64?
     var deliveries: StreamDeliveries
+    let transactionalGroups: [[Int]]
 
     /// The interval between ticks.
     private static let tickMilliseconds: Int64 = 100
@@ -61,6 +62,9 @@ struct StreamRunner {
         // In-flight records are keyed by their stage's position in a linear chain, so a dataflow, which is a graph,
         // takes only aligned checkpoints.
         if job.stream.isDataflow { configuration.alignmentTimeout = .max }
+        // An unaligned checkpoint would publish the results of a part of a source transaction.
+        self.transactionalGroups = job.endpoints.sources.transactionalGroups
+        if !self.transactionalGroups.isEmpty { configuration.alignmentTimeout = .max }
         self.coordinator = CheckpointCoordinator(
             configuration: configuration,
             subtaskCount: (1 + job.stream.stageCount) * job.stream.parallelism,
@@ -162,8 +166,9 @@ struct StreamRunner {
         let framings = job.stream.graph.sources.enumerated().flatMap { index, source in
             source.parts.map { _ in job.stream.framing(of: index) }
         }
+        let owner = try self.logOwner()
         let found = try self.job.waiting(for: job.endpoints.sources.summary) { () throws(ConnectorError) in
-            try job.endpoints.sources.findSplits(framing: { framings[$0] }, known: known) { reason in
+            try job.endpoints.sources.findSplits(framing: { framings[$0] }, known: known, owner: owner) { reason in
                 job.state.withLock { $0.startWait = reason }
             }
         }
@@ -209,14 +214,16 @@ struct StreamRunner {
         self.perform(self.coordinator.step(.requested(now: self.job.now)))
     }
 
-    /// Assigns splits to the source subtasks round-robin, except that an ordered source is read by a single subtask.
+    /// Assigns splits to the source subtasks round-robin, except that an ordered source, or a group of
+    /// transactional sources, is read by a single subtask.
     private mutating func assign(_ splits: [AssignedSplit]) {
         let parallelism = self.job.stream.parallelism
         var shares = Array(repeating: [AssignedSplit](), count: parallelism)
         for split in splits where self.knownSplits[split.name] == nil {
             self.knownSplits[split.name] = SourceSplit(part: split.part, localName: split.localName)
             let ordered = self.job.stream.graph.sources.firstIndex { $0.isOrdered && $0.parts.contains(split.part) }
-            shares[(ordered ?? self.splitCount) % parallelism].append(split)
+            let group = self.transactionalGroups.firstIndex { $0.contains(split.part) }
+            shares[(group ?? ordered ?? self.splitCount) % parallelism].append(split)
             self.splitCount += 1
         }
         let isBounded = self.job.endpoints.sources.areBounded

@@ -169,6 +169,7 @@ extension NodeMetrics {
                 "window_pressure_percent", \.windowPressure, .gauge,
                 "Percentage of time that window operators were blocked by backpressure from a sink."
             ),
+            ("retained_log_bytes", \.retainedLogBytes, .gauge, "Size of the log that source databases retain."),
             ("checkpoint_bytes", \.checkpointBytes, .gauge, "Size on disk of the newest checkpoint."),
         ]
     }

@@ -18,6 +18,7 @@ final class MessageStreamInput: StreamInput {
     private let reader: any StreamReader
     private let fileReader: (any FileStreamReader)?
     private let remoteReader: (any RemoteStreamReader)?
+    private let transactionalReader: (any TransactionalReader)?
     private var idleness = IdleDetector()
     private let title: (String) -> String
     private let block = MessageBlock(capacity: MessageStreamInput.blockCapacity)
@@ -43,6 +44,7 @@ final class MessageStreamInput: StreamInput {
         self.reader = reader
         self.fileReader = reader as? any FileStreamReader
         self.remoteReader = reader as? any RemoteStreamReader
+        self.transactionalReader = reader as? any TransactionalReader
         self.title = title
     }
 
@@ -145,6 +147,8 @@ final class MessageStreamInput: StreamInput {
 
     /// Copies the reader's gaps, unless they follow messages that the stage has not processed yet.
     private func updateGaps() {
+        // The position of a transactional source also advances with the transactions of other tables.
+        if let reader = self.transactionalReader, !self.splits.isEmpty { self.splits[0].position = reader.position }
         guard let reader = self.remoteReader, self.block.count == 0 else { return }
         for index in self.splits.indices { self.splits[index].gap = reader.gap(of: index) }
     }
@@ -176,6 +180,7 @@ final class MessageStreamInput: StreamInput {
 
     func progress(_ stage: any SourceStage) -> [SplitProgress] {
         self.updateGaps()
+        self.transactionalReader?.noteCheckpoint()
         var splits = self.splits
         for index in 0..<min(stage.processedMessageCount, self.block.count) {
             let message = self.block[index]
@@ -204,6 +209,13 @@ final class MessageStreamInput: StreamInput {
                 positions[split.name].map { StreamSplit(name: split.localName, position: $0) }
             }
         )
+    }
+
+    var isInTransaction: Bool { self.transactionalReader.map { self.block.count > 0 || !$0.allowsBarrier } ?? false }
+
+    func release(before positions: [String: Int64]) {
+        guard let position = self.splits.first.flatMap({ positions[$0.name] }) else { return }
+        self.transactionalReader?.release(before: position)
     }
 
     var warning: String? { self.reader.warning }

@@ -52,6 +52,12 @@ protocol StreamInput: AnyObject {
     /// Reports the positions of a completed checkpoint to the source, for external monitoring.
     func publish(_ progress: [SplitProgress])
 
+    /// Whether the stage has processed only a part of a source transaction, so that no results may be published.
+    var isInTransaction: Bool { get }
+
+    /// Reports the positions of the oldest retained checkpoint, by split name.
+    func release(before positions: [String: Int64])
+
     /// A human-readable description of a current read problem, or nil if there is none.
     var warning: String? { get }
 
@@ -62,6 +68,8 @@ extension StreamInput {
     var silent: SilentSplits { SilentSplits() }
     var quietMilliseconds: Int64 { .max }
     var expectsSplit: Bool { false }
+    var isInTransaction: Bool { false }
+    func release(before positions: [String: Int64]) {}
 }
 
 enum InputPoll {

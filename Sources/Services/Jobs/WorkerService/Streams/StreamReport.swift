@@ -197,6 +197,8 @@ package enum StreamMessageToSource: Hashable, Sendable {
     ///
     /// If `fires` is true, the open windows fire.
     case stop(fires: Bool)
+    /// Reports the positions of transactional sources in the oldest retained checkpoint, by split name.
+    case release([String: Int64])
 }
 
 /// A split and the position at which to start reading it.

@@ -134,9 +134,12 @@ final class StreamSourceSubtask: StreamSubtask {
             guard isSent || (self.isUnaligned && !self.checkpoints.isEmpty) else { return .waiting }
             if self.hasEnded { return try self.end() }
             // A checkpoint can be taken between any two records of a block, so that a slow function does not delay it.
-            if let step = try self.takeCheckpoint() { return step }
-            if self.stop.isAsked { return try self.finish() }
-            guard !self.isPaused else { return .waiting }
+            // Only a source transaction must be completed first.
+            if !self.isInTransaction {
+                if let step = try self.takeCheckpoint() { return step }
+                if self.stop.isAsked { return try self.finish() }
+                guard !self.isPaused else { return .waiting }
+            }
             guard let feed = self.open else { return try self.poll() }
             return try self.stepBlock(of: feed)
         } catch {
@@ -145,6 +148,8 @@ final class StreamSourceSubtask: StreamSubtask {
             return .ended
         }
     }
+
+    private var isInTransaction: Bool { self.feeds.contains { $0.input.isInTransaction } }
 
     private func readMail() throws(EngineError) {
         for message in self.mailbox.take() {
@@ -167,6 +172,7 @@ final class StreamSourceSubtask: StreamSubtask {
             case .completed(let number):
                 if let progress = self.snapshots[number] { for feed in self.feeds { feed.input.publish(progress) } }
                 self.snapshots = self.snapshots.filter { $0.key > number }
+            case .release(let positions): for feed in self.feeds { feed.input.release(before: positions) }
             case .stop(let fires): self.stop = (true, fires)
             }
         }
@@ -194,7 +200,7 @@ final class StreamSourceSubtask: StreamSubtask {
     /// All sources send their tick together, because a stage that aligns ticks blocks each channel until the others
     /// have received one.
     private func advance(_ feed: SourceFeed) throws(EngineError) {
-        if let now = self.clockTime.take() {
+        if self.clockTime != nil, !self.isInTransaction, let now = self.clockTime.take() {
             for feed in self.feeds {
                 try feed.stage.pass(clock: now)
                 feed.collect()

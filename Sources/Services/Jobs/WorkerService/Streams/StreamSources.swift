@@ -88,16 +88,24 @@ extension StreamSources {
     /// later, so it starts as it would in a new job, regardless of the other sources.
     ///
     /// `framing` returns the record framing of the source with a given index. `notify` receives a description of
-    /// anything that a source is waiting for.
+    /// anything that a source is waiting for. `owner` identifies a job that takes checkpoints across its restarts.
     ///
     /// Throws if a source is unavailable or two splits have the same name.
     package func findSplits(
         framing: (Int) -> Framing,
         known: [String: Int64],
+        owner: String? = nil,
         notify: @escaping @Sendable (String) -> Void = { _ in }
     ) throws(ConnectorError) -> [FoundSplit] {
         var found: [FoundSplit] = []
+        let transactional = try self.transactionalSplits(known: known, owner: owner)
         for index in self.parts.indices {
+            if let split = transactional[index] {
+                found.append(
+                    FoundSplit(index, of: self.parts[index].name, split.name, position: split.position, split: nil)
+                )
+                continue
+            }
             found += try self.splits(of: index, framing: framing(index), known: known, notify)
         }
         try Self.checkNames(found)
@@ -135,18 +143,20 @@ extension StreamSources {
             }
         }
         if known.isEmpty { return try self.initialSplits(of: index, source) }
-        let prefix = part.name.isEmpty ? "" : "\(part.name):"
-        source.recall(
-            known.compactMap { name, position in
-                name.hasPrefix(prefix)
-                    ? StreamSplit(name: String(name.dropFirst(prefix.count)), position: position) : nil
-            }
-        )
+        source.recall(self.splits(of: index, in: known))
         let later = try source.discoverLaterSplits().map { split in
             FoundSplit(index, of: part.name, split.name, position: split.position, split: nil)
         }
         if later.contains(where: { known[$0.name] != nil }) { return later }
         return try self.initialSplits(of: index, source)
+    }
+
+    /// Returns the splits of a checkpoint that may belong to a source, with the names that the source uses.
+    func splits(of index: Int, in known: [String: Int64]) -> [StreamSplit] {
+        let prefix = self.parts[index].name.isEmpty ? "" : "\(self.parts[index].name):"
+        return known.compactMap { name, position in
+            name.hasPrefix(prefix) ? StreamSplit(name: String(name.dropFirst(prefix.count)), position: position) : nil
+        }
     }
 
     /// Returns the splits of a source with the positions at which a new job starts to read them.

@@ -76,11 +76,18 @@ extension StreamWorker {
         return MapSourceStage(stage)
     }
 
-    func makeFeed(_ number: Int, _ index: Int, _ stage: any SourceStage) throws(ConnectorError) -> SourceFeed {
+    func makeFeed(
+        _ number: Int,
+        _ index: Int,
+        _ stage: any SourceStage,
+        _ readers: [Int: any TransactionalReader]
+    ) throws(ConnectorError) -> SourceFeed {
         let source = self.stream.graph.sources[number]
         let parts = self.endpoints.sources.parts[source.parts]
         var inputs: [any StreamInput] = []
-        for part in parts { inputs.append(try self.makeInput(part.source, of: number, self.wakeup(index))) }
+        for part in source.parts {
+            inputs.append(try self.makeInput(parts[part].source, of: number, readers[part], self.wakeup(index)))
+        }
         let feed = SourceFeed(
             source,
             isBounded: parts.allSatisfy(\.isBounded),
@@ -109,10 +116,11 @@ extension StreamWorker {
     private func makeInput(
         _ connector: any Source,
         of source: Int,
+        _ shared: (any StreamReader)?,
         _ wakeup: Wakeup
     ) throws(ConnectorError) -> any StreamInput {
         if let connector = connector as? any StreamSource {
-            let reader = try connector.makeStreamReader { wakeup.signal() }
+            let reader = if let shared { shared } else { try connector.makeStreamReader { wakeup.signal() } }
             return MessageStreamInput(reader: reader, title: connector.title(ofSplit:))
         }
         return FileStreamInput(

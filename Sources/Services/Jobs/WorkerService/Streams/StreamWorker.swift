@@ -245,6 +245,7 @@ package final class StreamWorker: StreamExecution {
     private func makeSource(_ index: Int, _ tables: [LookupTable]) throws(EngineError) -> any StreamSubtask {
         var outlets = SinkWriters(self.wakeup(index))
         var feeds: [SourceFeed] = []
+        let readers = self.makeTransactionalReaders(index)
         let deadLetters = self.stream.makeDeadLetters()
         do { try self.addDeadLetters(deadLetters, of: nil, index, to: &outlets) } catch { throw .connector(error) }
         for source in self.stream.graph.sources.indices {
@@ -254,7 +255,7 @@ package final class StreamWorker: StreamExecution {
                     if let external { external } else {
                         try self.makeMapSource(source, index, tables, deadLetters, &outlets)
                     }
-                feeds.append(try self.makeFeed(source, index, stage))
+                feeds.append(try self.makeFeed(source, index, stage, readers))
             } catch {
                 throw .connector(error)
             }

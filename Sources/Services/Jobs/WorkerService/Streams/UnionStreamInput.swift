@@ -105,6 +105,12 @@ final class UnionStreamInput: StreamInput {
         for input in self.inputs { input.publish(progress) }
     }
 
+    var isInTransaction: Bool { self.inputs.contains { $0.isInTransaction } }
+
+    func release(before positions: [String: Int64]) {
+        for input in self.inputs { input.release(before: positions) }
+    }
+
     var warning: String? { self.inputs.lazy.compactMap(\.warning).first }
 
     func close() {

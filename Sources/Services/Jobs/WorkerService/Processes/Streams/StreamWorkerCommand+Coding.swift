@@ -137,7 +137,7 @@ extension StreamOpening {
 extension StreamMessageToSource {
     private enum Tag: UInt8 {
         case tick = 1
-        case add, noMoreSplits, checkpoint, completed, stop
+        case add, noMoreSplits, checkpoint, completed, stop, release
     }
 
     fileprivate func write(to writer: inout MessageWriter) {
@@ -159,6 +159,12 @@ extension StreamMessageToSource {
         case .stop(let fires):
             writer.write(Tag.stop.rawValue)
             writer.write(fires)
+        case .release(let positions):
+            writer.write(Tag.release.rawValue)
+            writer.write(positions.sorted { $0.key < $1.key }) { entry, writer in
+                writer.write(entry.key)
+                writer.write(entry.value)
+            }
         }
     }
 
@@ -170,6 +176,11 @@ extension StreamMessageToSource {
         case .checkpoint: self = .checkpoint(try reader.read(), isLast: try reader.readFlag())
         case .completed: self = .completed(try reader.read())
         case .stop: self = .stop(fires: try reader.readFlag())
+        case .release:
+            let positions = try reader.readArray { reader throws(MessageError) in
+                (try reader.readText(), try reader.read(Int64.self))
+            }
+            self = .release(Dictionary(positions) { $1 })
         case nil: throw .invalid("the kind of message to a source", offset: reader.position)
         }
     }

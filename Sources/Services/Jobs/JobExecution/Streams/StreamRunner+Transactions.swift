@@ -1,0 +1,29 @@
+internal import ConnectorKit
+internal import Engine
+internal import JobsCore
+internal import Platform
+internal import Storage
+internal import WorkerService
+
+/// The support for sources that read the transaction log of another system.
+extension StreamRunner {
+    /// Returns the identity under which other systems retain their logs, or nil if the stream needs none.
+    func logOwner() throws(ConnectorError) -> String? {
+        guard !self.transactionalGroups.isEmpty, let store = self.job.options.store else { return nil }
+        do {
+            return "\(self.job.stream.name)-\(try store.lineage { String(SystemEntropy().next(), radix: 36) })"
+        } catch {
+            throw ConnectorError(.external, retry: .never, "\(error)")
+        }
+    }
+
+    /// Releases the logs before the oldest retained checkpoint, because a restart may fall back to that checkpoint.
+    func releaseLogs() {
+        guard !self.transactionalGroups.isEmpty, let oldest = self.coordinator.oldest,
+            let manifest = try? self.job.options.store?.manifest(oldest)
+        else { return }
+        let parts = Set(self.transactionalGroups.joined())
+        let splits = manifest.splits.filter { self.knownSplits[$0.name].map { parts.contains($0.part) } ?? false }
+        self.post(.release(Dictionary(splits.map { ($0.name, $0.position) }) { $1 }))
+    }
+}
