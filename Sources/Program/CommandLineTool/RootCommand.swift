@@ -41,7 +41,7 @@ struct RootCommand: ParsableCommand {
             SavepointCommand.self, VerifyCommand.self, WhyCommand.self, HistoryCommand.self, NodeCommand.self,
             NodesCommand.self, EvalCommand.self, SubmitCommand.self, JobsCommand.self, JobCommand.self,
             CancelCommand.self, ResultsCommand.self, LogsCommand.self, TraceCommand.self, RescaleCommand.self,
-            ActorsCommand.self, ActorCommand.self, ServicesCommand.self, StoreCommand.self,
+            ActorsCommand.self, ActorCommand.self, ServicesCommand.self, StoreCommand.self, PostgresCommand.self,
             ClusterCommand.self, ConfigCommand.self, CompletionCommand.self, ManualCommand.self, WorkerCommand.self,
         ]
     )

@@ -1,0 +1,247 @@
+internal import Columns
+
+/// A table whose changes can be published without making the application's updates fail.
+struct CapturedTable {
+    let relation: PostgresRelation
+
+    /// The sets of columns by which changes can identify a row, of which the first is the default.
+    ///
+    /// An empty set stands for the whole row.
+    let keys: [[String]]
+
+    /// The `attnum` of each of the relation's columns.
+    private let numbers: [Int]
+
+    /// The columns that the server sends.
+    var columns: [PostgresColumn] { self.relation.columns.filter { !$0.isGenerated } }
+
+    init(named name: String, _ connection: PostgresConnection) throws(PostgresError) {
+        let table: PostgresRelation
+        do { table = try connection.relation(named: name) } catch {
+            throw error.code == "42P01" ? PostgresError("the table \(name) does not exist", help: error.help) : error
+        }
+        guard ["r", "p"].contains(table.kind) else {
+            throw PostgresError(
+                "\(table) is not a table, so it has no changes",
+                help: "read the tables on which it is based"
+            )
+        }
+        let (isFull, usesIndex) = (table.replicaIdentity == "f", table.replicaIdentity == "i")
+        // A deferrable key is not unique while a transaction runs.
+        let usable = "indimmediate AND indisvalid AND indpred IS NULL"
+        var keys = try connection.keys(
+            of: table.oid,
+            where: "\(usesIndex ? "indisreplident" : "indisprimary") AND \(usable)"
+        )
+        let hasPrimaryKey = !usesIndex && !keys.isEmpty
+        if isFull { keys += try [[]] + connection.keys(of: table.oid, where: "indisunique AND \(usable)") }
+        let required = Set(table.columns.filter { !$0.isGenerated && !$0.isNullable }.map(\.name))
+        self.keys = keys.filter { required.isSuperset(of: $0) }
+        self.relation = table
+        let query =
+            "SELECT attnum FROM pg_attribute WHERE attrelid = \(table.oid) AND attnum > 0 AND NOT attisdropped ORDER BY 1"
+        self.numbers = try connection.rows(query, width: 1).compactMap { Int($0[0]) }
+        guard self.numbers.count == table.columns.count else { throw .concurrentChange }
+        guard table.kind == "r" || hasPrimaryKey else {
+            throw PostgresError(
+                "the replica identity of the partitioned table \(table) is not a primary key, so updates of new "
+                    + "partitions would fail once it is published",
+                help:
+                    "run ALTER TABLE \(table) \(table.primaryKey.isEmpty ? "ADD PRIMARY KEY (…)" : "REPLICA IDENTITY DEFAULT")"
+            )
+        }
+        guard !self.keys.isEmpty else {
+            let addition = table.primaryKey.isEmpty ? "ALTER TABLE \(table) ADD PRIMARY KEY (…), or " : ""
+            throw PostgresError(
+                "\(table) has no \(addition.isEmpty ? "key that can be replicated" : "primary key"), so its updates and "
+                    + "deletions would fail once it is published",
+                help: "run \(addition)ALTER TABLE \(table) REPLICA IDENTITY FULL"
+            )
+        }
+        try self.checkParts(connection)
+    }
+
+    /// Returns a query for the OIDs of tables and of all their partitions, which takes no locks on them.
+    static func tree(of tables: [UInt32]) -> String {
+        """
+        WITH RECURSIVE tree (id) AS (SELECT unnest(ARRAY\(tables)::oid[])
+          UNION SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = id) SELECT id FROM tree
+        """
+    }
+
+    private func checkParts(_ connection: PostgresConnection) throws(PostgresError) {
+        let table = self.relation
+        let query = """
+            SELECT oid::regclass, relkind, relpersistence, relreplident, oid = \(table.oid) FROM pg_class
+            WHERE oid IN (\(Self.tree(of: [table.oid]))) ORDER BY oid
+            """
+        for part in try connection.rows(query, width: 5) {
+            guard table.kind == "p" || part[4] == "t" else {
+                throw PostgresError(
+                    "\(part[0]) inherits from \(table), and the server does not publish their changes as one table",
+                    help: "use a partitioned table, or run ALTER TABLE \(part[0]) NO INHERIT \(table) and read both"
+                )
+            }
+            guard part[2] == "p" else {
+                throw PostgresError(
+                    "the changes of \(part[0]) are not logged",
+                    help: "run ALTER TABLE \(part[0]) SET LOGGED"
+                )
+            }
+            let isIntermediate = part[1] == "p" && part[4] == "f"
+            guard isIntermediate || (part[3] != "n" && [table.replicaIdentity, "f"].contains(part[3])) else {
+                throw PostgresError(
+                    "the replica identity of \(part[0]) does not identify the rows of \(table)",
+                    help:
+                        "run ALTER TABLE \(part[0]) REPLICA IDENTITY \(table.replicaIdentity == "f" ? "FULL" : "DEFAULT")"
+                )
+            }
+        }
+    }
+
+    // MARK: Columns
+
+    /// The value of ``TableBookmark/categories``.
+    var categories: String {
+        var letters = [Character](repeating: "-", count: self.numbers.last ?? 0)
+        for (column, number) in zip(self.relation.columns, self.numbers) { letters[number - 1] = column.type.category }
+        return String(letters)
+    }
+
+    /// Returns the columns and the key of a SQL table.
+    func schema(declared: RowSchema?) throws(PostgresError) -> RowSchema {
+        let fields = declared?.fields ?? self.columns.map(\.field)
+        let names = try fields.map { field throws(PostgresError) in try self.column(for: field).name }
+        let wanted = Set(declared?.primaryKey.map { names[$0] } ?? [])
+        guard let key = self.keys.first(where: { wanted.isEmpty ? $0.allSatisfy(names.contains) : Set($0) == wanted })
+        else {
+            let key = Quoted.names(self.keys[0])
+            throw PostgresError(
+                "the changes of \(self.relation) identify a row by \(key.isEmpty ? "all its columns" : "(\(key))")",
+                help: key.isEmpty ? "declare no primary key" : "declare these columns with PRIMARY KEY (\(key))"
+            )
+        }
+        if let declared, !wanted.isEmpty { return declared }
+        return RowSchema(fields: fields, primaryKey: key.compactMap(names.firstIndex))
+    }
+
+    private func column(for field: Field) throws(PostgresError) -> PostgresColumn {
+        let similar = self.relation.columns.filter { $0.name.lowercased() == field.name.lowercased() }
+        guard let column = similar.count == 1 ? similar[0] : similar.first(where: { $0.name == field.name }) else {
+            throw PostgresError(
+                "\(self.relation) has no column \(Quoted.name(field.name))",
+                help: "its columns are \(Quoted.names(self.columns.map(\.name)))"
+            )
+        }
+        guard !column.isGenerated else {
+            throw PostgresError(
+                "\(self.title(column)) is generated, so the server does not send it",
+                help: "compute it in the query"
+            )
+        }
+        guard column.type.isReadable(as: field.type) else {
+            throw PostgresError(
+                "\(self.title(column)) has the type \(column.type.name), which cannot be read as \(field.type)",
+                help: "declare it as \(column.type.sqlType)"
+            )
+        }
+        return column
+    }
+
+    private func title(_ column: PostgresColumn) -> String {
+        "the column \(Quoted.name(column.name)) of \(self.relation)"
+    }
+
+    /// Returns the layout of the snapshot, for the fields that a query reads or, if `schema` is nil, for records.
+    func layout(for schema: RowSchema?) throws(PostgresError) -> ChangeLayout {
+        let all = self.columns
+        let columns = try schema?.fields.map { field throws(PostgresError) in try self.column(for: field) } ?? all
+        let key = schema?.primaryKey ?? self.keys[0].compactMap(all.map(\.name).firstIndex)
+        guard self.keys.map(Set.init).contains(Set(key.map { columns[$0].name })) else { throw self.changedKey }
+        return ChangeLayout(
+            table: self.relation.description,
+            columns: columns,
+            positions: columns.compactMap(all.firstIndex),
+            width: all.count,
+            key: key,
+            isForRecords: schema == nil
+        )
+    }
+
+    private var changedKey: PostgresError {
+        PostgresError("the key or the replica identity of \(self.relation) has changed", help: SlotState.restartAdvice)
+    }
+
+    /// Throws if the table has changed since the snapshot in a way that makes the rows already read invalid.
+    func check(against bookmark: TableBookmark, _ schema: RowSchema?) throws(PostgresError) {
+        guard self.relation.oid == bookmark.oid else {
+            throw PostgresError("\(self.relation) has been replaced since the snapshot", help: SlotState.restartAdvice)
+        }
+        guard schema != nil else { return }
+        let (used, known) = (try self.layout(for: schema).columns, Array(bookmark.categories))
+        for (column, number) in zip(self.relation.columns, self.numbers) where used.contains(column) {
+            guard number <= known.count else {
+                throw PostgresError("\(self.title(column)) was added after the snapshot", help: SlotState.restartAdvice)
+            }
+            let (old, new) = (known[number - 1], column.type.category)
+            guard old == new || (old, new) == ("i", "n") else {
+                throw PostgresError(
+                    "\(self.title(column)) has changed to the type \(column.type.name), and the server does not send "
+                        + "the converted values",
+                    help: "change the type back and resume, or \(SlotState.restartAdvice)"
+                )
+            }
+        }
+    }
+
+    /// Returns the layout of the changes that follow a `Relation` message, whose columns have the given types.
+    func layout(
+        for schema: RowSchema?,
+        after message: LogRelation,
+        types: [PostgresType]
+    ) throws(PostgresError) -> ChangeLayout {
+        let (current, now) = (try self.layout(for: schema), self.columns)
+        var names = message.names
+        // A query can continue after a column has been renamed and has received its old name again.
+        if schema != nil, names.count == now.count, zip(names, now).count(where: { $0 != $1.name }) == 1 {
+            names = now.map(\.name)
+        }
+        // Only the catalogue has the number of an array's dimensions.
+        let sent = zip(names, types).map { name, type in
+            now.first { $0.name == name && $0.type.declared == type.declared } ?? PostgresColumn(name: name, type: type)
+        }
+        var (positions, key) = (Array(sent.indices), message.identity)
+        if let schema {
+            positions = try zip(current.columns, schema.fields).map { column, field throws(PostgresError) in
+                if let found = names.firstIndex(of: column.name), sent[found].type.isReadable(as: field.type) {
+                    return found
+                }
+                throw PostgresError(
+                    "\(self.title(column)) is missing from a change, or has another type",
+                    help: SlotState.restartAdvice
+                )
+            }
+            key = current.key
+            // The server allows only inserts while a published table has no replica identity.
+            guard
+                message.hasOldRows || message.identity.isEmpty
+                    || key.map({ positions[$0] }).sorted() == message.identity
+            else { throw self.changedKey }
+        } else if message.hasOldRows {
+            key = self.keys[0].allSatisfy(names.contains) ? self.keys[0].compactMap(names.firstIndex) : []
+        }
+        return ChangeLayout(
+            table: current.table,
+            columns: positions.map { sent[$0] },
+            positions: positions,
+            width: sent.count,
+            key: key,
+            isForRecords: schema == nil
+        )
+    }
+}
+
+extension PostgresError {
+    /// A transient error for a table whose definition changed between two statements.
+    static let concurrentChange = PostgresError("a table was altered while it was being opened", code: "40001")
+}

@@ -1,0 +1,117 @@
+internal import Columns
+internal import Platform
+internal import Synchronization
+
+/// The creation of a slot together with its snapshot, and its removal.
+extension ChangeReceiver {
+    /// The number of times, 20 ms apart, that the removal checks whether the server has noticed the end of the session.
+    private static let departureLimit = 150
+
+    /// Reads all tables as of the position at which the slot starts.
+    ///
+    /// The slot is temporary until the snapshot is complete, so a job that is killed before that retains no log.
+    func readSnapshot(_ connection: PostgresConnection) throws(PostgresError) {
+        let slot = self.capture.slot
+        let temporary = slot.isTemporary ? slot.name : ChangeSource.temporarySlotName()
+        self.warn(nil)
+        connection.whileWaiting = self.waiting(for: "a lock on a table, in order to publish it")
+        try self.createPublication(connection)
+        connection.whileWaiting = self.waiting(for: "open transactions to end, in order to create the replication slot")
+        try connection.execute("BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ")
+        let command = "CREATE_REPLICATION_SLOT \(Quoted.name(temporary)) TEMPORARY LOGICAL pgoutput (SNAPSHOT 'use')"
+        guard let start = LogPosition.parse(try connection.row(command, width: 4)[1]) else {
+            throw MessageCursor.malformed
+        }
+        let time = SystemWallClock().millisecondsSince1970
+        connection.whileWaiting = self.waiting(for: "a lock or for data, in order to send the snapshot")
+        let tables = try self.capture.open(connection)
+        // A table that is rewritten after the snapshot appears empty in it. The locks prevent that from here on.
+        let rewritten = """
+            SET LOCAL row_security = off; \(tables.map { "SELECT FROM \($0.relation.quoted) LIMIT 0;" }.joined())
+            SELECT 1 FROM pg_class WHERE oid IN (\(CapturedTable.tree(of: self.capture.tables)))
+              AND relkind = 'r' AND relfilenode IS DISTINCT FROM pg_relation_filenode(oid)
+            """
+        guard try connection.value(rewritten) == nil else { throw .concurrentChange }
+        for (member, table) in tables.enumerated() { try self.copy(table, for: member, time: time, connection) }
+        connection.whileWaiting = self.waiting()
+        try connection.execute("COMMIT")
+        if !slot.isTemporary { try self.keep(temporary, at: start, connection) }
+        self.publish(through: start)
+    }
+
+    /// Creates the publication, which must be older than the slot for its changes to be decoded.
+    private func createPublication(_ connection: PostgresConnection) throws(PostgresError) {
+        let (name, tables) = (self.capture.publication, try self.capture.open(connection))
+        var statements = PostgresConnection.creation(ofPublication: name, for: tables)
+        if self.capture.namedPublication == nil {
+            // Another job may be dropping the same leftovers.
+            try? connection.dropUnusedPublications(of: self.capture.slot.name)
+            statements += "; COMMENT ON PUBLICATION \(Quoted.name(name)) IS '\(PostgresConnection.publicationComment)'"
+        }
+        if try !connection.hasPublication(name) { try connection.execute(statements) }
+        try connection.checkPublication(name, for: tables)
+    }
+
+    private func copy(
+        _ table: CapturedTable,
+        for member: Int,
+        time: Int64,
+        _ connection: PostgresConnection
+    ) throws(PostgresError) {
+        var builder = PageBuilder(
+            member: member,
+            layout: try table.layout(for: self.capture.members[member].source.schema)
+        )
+        let columns = Quoted.names(builder.layout.columns.map(\.name))
+        try connection.execute("COPY (SELECT \(columns) FROM \(table.relation.quoted)) TO STDOUT")
+        var hasEnded = false
+        while !hasEnded {
+            switch try connection.readCopy() {
+            case .data(let line): try builder.append(copyLine: line, time: time)
+            case .pending: try connection.wait()
+            case .end: hasEnded = true
+            }
+            guard hasEnded || builder.isFull, let page = builder.take() else { continue }
+            guard !self.channel.isClosed else { throw .interrupted }
+            self.warn(nil)
+            try self.store(page)
+        }
+    }
+
+    /// Replaces the temporary slot with the lasting one.
+    ///
+    /// An existing slot is kept, because the server skips its transactions before the snapshot.
+    private func keep(_ temporary: String, at start: Int64, _ connection: PostgresConnection) throws(PostgresError) {
+        let (existing, name) = (
+            try connection.slot(named: self.capture.slot.name), Quoted.literal(self.capture.slot.name)
+        )
+        let isUnusable = existing.map { $0.isLost && $0.isCompatible } ?? false
+        if isUnusable { try connection.execute("SELECT pg_drop_replication_slot(\(name))") }
+        if existing == nil || isUnusable {
+            self.createdAt = start
+            try connection.execute(
+                "SELECT pg_copy_logical_replication_slot(\(Quoted.literal(temporary)), \(name), false)"
+            )
+        }
+        try connection.execute("DROP_REPLICATION_SLOT \(Quoted.name(temporary))")
+    }
+
+    /// Removes what this run has created, unless a checkpoint may need it or another run is using it.
+    func removeUnneededSlot() throws(PostgresError) {
+        let slot = self.capture.slot
+        guard slot.isTemporary || !self.channel.state.withLock({ $0.isNeeded }) else { return }
+        let connection = try PostgresConnection.forCatalog(of: self.capture.server)
+        let sessions =
+            "SELECT 1 FROM pg_stat_activity WHERE application_name = \(Quoted.literal(self.capture.ownPublication))"
+        for _ in 0..<Self.departureLimit {
+            guard try connection.value(sessions) == nil else {
+                self.channel.wakeup.wait(milliseconds: 20)
+                continue
+            }
+            if let found = try connection.slot(named: slot.name), found.confirmed == self.createdAt {
+                try connection.execute("SELECT pg_drop_replication_slot(\(Quoted.literal(slot.name)))")
+            }
+            return try connection.dropUnusedPublications(of: slot.name)
+        }
+    }
+}

@@ -1,0 +1,148 @@
+internal import Columns
+internal import Environment
+internal import Platform
+internal import Synchronization
+
+/// The thread that reads a snapshot and then a slot, and reconnects after an outage.
+///
+/// It passes on only complete transactions, so a lost connection never leaves the job in the middle of one.
+final class ChangeReceiver {
+    /// The size from which the pages of a batch are written to a scratch file.
+    private static let memoryBytesLimit = 1 << 20
+
+    /// The delays between attempts to connect, which continue until the job is stopped.
+    private static let retryMilliseconds: ClosedRange<Int64> = 100...2_000
+
+    let capture: SlotCapture
+    let channel: ChangeChannel
+    private let scratchDirectory: String
+    private let wake: @Sendable () -> Void
+    private(set) var batch = ChangeChannel.Queue.Batch()
+    private var fileBytes: Int64 = 0
+
+    /// The position at which this run created the lasting slot, if it did.
+    var createdAt: Int64?
+
+    /// The silence in milliseconds after which the connection is replaced, which grows while that does not help.
+    var silenceLimit = ChangeStream.silenceLimits.lowerBound
+
+    init(
+        _ capture: SlotCapture,
+        _ channel: ChangeChannel,
+        scratchDirectory: String,
+        wake: @escaping @Sendable () -> Void
+    ) {
+        self.capture = capture
+        self.channel = channel
+        self.scratchDirectory = scratchDirectory
+        self.wake = wake
+    }
+
+    var position: Int64 { self.channel.state.withLock { $0.queue.received } }
+
+    func run() {
+        var (failure, delay): (PostgresError?, Int64) = (nil, Self.retryMilliseconds.lowerBound)
+        while failure == nil, !self.channel.isClosed {
+            let start = self.position
+            do { try self.receive() } catch {
+                if !error.isTransient {
+                    failure = error
+                } else if self.capture.slot.isTemporary, self.position != LogPosition.beforeSnapshot {
+                    failure = PostgresError(
+                        "the temporary replication slot was lost with the connection (\(error.message))",
+                        help: "run the job with --state DIR, so that its slot outlasts an outage"
+                    )
+                } else {
+                    self.warn("is unavailable, and the job is waiting for it: \(error.message)")
+                    delay =
+                        self.position > start
+                        ? Self.retryMilliseconds.lowerBound : min(2 * delay, Self.retryMilliseconds.upperBound)
+                    self.channel.wakeup.wait(milliseconds: delay)
+                }
+            }
+            (self.batch, self.fileBytes) = (.init(), 0)
+        }
+        self.channel.state.withLock { $0.failure = failure }
+        self.wake()
+        while !self.channel.isClosed { self.channel.wakeup.wait() }
+        // If the server is unavailable, `weir postgres slots` removes what is left.
+        try? self.removeUnneededSlot()
+    }
+
+    private func receive() throws(PostgresError) {
+        let connection = try self.connect(isForReplication: true)
+        let system = try connection.row("IDENTIFY_SYSTEM", width: 4)
+        guard system[0] == self.capture.slot.system else {
+            throw PostgresError(
+                "the server is not the one that has the job's replication slot \(self.capture.slot.name)",
+                help: "correct the URL, or \(SlotState.restartAdvice)"
+            )
+        }
+        // The name shows other runs that the publication is in use.
+        try connection.execute(
+            "SET application_name = \(Quoted.literal(self.capture.ownPublication)); SET lock_timeout = 0"
+        )
+        if self.position == LogPosition.beforeSnapshot { try self.readSnapshot(connection) }
+        var stream = try ChangeStream(self, connection)
+        try stream.run()
+    }
+
+    func connect(isForReplication: Bool = false) throws(PostgresError) -> PostgresConnection {
+        try PostgresConnection(self.capture.server, isForReplication: isForReplication, whileWaiting: self.waiting())
+    }
+
+    /// Returns a check that explains a long wait. Only a wait without a known reason has a timeout.
+    func waiting(for reason: String? = nil) -> PostgresConnection.WaitCheck {
+        { [unowned self] waited throws(PostgresError) in
+            if self.channel.isClosed { throw .interrupted }
+            if let reason {
+                if waited > .seconds(1) { self.warn("is waiting for \(reason)") }
+            } else if waited > PostgresConnection.answerTimeout {
+                throw .disconnected("the server does not respond")
+            }
+        }
+    }
+
+    /// Sets or clears the problem that `weir why` shows.
+    func warn(_ predicate: String?) {
+        let warning = predicate.map { "the PostgreSQL database \(self.capture.server) \($0)" }
+        self.channel.state.withLock { $0.warning = warning }
+    }
+
+    /// Adds a page to the current batch.
+    func store(_ page: ChangePage) throws(PostgresError) {
+        guard case .memory(let buffer) = page.content else { return }
+        var page = page
+        if self.batch.memoryBytes < Self.memoryBytesLimit {
+            self.batch.memoryBytes += buffer.byteCount
+        } else {
+            do throws(EnvironmentError) {
+                if self.batch.file == nil {
+                    try LocalDisk().createDirectory(self.scratchDirectory)
+                    self.batch.file = try LocalDisk().createUnnamedFile(in: self.scratchDirectory)
+                    self.channel.state.withLock { $0.isReceiving = true }
+                }
+                try unsafe self.batch.file?.write(
+                    .init(start: buffer.base, count: buffer.byteCount),
+                    at: self.fileBytes
+                )
+            } catch {
+                throw PostgresError("a snapshot or a large transaction cannot be buffered: \(error)")
+            }
+            page.content = .file(self.fileBytes..<self.fileBytes + Int64(buffer.byteCount))
+            self.fileBytes += Int64(buffer.byteCount)
+        }
+        self.batch.pages.append(page)
+    }
+
+    /// Passes the current batch to the readers.
+    func publish(through end: Int64) {
+        var batch = exchange(&self.batch, with: .init())
+        (batch.end, self.fileBytes) = (end, 0)
+        self.channel.state.withLock { state in
+            state.queue.add(batch)
+            state.isReceiving = false
+        }
+        if !batch.pages.isEmpty { self.wake() }
+    }
+}

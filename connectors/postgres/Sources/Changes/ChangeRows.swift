@@ -1,0 +1,119 @@
+internal import Columns
+internal import ConnectorKit
+internal import TableKit
+
+extension MessageBlock {
+    /// Appends the entries of a page for ``ChangeRows``. The caller must keep the buffer and the layout alive.
+    func append(entriesOf buffer: Buffer, _ layout: ChangeLayout, position: Int64) {
+        let handle = unsafe Unmanaged.passUnretained(layout).toOpaque()
+        ChangePage.forEachEntry(in: buffer) { time, change in
+            let value = unsafe UnsafeRawBufferPointer(start: change.base, count: change.count)
+            unsafe self.append(
+                StreamMessage(value: value, key: nil, timestamp: time, position: position, split: 0, handle: handle)
+            )
+        }
+    }
+}
+
+/// The format in which a ``ChangeReader`` passes rows to SQL.
+struct ChangeCodec: MessageCodec {
+    var carriesChanges: Bool { true }
+    var unchangedMarker: [UInt8]? { ChangeLayout.unchanged.bytes.array }
+
+    func makeDecoder(_ request: DecodeRequest) -> any MessageDecoder {
+        ChangeRows(request.columns.map { request.fields[$0].type })
+    }
+
+    func makeEncoder(_ fields: [Field], primaryKey: [Int]) throws(QueryError) -> any MessageEncoder {
+        throw QueryError("unsupported", "cannot write to the changes of a table", help: "use connector = 'postgres'")
+    }
+}
+
+/// A decoder that turns the entries of one page into weighted rows.
+final class ChangeRows: MessageDecoder {
+    private let types: [SQLType]
+    private lazy var text = TextRows(width: self.types.count)
+
+    init(_ types: [SQLType]) { self.types = types }
+
+    func decode(_ block: MessageBlock, in range: Range<Int>) throws(QueryError) -> DecodedMessages {
+        guard let handle = unsafe block[range.lowerBound].handle else {
+            throw MessageCursor.malformed.queryError("read a change")
+        }
+        let layout = unsafe Unmanaged<ChangeLayout>.fromOpaque(handle).takeUnretainedValue()
+        let weights = Column(.int64, count: range.count)
+        let text = try Self.split(block, range, into: &self.text, weights: weights.int64s)
+        var (changes, records) = (ChangeBatch(text, weights: weights), Selection(range: range))
+        if let rows = try? self.convert(text, layout) {
+            return DecodedMessages(ChangeBatch(rows, weights: weights), records: records)
+        }
+        var (kept, malformed) = ([Int](), [MalformedRecord]())
+        for row in 0..<text.count {
+            do {
+                _ = try self.convert(text[row..<row + 1], layout)
+                kept.append(row)
+            } catch {
+                malformed.append(MalformedRecord(range.lowerBound + row, error.description))
+            }
+        }
+        (changes, records) = (changes.gathered(Selection(kept)), records.selecting(Selection(kept)))
+        changes.rows = try self.convert(changes.rows, layout)
+        return DecodedMessages(changes, records: records, malformed: malformed)
+    }
+
+    private static func split(
+        _ block: MessageBlock,
+        _ range: Range<Int>,
+        into text: inout TextRows,
+        weights: Cells<Int64>
+    ) throws(QueryError) -> ColumnBatch {
+        for index in range {
+            guard let value = unsafe block[index].value, let base = value.baseAddress,
+                unsafe text.append(copyLine: Bytes(base + 1, count: value.count - 1))
+            else { throw MessageCursor.malformed.queryError("read a change") }
+            weights[index &- range.lowerBound] =
+                switch unsafe ChangeKind(rawValue: value[0]) {
+                case .old, .delete, .deleteKey: -1
+                case .truncate: ChangeBatch.truncationWeight
+                default: 1
+                }
+        }
+        return text.take()
+    }
+
+    private func convert(_ text: ColumnBatch, _ layout: ChangeLayout) throws(QueryError) -> ColumnBatch {
+        let columns = try self.types.indices.map { index throws(QueryError) in
+            let (known, unchanged) = text.columns[index].removingUnchanged()
+            let values = try layout.columns[index].values(known, as: self.types[index])
+            guard !unchanged.isEmpty else { return values }
+            guard values.storage == .bytes else {
+                throw QueryError(
+                    "unavailable-value",
+                    "the server did not send the large, unchanged value of the column \(Quoted.name(layout.columns[index].name))",
+                    help: "run ALTER TABLE \(layout.table) REPLICA IDENTITY FULL, and \(SlotState.restartAdvice)"
+                )
+            }
+            // The stage that stores the table's rows replaces the marker.
+            var marked = values.gathered(Selection(range: 0..<values.count))
+            marked.owners.append(ChangeLayout.unchanged)
+            for row in unchanged {
+                marked.texts[row] = TextView(padded: ChangeLayout.unchanged.bytes)
+                marked.nullFlags?[row] = 0
+            }
+            return marked
+        }
+        return ColumnBatch(columns, count: text.count)
+    }
+}
+
+extension Column {
+    /// Returns a column of text with NULL for each unchanged value, and the rows of these values.
+    func removingUnchanged() -> (column: Column, rows: [Int]) {
+        let (texts, marker) = (self.texts, TextView(padded: ChangeLayout.unchanged.bytes))
+        let rows = (0..<self.count).filter { texts[$0].equals(marker) }
+        guard !rows.isEmpty else { return (self, []) }
+        let selection = Selection(Array(0..<self.count))
+        for row in rows { selection.rows[row] = Selection.noRow }
+        return (self.gatheredOrNull(selection), rows)
+    }
+}

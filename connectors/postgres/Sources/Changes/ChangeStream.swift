@@ -1,0 +1,190 @@
+internal import Columns
+internal import Glibc
+internal import Platform
+internal import Synchronization
+
+/// One connection's reading of a slot. Times are milliseconds of a monotonic clock.
+struct ChangeStream {
+    static let silenceLimits: ClosedRange<Int64> = 20_000...640_000
+
+    /// The interval at which the end of the log and the definitions of the tables are read.
+    private static let probeInterval: Int64 = 1_000
+
+    /// The interval at which small transactions are passed on together.
+    private static let batchInterval: Int64 = 10
+
+    /// The number of messages after which the timers are checked.
+    private static let burstLimit = 1_024
+
+    /// The pause that lets messages accumulate, because the server sends each one in its own packet.
+    private static let pauseMicroseconds: UInt32 = 200
+
+    private let receiver: ChangeReceiver
+    private let capture: SlotCapture
+    private let connection: PostgresConnection
+
+    /// A second connection, because the first accepts no queries during replication.
+    private let catalog: PostgresConnection
+    private var assembler: ChangeAssembler
+    private var feedback = SlotFeedback(confirmed: 0)
+    private var tables: [CapturedTable] = []
+
+    /// Values that change with the definitions of the tables, and with their entries in the publication.
+    private var versions: (tables: String, entries: String)?
+    private var published: (position: Int64, time: Int64)
+    private var probedAt: Int64 = 0
+    private var receivedAt = ChangeChannel.now
+
+    init(_ receiver: ChangeReceiver, _ connection: PostgresConnection) throws(PostgresError) {
+        self.receiver = receiver
+        self.capture = receiver.capture
+        self.connection = connection
+        self.catalog = try receiver.connect()
+        self.published = (receiver.position, 0)
+        self.assembler = ChangeAssembler(tables: receiver.capture.tables, position: receiver.position)
+    }
+
+    /// Reads changes until the connection fails or the job stops.
+    mutating func run() throws(PostgresError) {
+        try self.start()
+        while true {
+            let now = ChangeChannel.now
+            let (isClosed, isFull, released) = self.receiver.channel.state.withLock {
+                ($0.isClosed, $0.queue.isFull, $0.released)
+            }
+            // No run can resume from a temporary slot, so it does not need to retain anything.
+            let confirmed = self.capture.slot.isTemporary ? self.published.position : released
+            if let status = self.feedback.tick(now: now, received: self.assembler.position, released: confirmed) {
+                try self.send(status)
+            }
+            guard !isClosed else { return }
+            if now - self.probedAt >= Self.probeInterval { try self.probe() }
+            if isFull {
+                self.receiver.channel.wakeup.wait(milliseconds: 100)
+                self.receivedAt = ChangeChannel.now
+            } else if try !self.read(now: now) {
+                try self.wait()
+            }
+        }
+    }
+
+    private mutating func start() throws(PostgresError) {
+        try self.checkSlot()
+        try self.probe()
+        // The timeout frees the slot of a node that has failed without closing its connection.
+        let timeout = self.capture.slot.isTemporary ? Self.silenceLimits.upperBound : self.receiver.silenceLimit
+        try self.connection.execute("SET wal_sender_timeout = \(timeout)")
+        // Replication commands have no escape strings, and treat backslashes literally.
+        let publication = Quoted.escaping("'", in: Quoted.name(self.capture.publication))
+        try self.connection.execute(
+            "START_REPLICATION SLOT \(Quoted.name(self.capture.slot.name)) LOGICAL \(LogPosition.text(self.assembler.position)) "
+                + "(proto_version '1', publication_names '\(publication)')"
+        )
+        // Another client could move the slot until this connection acquired it.
+        try self.checkSlot()
+        self.receiver.warn(nil)
+    }
+
+    private mutating func checkSlot() throws(PostgresError) {
+        let name = self.capture.slot.name
+        let slot = try self.catalog.slot(named: name)
+        let end = try self.catalog.value("SELECT pg_current_wal_lsn()").flatMap(LogPosition.parse) ?? 0
+        try SlotState.check(slot, named: name, resumingAt: self.assembler.position, endOfLog: end)
+        self.feedback = SlotFeedback(confirmed: slot?.confirmed ?? 0)
+    }
+
+    private func send(_ status: SlotFeedback.Status) throws(PostgresError) {
+        try self.connection.writeCopy(status.message(wallMilliseconds: SystemWallClock().millisecondsSince1970))
+    }
+
+    /// Processes some messages, and returns false if no more have arrived.
+    private mutating func read(now: Int64) throws(PostgresError) -> Bool {
+        let isDue = now - self.published.time >= Self.batchInterval || !self.receiver.batch.pages.isEmpty
+        for _ in 0..<Self.burstLimit {
+            if isDue, self.assembler.position > self.published.position, let pages = self.assembler.takeCommitted() {
+                for page in pages { try self.receiver.store(page) }
+                self.receiver.publish(through: self.assembler.position)
+                (self.published, self.receiver.silenceLimit) = (
+                    (self.assembler.position, now), Self.silenceLimits.lowerBound
+                )
+                return true
+            }
+            switch try self.connection.readCopy() {
+            case .pending: return false
+            case .end: throw .disconnected("the server has ended the replication")
+            case .data(let message):
+                self.receivedAt = now
+                switch try self.assembler.step(message) {
+                case .define(let relation): try self.define(relation)
+                case .reply: try self.send(self.feedback.reply(received: self.assembler.position))
+                case nil: break
+                }
+            }
+            guard self.assembler.hasFullPages else { continue }
+            for page in self.assembler.takeFullPages() { try self.receiver.store(page) }
+            break
+        }
+        return true
+    }
+
+    private mutating func wait() throws(PostgresError) {
+        usleep(Self.pauseMicroseconds)
+        let hasBatch = self.assembler.position > self.published.position
+        guard !self.connection.waitForInput(milliseconds: hasBatch ? Int32(Self.batchInterval) : 100) else {
+            return self.receivedAt = ChangeChannel.now
+        }
+        let limit = self.capture.slot.isTemporary ? Self.silenceLimits.upperBound : self.receiver.silenceLimit
+        guard ChangeChannel.now - self.receivedAt > limit else { return }
+        self.receiver.silenceLimit = min(2 * limit, Self.silenceLimits.upperBound)
+        throw .disconnected("the server has sent nothing for \(limit / 1_000) s")
+    }
+
+    private mutating func define(_ relation: LogRelation) throws(PostgresError) {
+        try self.probe()
+        let types = try self.catalog.types(relation.types)
+        guard types.count == relation.types.count else { throw MessageCursor.malformed }
+        for (index, member) in self.capture.members.enumerated() where member.bookmark.oid == relation.oid {
+            self.assembler.define(
+                index,
+                as: try self.tables[index].layout(for: member.source.schema, after: relation, types: types)
+            )
+        }
+    }
+
+    /// Reads the end of the log, and checks the tables if they have been altered, for which the server sends no message.
+    private mutating func probe() throws(PostgresError) {
+        let (tables, publication) = (
+            "ANY (ARRAY\(self.capture.tables)::oid[])", Quoted.literal(self.capture.publication)
+        )
+        let query = """
+            SELECT pg_current_wal_flush_lsn(),
+              (SELECT sum(xmin::text::bigint) FROM (
+                SELECT xmin FROM pg_class WHERE oid = \(tables)
+                UNION ALL SELECT xmin FROM pg_attribute WHERE attrelid = \(tables)
+                UNION ALL SELECT xmin FROM pg_index WHERE indrelid = \(tables)
+                UNION ALL SELECT xmin FROM pg_inherits WHERE inhparent = \(tables)
+                UNION ALL SELECT xmin FROM pg_publication_namespace
+                UNION ALL SELECT xmin FROM pg_publication WHERE pubname = \(publication)) versions),
+              (SELECT sum(r.oid::bigint) FROM pg_publication_rel r JOIN pg_publication p ON p.oid = prpubid
+                WHERE pubname = \(publication) AND prrelid = \(tables))
+            """
+        self.probedAt = ChangeChannel.now
+        let row = try self.catalog.row(query, width: 3)
+        if row[1] != self.versions?.tables || row[2] != self.versions?.entries {
+            self.tables = try self.capture.open(self.catalog)
+            do { try self.catalog.checkPublication(self.capture.publication, for: self.tables) } catch {
+                throw error.code.isEmpty ? PostgresError(error.message, help: SlotState.restartAdvice) : error
+            }
+            guard row[2] == self.versions?.entries ?? row[2] else {
+                throw PostgresError(
+                    "a table was removed from the publication \(self.capture.publication) and added again, so changes may be missing",
+                    help: SlotState.restartAdvice
+                )
+            }
+            self.versions = (row[1], row[2])
+        }
+        self.receiver.channel.state.withLock {
+            $0.queue.noteEndOfLog(LogPosition.parse(row[0]) ?? 0, at: self.probedAt)
+        }
+    }
+}

@@ -1,0 +1,152 @@
+internal import Columns
+
+/// A pure state machine that turns the messages of one replication connection into pages of changes.
+///
+/// Source: the PostgreSQL manual, "Streaming Replication Protocol" and "Logical Replication Message Formats" (version 1).
+struct ChangeAssembler {
+    enum Request {
+        /// The caller must call ``define(_:as:)`` for each member that reads the table.
+        case define(LogRelation)
+        case reply
+    }
+
+    /// The start of the year 2000, from which the server counts time, in milliseconds since 1970.
+    static let epochMilliseconds: Int64 = 946_684_800_000
+
+    /// The OID of each member's table.
+    private let tables: [UInt32]
+    private var builders: [PageBuilder?]
+    private var pages: [ChangePage] = []
+    private var old: [LogValue] = []
+    private var new: [LogValue] = []
+    private var commitTime: Int64 = 0
+
+    /// The position before which all transactions have been received.
+    ///
+    /// It is never the position of a row, because rows can share one and are sent in the order of their commits.
+    private(set) var position: Int64
+    private(set) var isInTransaction = false
+
+    init(tables: [UInt32], position: Int64) {
+        self.tables = tables
+        self.builders = tables.map { _ in nil }
+        self.position = position
+    }
+
+    var hasFullPages: Bool { !self.pages.isEmpty }
+
+    mutating func takeFullPages() -> [ChangePage] { exchange(&self.pages, with: []) }
+
+    /// Returns the remaining changes before ``position``, or nil while a transaction is incomplete.
+    mutating func takeCommitted() -> [ChangePage]? {
+        guard !self.isInTransaction else { return nil }
+        for member in self.builders.indices { self.closePage(of: member) }
+        return self.takeFullPages()
+    }
+
+    mutating func define(_ member: Int, as layout: ChangeLayout) {
+        self.closePage(of: member)
+        self.builders[member] = PageBuilder(member: member, layout: layout)
+    }
+
+    private mutating func closePage(of member: Int) {
+        if let page = self.builders[member]?.take() { self.pages.append(page) }
+    }
+
+    /// Processes one message. The assembler must be discarded after an error.
+    mutating func step(_ message: Bytes) throws(PostgresError) -> Request? {
+        var cursor = MessageCursor(message)
+        let (frame, sent, _) = (try cursor.tag(), try cursor.read(Int64.self), try cursor.take(8))
+        if frame == "k" {
+            // Keepalives move the slot of a job whose tables do not change.
+            if !self.isInTransaction { self.position = max(self.position, sent) }
+            return try cursor.read(UInt8.self) == 0 ? nil : .reply
+        }
+        let (_, tag) = (try cursor.take(8), try cursor.tag())
+        guard frame == "w", self.isInTransaction == (tag != "B") else { throw MessageCursor.malformed }
+        switch tag {
+        case "I", "U", "D":
+            let table = try cursor.read(UInt32.self)
+            for member in self.tables.indices where self.tables[member] == table {
+                try self.add(tag, cursor, to: member)
+            }
+        case "B":
+            _ = try cursor.take(8)
+            self.commitTime = try cursor.read(Int64.self) / 1_000 + Self.epochMilliseconds
+            self.isInTransaction = true
+        case "C":
+            _ = try cursor.take(9)
+            let end = try cursor.read(Int64.self)
+            guard end > self.position else { throw PostgresError("the server sent a transaction for the second time") }
+            (self.position, self.isInTransaction) = (end, false)
+        case "T":
+            let (count, _) = (try cursor.read(UInt32.self), try cursor.take(1))
+            for _ in 0..<count {
+                let table = try cursor.read(UInt32.self)
+                for member in self.tables.indices where self.tables[member] == table { try self.truncate(member) }
+            }
+        case "R":
+            let relation = try LogRelation(from: &cursor)
+            return self.tables.contains(relation.oid) ? .define(relation) : nil
+        case "O", "Y", "M": break
+        default: throw MessageCursor.malformed
+        }
+        return nil
+    }
+
+    /// Adds a truncation, which has a page of its own.
+    private mutating func truncate(_ member: Int) throws(PostgresError) {
+        guard self.builders[member] != nil else { throw MessageCursor.malformed }
+        self.closePage(of: member)
+        try self.append(.truncate, [], to: member)
+        self.closePage(of: member)
+    }
+
+    private mutating func append(_ kind: ChangeKind, _ row: [LogValue], to member: Int) throws(PostgresError) {
+        try self.builders[member]?.append(kind, row, time: self.commitTime)
+    }
+
+    private mutating func add(_ tag: Unicode.Scalar, _ cursor: MessageCursor, to member: Int) throws(PostgresError) {
+        guard let layout = self.builders[member]?.layout else { throw MessageCursor.malformed }
+        var cursor = cursor
+        let first = try cursor.tag()
+        let hasOld = first == "K" || first == "O"
+        guard hasOld ? tag != "I" : first == "N" && tag != "D" else { throw MessageCursor.malformed }
+        if hasOld { try cursor.row(width: layout.width, into: &self.old) }
+        if tag != "D" {
+            if hasOld, try cursor.tag() != "N" { throw MessageCursor.malformed }
+            try cursor.row(width: layout.width, into: &self.new)
+        }
+        let deletion: ChangeKind = first == "O" && (layout.isForRecords || layout.key.isEmpty) ? .delete : .deleteKey
+        if tag == "D" {
+            try self.append(deletion, self.old, to: member)
+        } else if hasOld {
+            try self.update(layout, deletion: deletion, of: member)
+        } else {
+            try self.append(tag == "I" ? .insert : .update, self.new, to: member)
+        }
+        if self.builders[member]?.isFull == true { self.closePage(of: member) }
+    }
+
+    /// Adds an update whose old row or old key is known.
+    private mutating func update(_ layout: ChangeLayout, deletion: ChangeKind, of member: Int) throws(PostgresError) {
+        var missing: Int?
+        for (index, position) in layout.positions.enumerated() {
+            guard case .unchanged = self.new[position] else { continue }
+            if case .text = self.old[position] { self.new[position] = self.old[position] } else { missing = index }
+        }
+        if layout.key.allSatisfy({ self.old[layout.positions[$0]].equals(self.new[layout.positions[$0]]) }) {
+            if deletion == .delete { try self.append(.old, self.old, to: member) }
+            return try self.append(.update, self.new, to: member)
+        }
+        if let missing {
+            throw PostgresError(
+                "the key of a row of \(layout.table) changed, and the server did not send the large value in its "
+                    + "column \(Quoted.name(layout.columns[missing].name))",
+                help: "run ALTER TABLE \(layout.table) REPLICA IDENTITY FULL, and \(SlotState.restartAdvice)"
+            )
+        }
+        try self.append(deletion, self.old, to: member)
+        try self.append(.insert, self.new, to: member)
+    }
+}

@@ -1,0 +1,95 @@
+/// What the server reports about a replication slot, and the decisions that follow from it.
+struct SlotState: Hashable {
+    static let restartAdvice = "start the job without its checkpoints and with empty sinks, to take a new snapshot"
+
+    let name: String
+
+    /// The position before which the server no longer sends transactions.
+    var confirmed: Int64
+
+    /// Whether the server has removed a part of the log that the slot needs.
+    var isLost = false
+
+    /// Whether the slot uses pgoutput and belongs to the current database.
+    var isCompatible = true
+
+    /// The server process that is reading the slot, if any.
+    var process: Int?
+
+    /// Throws unless the slot can deliver every transaction after a position.
+    ///
+    /// The server does not check this: it silently skips to the confirmed position.
+    static func check(
+        _ slot: SlotState?,
+        named name: String,
+        resumingAt position: Int64,
+        endOfLog: Int64
+    ) throws(PostgresError) {
+        guard let slot, slot.isCompatible else {
+            throw PostgresError(
+                "the replication slot \(name) no longer exists, so changes are missing",
+                help: self.restartAdvice
+            )
+        }
+        guard !slot.isLost else {
+            throw PostgresError(
+                "the replication slot \(name) is lost, because the server has removed the log that it needs",
+                help:
+                    "raise max_slot_wal_keep_size, drop the slot with weir postgres slots --drop, and \(self.restartAdvice)"
+            )
+        }
+        guard slot.confirmed <= position else {
+            throw PostgresError(
+                "the replication slot \(name) is at \(LogPosition.text(slot.confirmed)), ahead of the checkpoint at "
+                    + "\(LogPosition.text(position)), so the changes in between are no longer available",
+                help: "resume from a newer checkpoint, or \(self.restartAdvice)"
+            )
+        }
+        guard position <= endOfLog else {
+            throw PostgresError(
+                "the server's log ends before the checkpoint, so the database has been restored to an earlier state",
+                help: self.restartAdvice
+            )
+        }
+    }
+}
+
+/// A pure state machine that decides which status messages a connection sends.
+struct SlotFeedback {
+    struct Status: Hashable {
+        let received: Int64
+
+        /// The position before which the server may discard its log, or 0 to leave the slot as it is.
+        let confirmed: Int64
+        let wantsReply: Bool
+
+        func message(wallMilliseconds: Int64) -> [UInt8] {
+            let time = (wallMilliseconds - ChangeAssembler.epochMilliseconds) * 1_000
+            let numbers: [UInt8] = [self.received, self.confirmed, self.confirmed, time].flatMap { number in
+                (0..<8).reversed().map { UInt8(truncatingIfNeeded: number >> (8 * $0)) }
+            }
+            return [UInt8(ascii: "r")] + numbers + [self.wantsReply ? 1 : 0]
+        }
+    }
+
+    static let intervalMilliseconds: Int64 = 5_000
+
+    private var confirmed: Int64
+    private var sentAt: Int64?
+
+    /// Starts at the slot's own position, which some versions of the server would otherwise move backwards.
+    init(confirmed: Int64) { self.confirmed = confirmed }
+
+    /// Returns the status that is due, given the position that the oldest retained checkpoint has released.
+    mutating func tick(now: Int64, received: Int64, released: Int64) -> Status? {
+        let isDue = self.sentAt.map { now - $0 >= Self.intervalMilliseconds } ?? true
+        guard isDue || released > self.confirmed else { return nil }
+        (self.sentAt, self.confirmed) = (now, max(self.confirmed, released))
+        return Status(received: received, confirmed: self.confirmed, wantsReply: true)
+    }
+
+    /// Returns the reply to a keepalive.
+    ///
+    /// It confirms nothing, because a server that is shutting down would wait for that position to reach the log's end.
+    func reply(received: Int64) -> Status { Status(received: received, confirmed: 0, wantsReply: false) }
+}

@@ -1,0 +1,89 @@
+package import Columns
+package import ConnectorKit
+package import TableKit
+
+/// The connector that reads a consistent snapshot of PostgreSQL tables, followed by their changes.
+package struct PostgresChangesConnector: TableConnector, NativeFormatConnector {
+    /// The length of a slot's name that leaves space for the prefix of its publication.
+    private static let slotLengthLimit = 58
+
+    private static let slotRule = SettingRule.meaningful("the name of a replication slot") { name in
+        if name.hasPrefix(TableBookmark.Slot.temporaryPrefix) {
+            return "must not start with \(TableBookmark.Slot.temporaryPrefix)"
+        }
+        let isValid = name.allSatisfy { $0.isASCII && ($0.isLowercase || $0.isNumber || $0 == "_") }
+        return isValid && (1...Self.slotLengthLimit).contains(name.count)
+            ? nil : "must consist of 1 to \(Self.slotLengthLimit) lower-case letters, digits and underscores"
+    }
+
+    package let declarations = [
+        ConnectorDeclaration(
+            "postgres-changes",
+            as: [.streamSource],
+            arguments: ArgumentsDeclaration("a table", count: 1...1),
+            options: PostgresServer.options + [
+                OptionDeclaration("slot", Self.slotRule),
+                OptionDeclaration("publication", .text("the name of a publication")),
+            ],
+            needs: [PostgresServer.urlNeed],
+            givesTime: true
+        ).with(
+            ConnectorTraits(sqlNames: ["postgres-cdc"]) { traits in
+                traits.argumentOption = "table_name"
+                traits.aliases = ["slot_name": "slot", "publication_name": "publication", "username": "user"]
+                (traits.hasTypedRows, traits.isUnbounded, traits.hasUpserts) = (true, true, true)
+            }
+        )
+    ]
+
+    private let context: ConnectorContext
+
+    package init(_ context: ConnectorContext) { self.context = context }
+
+    package func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> (any Source)? {
+        try self.source(call, schema: nil)
+    }
+
+    package func makeSource(
+        _ call: ConnectorSettings,
+        reading fields: [Int],
+        of schema: RowSchema
+    ) throws(ConnectorError) -> (any Source)? {
+        try self.source(call, schema: schema.selecting(fields))
+    }
+
+    package func nativeCodec(_ call: ConnectorSettings) -> any MessageCodec { ChangeCodec() }
+
+    package func schema(
+        of call: ConnectorSettings,
+        declared: RowSchema?,
+        isWritten: Bool
+    ) throws(QueryError) -> RowSchema {
+        let source: ChangeSource?
+        do { source = try self.source(call, schema: nil) } catch { throw QueryError(error) }
+        guard let source, !isWritten else {
+            throw QueryError(
+                "unsupported",
+                "cannot write to the changes of a table",
+                help: "use connector = 'postgres'"
+            )
+        }
+        do {
+            let connection = try PostgresConnection.forCatalog(of: source.server)
+            _ = try connection.requireReplication(on: source.server)
+            return try CapturedTable(named: source.table, connection).schema(declared: declared)
+        } catch {
+            // A complete declaration is checked again before anything is read.
+            if error.isTransient, let declared, !declared.primaryKey.isEmpty { return declared }
+            throw error.queryError("read \(source.summary)")
+        }
+    }
+
+    private func source(_ call: ConnectorSettings, schema: RowSchema?) throws(ConnectorError) -> ChangeSource? {
+        guard try self.accepts(call, as: .streamSource) else { return nil }
+        guard call.texts.count == 1 else { throw call.error("it reads one table; combine several with union") }
+        do { return ChangeSource(call, server: try PostgresServer(call, self.context), schema: schema) } catch {
+            throw error.connectorError("read the changes of \(call.texts[0])")
+        }
+    }
+}

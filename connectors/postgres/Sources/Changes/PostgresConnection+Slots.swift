@@ -1,0 +1,191 @@
+/// The statements that examine and manage slots and publications.
+extension PostgresConnection {
+    /// The time after which a server that does not answer a query of its catalogues counts as unavailable.
+    static let answerTimeout = Duration.seconds(15)
+
+    /// Opens a connection for statements that return at once.
+    static func forCatalog(
+        of server: PostgresServer,
+        isForReplication: Bool = false
+    ) throws(PostgresError) -> PostgresConnection {
+        try PostgresConnection(server, isForReplication: isForReplication) { waited throws(PostgresError) in
+            if waited > Self.answerTimeout { throw .disconnected("the server does not respond") }
+        }
+    }
+
+    /// Returns the first row of a query, which must exist.
+    func row(_ query: String, width: Int) throws(PostgresError) -> [String] {
+        guard let row = try self.rows(query, width: width).first else {
+            throw PostgresError("the server sent no result")
+        }
+        return row
+    }
+
+    /// Checks that the server and the role allow logical replication, and returns the system identifier.
+    func requireReplication(on server: PostgresServer) throws(PostgresError) -> String {
+        guard self.serverVersion >= 150_000 else { throw PostgresError("changes require PostgreSQL 15 or later") }
+        let row = try self.row(
+            "SELECT current_setting('wal_level'), current_setting('max_wal_senders'), pg_is_in_recovery()",
+            width: 3
+        )
+        guard row[0] == "logical" else {
+            throw PostgresError(
+                "the server's wal_level is \(row[0])",
+                help: "run ALTER SYSTEM SET wal_level = logical, and restart the server"
+            )
+        }
+        guard row[1] != "0" else {
+            throw PostgresError(
+                "the server accepts no replication connections",
+                help: "run ALTER SYSTEM SET max_wal_senders = 10, and restart the server"
+            )
+        }
+        guard row[2] == "f" else {
+            throw PostgresError("the server is a standby", help: "connect to the primary server")
+        }
+        return try Self.forCatalog(of: server, isForReplication: true).row("IDENTIFY_SYSTEM", width: 4)[0]
+    }
+
+    // MARK: Slots
+
+    func slot(named name: String) throws(PostgresError) -> SlotState? {
+        let query = """
+            SELECT confirmed_flush_lsn, wal_status = 'lost', plugin = 'pgoutput' AND database = current_database(), active_pid
+            FROM pg_replication_slots WHERE slot_name = \(Quoted.literal(name))
+            """
+        return try self.rows(query, width: 4).first.map {
+            SlotState(
+                name: name,
+                confirmed: LogPosition.parse($0[0]) ?? 0,
+                isLost: $0[1] == "t",
+                isCompatible: $0[2] == "t",
+                process: Int($0[3])
+            )
+        }
+    }
+
+    /// Checks that a new job can use the slot, and a temporary one for its snapshot.
+    func requireCapacity(for slot: TableBookmark.Slot) throws(PostgresError) {
+        let existing = try self.slot(named: slot.name)
+        if let existing, !existing.isCompatible || existing.process != nil {
+            let reason =
+                existing.process.map { "is in use by the server process \($0)" }
+                ?? "belongs to another database or plugin"
+            throw PostgresError(
+                "the replication slot \(slot.name) \(reason)",
+                help: "choose another name with the option slot"
+            )
+        }
+        let needed = slot.isTemporary || existing != nil ? 1 : 2
+        let counts = try self.row(
+            "SELECT count(*), current_setting('max_replication_slots') FROM pg_replication_slots",
+            width: 2
+        ).map { Int($0) ?? 0 }
+        guard counts[0] + needed > counts[1] else { return }
+        throw PostgresError(
+            "\(counts[0]) of the server's \(counts[1]) replication slots are in use, and the job needs \(needed) to start",
+            help: "drop unused ones with weir postgres slots, or run ALTER SYSTEM SET max_replication_slots = "
+                + "\(counts[0] + needed) and restart the server"
+        )
+    }
+
+    // MARK: Publications
+
+    /// Throws if the role cannot read every row of the columns.
+    func requireSnapshot(of table: PostgresRelation, _ layout: ChangeLayout) throws(PostgresError) {
+        try self.require(["SELECT"], on: table, columns: layout.columns.map(\.name))
+        guard try self.value("SELECT row_security_active(\(table.oid)::oid)") == "t" else { return }
+        throw PostgresError(
+            "row-level security would hide rows of \(table) from the snapshot, but not from the changes",
+            help: "run ALTER ROLE \(Quoted.name(self.user)) BYPASSRLS"
+        )
+    }
+
+    func hasPublication(_ name: String) throws(PostgresError) -> Bool {
+        try self.value("SELECT 1 FROM pg_publication WHERE pubname = \(Quoted.literal(name))") != nil
+    }
+
+    static func creation(ofPublication name: String, for tables: [CapturedTable]) -> String {
+        let names = Set(tables.map(\.relation.quoted)).sorted().joined(separator: ", ")
+        return "CREATE PUBLICATION \(Quoted.name(name)) FOR TABLE \(names) WITH (publish_via_partition_root = true)"
+    }
+
+    /// Checks that the named publication suits the tables, or else that the role can create one.
+    func requirePublication(_ name: String?, for tables: [CapturedTable]) throws(PostgresError) {
+        if let name, try self.hasPublication(name) { return try self.checkPublication(name, for: tables) }
+        let query = """
+            SELECT bool_and(pg_has_role(relowner, 'USAGE')), has_database_privilege(current_database(), 'CREATE')
+            FROM pg_class WHERE oid = ANY (ARRAY\(tables.map(\.relation.oid))::oid[])
+            """
+        let (row, role) = (try self.row(query, width: 2), Quoted.name(self.user))
+        guard row[0] == "t" else {
+            throw PostgresError(
+                "the role \(role) cannot publish tables that it does not own",
+                help: "as their owner, run \(Self.creation(ofPublication: name ?? "weir", for: tables))"
+                    + (name == nil ? ", and set the option publication to weir" : "")
+            )
+        }
+        guard row[1] == "t" else {
+            throw PostgresError(
+                "the role \(role) cannot create a publication",
+                help: "run GRANT CREATE ON DATABASE \(Quoted.name(self.database)) TO \(role)"
+            )
+        }
+    }
+
+    /// Throws unless a publication sends all changes of the tables.
+    func checkPublication(_ name: String, for tables: [CapturedTable]) throws(PostgresError) {
+        let (literal, subject, alter) = (
+            Quoted.literal(name), "the publication \(name)", "run ALTER PUBLICATION \(Quoted.name(name))"
+        )
+        let query =
+            "SELECT pubinsert AND pubupdate AND pubdelete AND pubtruncate, pubviaroot FROM pg_publication WHERE pubname = \(literal)"
+        guard let row = try self.rows(query, width: 2).first else { throw PostgresError("\(subject) no longer exists") }
+        guard row[0] == "t" else {
+            throw PostgresError(
+                "\(subject) omits some kinds of changes",
+                help: "\(alter) SET (publish = 'insert, update, delete, truncate')"
+            )
+        }
+        for table in tables {
+            let relation = table.relation
+            guard relation.kind != "p" || row[1] == "t" else {
+                throw PostgresError(
+                    "\(subject) does not publish the partitions of \(relation) as one table",
+                    help: "\(alter) SET (publish_via_partition_root = true)"
+                )
+            }
+            let query = """
+                SELECT qual IS NULL AND coalesce(array_length(attrs, 1) >= \(table.columns.count), true)
+                FROM pg_get_publication_tables(\(literal)) WHERE relid = \(relation.oid)
+                """
+            guard let isWhole = try self.value(query) else {
+                throw PostgresError("\(subject) does not contain \(relation)", help: "\(alter) ADD TABLE \(relation)")
+            }
+            guard isWhole == "t" else {
+                throw PostgresError(
+                    "\(subject) filters the rows or columns of \(relation)",
+                    help: "use a publication of the whole table, and filter in the job"
+                )
+            }
+        }
+    }
+
+    /// Drops the publications of a slot and of temporary slots, unless their slot exists or a job is about to create it.
+    func dropUnusedPublications(of slot: String) throws(PostgresError) {
+        let (publication, name) = (Quoted.literal(TableBookmark.Slot.publication(of: slot)), Quoted.literal(slot))
+        let query = """
+            SELECT pubname FROM pg_publication
+            WHERE (starts_with(pubname, '\(TableBookmark.Slot.temporaryPrefix)')
+                OR pubname = \(publication) AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = \(name)))
+              AND obj_description(oid, 'pg_publication') = '\(Self.publicationComment)' AND pg_has_role(pubowner, 'USAGE')
+              AND NOT EXISTS (SELECT FROM pg_stat_activity WHERE application_name = pubname)
+            """
+        for row in try self.rows(query, width: 1) {
+            try self.execute("DROP PUBLICATION IF EXISTS \(Quoted.name(row[0]))")
+        }
+    }
+
+    /// The comment that distinguishes Weir's publications from others with similar names.
+    static let publicationComment = "Created by Weir for a replication slot."
+}
