@@ -157,6 +157,7 @@ let cLibraries: [Target] = [
 
 let base: [Target] = [
     target("Base/Calendars"),
+    target("Base/Units"),
     target("Base/CoreTypes", ["Calendars"]),
     target("Base/WireFormat", ["CoreTypes"]),
     target("Base/RegularExpressions", ["CPcre2"]),
@@ -169,9 +170,9 @@ let base: [Target] = [
 ]
 
 let language: [Target] = [
-    target("Language/FluentSyntax", ["CoreTypes"]),
+    target("Language/FluentSyntax", ["CoreTypes", "Units"]),
     target("Language/JobPlan", ["CoreTypes", "WireFormat", "FluentSyntax"]),
-    target("Language/ConnectorKit", ["CoreTypes"]),
+    target("Language/ConnectorKit", ["CoreTypes", "Units"]),
 ]
 
 let engine: [Target] = [
@@ -190,6 +191,7 @@ let query: [Target] = [
         "Query/Expressions",
         ["CColumnKernels", "CDigests", "Calendars", "Columns", "CoreTypes", "RegularExpressions"]
     ),
+    target("Query/TableKit", ["Columns", "ConnectorKit", "CoreTypes", "Units"]),
     target("Query/SQLSyntax", ["Columns", "CoreTypes"], isCold: true),
     target("Query/QueryPlan", ["Columns", "Expressions"]),
     target("Query/StreamQuery", ["Columns", "Expressions", "QueryPlan"]),
@@ -199,14 +201,17 @@ let query: [Target] = [
     target("Query/StreamOperators", ["Columns", "Expressions", "QueryEngine", "QueryPlan", "RowState", "StreamQuery"]),
     target(
         "Query/StreamFormats",
-        ["Calendars", "Columns", "ConnectorKit", "CoreTypes", "Engine", "SQLBinder", "StreamQuery", "TableFormats"]
+        [
+            "Calendars", "Columns", "ConnectorKit", "CoreTypes", "Engine", "SQLBinder", "StreamQuery", "TableFormats",
+            "TableKit",
+        ]
     ),
     target("Query/Parquet", ["Columns", "Compression"]),
     target(
         "Query/TableFormats",
         [
             "CKernels", "Columns", "Compression", "ConnectorKit", "CoreTypes", "Engine", "Environment", "Expressions",
-            "JobPlan", "Parquet", "Platform", "QueryEngine", "SQLBinder", "WireFormat",
+            "JobPlan", "Parquet", "Platform", "QueryEngine", "SQLBinder", "TableKit", "WireFormat",
         ]
     ),
 ]
@@ -308,7 +313,7 @@ let services: [Target] = [
             "CoreTypes", "JobsCore", "ConnectorKit", "Engine", "WorkerService", "Columns", "Environment", "Expressions",
             "FluentSyntax", "JobExecution", "PathCalls", "Platform", "QueryEngine", "QueryPlan", "SQLBinder",
             "SQLSyntax", "Storage", "TableFormats", "Telemetry", "WireFormat", "JobPlan", "StreamFormats",
-            "StreamQuery",
+            "StreamQuery", "TableKit", "Units",
         ]
     ),
     target(
@@ -317,7 +322,7 @@ let services: [Target] = [
             "Columns", "ConnectorKit", "Engine", "Environment", "Expressions", "FluentSyntax", "JobPlan", "Platform",
             "QueryEngine", "QueryExecution", "QueryPlan", "RowState", "StreamFormats", "StreamOperators",
             "StreamPlanning", "StreamQuery", "WorkerService",
-            "CoreTypes", "SQLBinder", "Storage", "TableFormats",
+            "CoreTypes", "SQLBinder", "Storage", "TableFormats", "TableKit",
         ],
         isCold: true
     ),
@@ -397,7 +402,7 @@ let programs: [Target] = [
         "Program/ConnectorCatalog",
         [
             "ConnectorKit", "FilesConnector", "StdoutConnector", "GeneratorConnector", "KafkaConnector",
-            "HTTPConnector", "TableFormats",
+            "HTTPConnector", "HTTPCalls", "HTTPCore", "StreamFormats", "TableFormats", "TableKit",
         ],
         isCold: true
     ),
@@ -435,7 +440,12 @@ let connectors: [Target] =
     + connector("stdout", "StdoutConnector")
     + connector("generator", "GeneratorConnector")
     + connector("http", "HTTPConnector", ["FluentSyntax", "HTTPCore", "HTTPCalls"], testKit: ["HTTPTestKit"])
-    + connector("kafka", "KafkaConnector", ["CRdkafka", "PathCalls", "RegularExpressions"], testKit: ["KafkaTestKit"])
+    + connector(
+        "kafka",
+        "KafkaConnector",
+        ["Columns", "CRdkafka", "PathCalls", "RegularExpressions", "TableKit"],
+        testKit: ["KafkaTestKit"]
+    )
 
 let testTargets: [Target] = [
     testKit("SeedKit", []),

@@ -12,7 +12,7 @@ struct ParquetRecordTests {
         let columns = SettingValue.list(self.columns.map { .list([.string($0.0), .string($0.1)]) })
         let options = ["format": .string("parquet"), "columns": columns, "overwrite": .boolean(true)]
         let call = ConnectorSettings(name: "distributed-path", arguments: [.string(scratch.path)], options: options)
-        let sink = try ParquetRecords.wrapping(#require(try FilesConnector().makeSink(call)), of: call)
+        let sink = try #require(try TypedRecords.sink(call, of: FilesConnector()))
         try sink.prepare()
         let writer = try sink.makeWriter(partition: 0, attempt: 0, contentType: .json)
         do {
@@ -27,8 +27,7 @@ struct ParquetRecordTests {
     private func source(_ scratch: Scratch, _ options: [String: String] = [:]) throws -> any DecodingSource {
         let options = options.merging(["format": "parquet"]) { first, _ in first }.mapValues { SettingValue.string($0) }
         let call = ConnectorSettings(name: "distributed-files", arguments: [.string(scratch.path)], options: options)
-        let files = try #require(try FilesConnector().makeSource(call))
-        return try #require(ParquetRecords.wrapping(files, of: call) as? any DecodingSource)
+        return try #require(try TypedRecords.source(call, of: FilesConnector()) as? any DecodingSource)
     }
 
     /// Returns the lines of all splits, or the error.

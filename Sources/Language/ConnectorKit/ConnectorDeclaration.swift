@@ -22,6 +22,8 @@ public struct ConnectorDeclaration: Sendable {
     /// `:time`.
     public let givesTime: Bool
 
+    package internal(set) var traits = ConnectorTraits()
+
     public init(
         _ name: String,
         as roles: [ConnectorRole],

@@ -39,7 +39,7 @@ public indirect enum SettingRule: Sendable {
     /// The associated value gives the reason and a hint.
     case refused(String)
 
-    var isRefusal: Bool { if case .refused = self { true } else { false } }
+    package var isRefusal: Bool { if case .refused = self { true } else { false } }
 
     private var isMap: Bool { if case .map = self { true } else { false } }
 
@@ -100,7 +100,7 @@ public indirect enum SettingRule: Sendable {
         return Refusal(predicate: predicate, help: help, isOfType: !self.isOfType(value))
     }
 
-    private func accepts(_ value: SettingValue) -> Bool {
+    package func accepts(_ value: SettingValue) -> Bool {
         switch (self, value) {
         case (.boolean, .boolean): true
         case (.integer(let range, _), .integer(let number)): range.contains(number)

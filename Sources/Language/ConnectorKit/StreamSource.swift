@@ -242,6 +242,9 @@ public final class MessageBlock {
     public let capacity: Int
     public private(set) var count = 0
 
+    /// The reader that filled the block, if it can look up the headers of its messages.
+    package weak var reader: (any StreamReader)?
+
     public init(capacity: Int) {
         precondition(capacity > 0, "the capacity of a block must be positive")
         self.capacity = capacity

@@ -108,12 +108,6 @@ package struct DataflowForm: Sendable {
     package static func localName(of option: String) -> String {
         option.firstIndex(of: "/").map { String(option[option.index(after: $0)...]) } ?? option
     }
-
-    /// Returns whether a source is unbounded, given its connector name and whether `:follow true` is set.
-    package static func isEndless(_ connector: String, follows: Bool) -> Bool {
-        follows || ConnectorName(rawValue: connector)?.isTopic == true
-            || StoreConnector(rawValue: connector)?.isSource == true
-    }
 }
 
 extension JobForm {

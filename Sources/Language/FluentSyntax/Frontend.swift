@@ -20,6 +20,7 @@ package enum Frontend {
         guard read.isBalanced else { return CheckedProgram(program: nil, diagnostics: read.diagnostics) }
         var lowering = Lowering(source: source, forms: read.forms, patternProblem: patternProblem)
         lowering.addedConnectors = connectors?.names ?? []
+        lowering.connectors = connectors
         let forms = lowering.lowerProgram(read.forms)
         if let connectors { lowering.checkConnectorCalls(connectors) }
         var functions = FunctionUseCheck(source: source, forms: forms)

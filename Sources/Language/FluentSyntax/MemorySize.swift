@@ -1,3 +1,5 @@
+internal import Units
+
 /// Parsing and formatting of byte sizes such as `512MiB`, `1.5 GiB`, `512m` and `67108864`.
 package enum MemorySize {
     /// The minimum memory budget of a job.

@@ -1,3 +1,5 @@
+internal import Units
+
 /// Parsing and formatting of durations, which programs write as milliseconds or as a string such as `"5 min"`.
 package enum TimeSpan {
     /// The maximum duration, 36,525 days.
@@ -65,18 +67,6 @@ package enum TimeSpan {
         return "\(milliseconds / unit.milliseconds) \(unit.name)"
     }
 
-    private static func unitMilliseconds(_ name: String) -> Int64? {
-        switch name {
-        case "ms", "msec", "msecs", "millis", "millisecond", "milliseconds": 1
-        case "s", "sec", "secs", "second", "seconds": 1000
-        case "m", "min", "mins", "minute", "minutes": 60_000
-        case "h", "hr", "hrs", "hour", "hours": 3_600_000
-        case "d", "day", "days": 86_400_000
-        case "w", "week", "weeks": 7 * 86_400_000
-        default: nil
-        }
-    }
-
     /// Returns the number of months in a calendar duration such as `1 month`, `2 quarters` or `1 year`.
     ///
     /// Returns nil for other values and for more than a century.
@@ -97,7 +87,7 @@ package enum TimeSpan {
 
     /// Returns whether a duration is written in weeks, so that its windows start on a Monday.
     package static func isInWeeks(_ value: Constant) -> Bool {
-        Self.amount(value).map { Self.unitMilliseconds($0.unit) == 7 * 86_400_000 } ?? false
+        Self.amount(value).map { DurationText.unitMilliseconds($0.unit) == 7 * 86_400_000 } ?? false
     }
 
     private static func amount(_ value: Constant) -> MeasuredAmount? {
@@ -106,24 +96,5 @@ package enum TimeSpan {
         return MeasuredAmount(from: &rest).flatMap { rest.isEmpty ? $0 : nil }
     }
 
-    /// Parses a duration such as `10s`, `1.5 h` or `1h30m`.
-    ///
-    /// Returns nil unless it is a whole number of milliseconds.
-    package static func milliseconds(ofText text: String) -> Int64? {
-        var rest = Substring(text)
-        var sum: Int64 = 0
-        var smallest = Int64.max
-        repeat {
-            guard let amount = MeasuredAmount(from: &rest), let unit = Self.unitMilliseconds(amount.unit),
-                // Reject `1M`, because it could mean a month.
-                !(amount.isCapital && amount.unit == "m"), unit < smallest,
-                let part = amount.converted(unit), part.isExact
-            else { return nil }
-            let (next, isOverflow) = sum.addingReportingOverflow(part.amount)
-            if isOverflow { return nil }
-            sum = next
-            smallest = unit
-        } while !rest.isEmpty
-        return sum
-    }
+    package static func milliseconds(ofText text: String) -> Int64? { DurationText.milliseconds(text) }
 }

@@ -10,7 +10,7 @@ internal import TableFormats
 /// The catalogue of all connectors in this build.
 ///
 /// To exclude a connector, remove its entry from the list.
-package struct ConnectorCatalog: ConnectorResolver {
+package struct ConnectorCatalog: ListingResolver {
     package static var standard: ConnectorCatalog { ConnectorCatalog(defaults: [:]) }
 
     /// The connectors added by an application that embeds Weir.
@@ -31,17 +31,18 @@ package struct ConnectorCatalog: ConnectorResolver {
     ///
     /// `defaults` supplies the settings that programs omit, under names such as `kafka.brokers`.
     package init(defaults: [String: String], isForSubmittedProgram: Bool = false) {
+        let context = ConnectorContext(defaults: defaults, isForSubmittedProgram: isForSubmittedProgram)
         let own: [any ConnectorFactory] = [
-            FilesConnector(),
+            FilesConnector(adding: FormatCatalog.typedFormats),
             GeneratorConnector(),
-            HTTPConnector(isForSubmittedProgram: isForSubmittedProgram),
+            HTTPConnector(isForSubmittedProgram: context.isRestricted),
             KafkaConnector(defaults: defaults),
             StdoutConnector(),
         ]
         self.init(own + Self.added.withLock { $0 })
     }
 
-    private let factories: [any ConnectorFactory]
+    package let factories: [any ConnectorFactory]
 
     /// Creates a catalogue of the given connectors, for tests.
     package init(_ factories: [any ConnectorFactory]) {
@@ -73,7 +74,7 @@ package struct ConnectorCatalog: ConnectorResolver {
     /// - Throws: An error if no connector has that name, the connector is only a sink, or a setting is invalid.
     package func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> any Source {
         for factory in try self.factories(of: call, as: "source") {
-            if let source = try factory.makeSource(call) { return ParquetRecords.wrapping(source, of: call) }
+            if let source = try TypedRecords.source(call, of: factory) { return source }
         }
         throw call.error("it is a sink, and cannot be read")
     }
@@ -83,7 +84,7 @@ package struct ConnectorCatalog: ConnectorResolver {
     /// - Throws: An error if no connector has that name, the connector is only a source, or a setting is invalid.
     package func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> any Sink {
         for factory in try self.factories(of: call, as: "sink") {
-            if let sink = try factory.makeSink(call) { return try ParquetRecords.wrapping(sink, of: call) }
+            if let sink = try TypedRecords.sink(call, of: factory) { return sink }
         }
         throw call.error("it is a source, and cannot be written")
     }
@@ -93,9 +94,7 @@ package struct ConnectorCatalog: ConnectorResolver {
     /// - Throws: The errors of ``makeSink(_:)``, or an error if the sink does not support streams.
     package func makeStreamSink(_ call: ConnectorSettings) throws(ConnectorError) -> any StreamSink {
         for factory in try self.factories(of: call, as: "sink") {
-            if let sink = try factory.makeStreamSink(call) {
-                return try ParquetRecords.wrapping(stream: sink, of: call)
-            }
+            if let sink = try TypedRecords.streamSink(call, of: factory) { return sink }
         }
         throw call.error("this sink does not support streams")
     }

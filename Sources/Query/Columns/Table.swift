@@ -96,6 +96,9 @@ package struct ScanRequest: Hashable, Sendable {
     /// The list may be empty.
     package var columns: [Int]
 
+    /// The number of rows after which each split may end, or nil if all rows are needed.
+    package var limit: Int?
+
     /// The range filters that result rows must satisfy.
     ///
     /// A table may use them to skip rows. The scan still tests each row.

@@ -8,6 +8,17 @@ package protocol TableResolver {
     /// The binder calls this once for each distinct reference of a statement, and adds a source position to any error
     /// that lacks one.
     func table(_ reference: TableReference) throws(QueryError) -> any Table
+
+    /// Returns the columns and primary key that a table's connector provides, or nil if its declaration is final.
+    func schema(of reference: TableReference, isWritten: Bool) throws(QueryError) -> RowSchema?
+
+    /// The file formats, each of which has a table function such as `read_csv`.
+    var fileFormats: [String] { get }
+}
+
+extension TableResolver {
+    package func schema(of reference: TableReference, isWritten: Bool) throws(QueryError) -> RowSchema? { nil }
+    package var fileFormats: [String] { [] }
 }
 
 /// Files or a connector that a statement reads or writes.
@@ -59,35 +70,4 @@ package struct TableReference: Hashable, Sendable {
         self.fields = fields
         self.fieldTypes = fieldTypes
     }
-}
-
-/// The value of an option.
-///
-/// Its position in the SQL text is ignored in comparisons.
-package struct TableOption: Hashable, Sendable {
-    package enum Value: Hashable, Sendable {
-        /// A string, word, number or boolean, stored as text.
-        ///
-        /// An option without a value is `true`.
-        case text(String)
-        case list([Value])
-        case structure(names: [String], values: [Value])
-    }
-
-    package var value: Value
-
-    /// The byte range of the option's name in the SQL text.
-    package var range: Range<Int>?
-
-    package init(_ value: Value, at range: Range<Int>? = nil) {
-        self.value = value
-        self.range = range
-    }
-
-    /// The value if it is neither a list nor a structure.
-    package var text: String? { if case .text(let text) = self.value { text } else { nil } }
-
-    package static func == (left: TableOption, right: TableOption) -> Bool { left.value == right.value }
-
-    package func hash(into hasher: inout Hasher) { hasher.combine(self.value) }
 }

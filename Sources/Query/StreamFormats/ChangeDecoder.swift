@@ -1,7 +1,8 @@
 package import Columns
 package import ConnectorKit
-package import StreamQuery
+internal import StreamQuery
 package import TableFormats
+internal import TableKit
 
 /// The row changes decoded from a run of complete records in an input block.
 package struct DecodedChanges {

@@ -1,8 +1,9 @@
 package import Columns
 package import ConnectorKit
 internal import Engine
-package import StreamQuery
+internal import StreamQuery
 internal import TableFormats
+internal import TableKit
 
 /// An encoder that turns the output of a sink stage into the records of its destination.
 ///
@@ -30,6 +31,7 @@ package final class ChangeEncoder {
     private let marksChanges: Bool
     private let values: TextRecordEncoder
     private let keyEncoder: TextRecordEncoder
+    private let native: (any RowEncoder)?
     private var scratch: [UInt8] = []
 
     /// The maximum weight (multiplicity) of a row, which is the number of records written for it.
@@ -44,6 +46,7 @@ package final class ChangeEncoder {
         default: break
         }
         self.destination = destination
+        self.native = if case .native(let sink) = destination.encoding { try sink.makeEncoder() } else { nil }
         self.form = form
         self.keys = keys
         self.marksChanges = marksChanges
@@ -76,10 +79,11 @@ package final class ChangeEncoder {
         switch self.destination.encoding {
         case .nothing: return
         case .mapEntries: rows.columns = try MapEntries.stored(rows.columns, self.destination.fields)
-        case .rows, .debezium, .parquet: break
+        case .rows, .debezium, .parts, .native: break
         }
         try self.checkNulls(in: batch)
-        if case .parquet = self.destination.encoding {
+        if let native = self.native { return try native.encode(batch, to: block) }
+        if case .parts = self.destination.encoding {
             let stored = rows.selecting(columns: self.destination.valueColumns)
             return try Self.appendBatches(ChangeBatch(stored, weights: batch.weights), to: block)
         }
@@ -106,7 +110,7 @@ package final class ChangeEncoder {
 
     /// Appends the rows of an append-only result, repeating each row according to its weight.
     private static func appendBatches(_ batch: ChangeBatch, to block: OutputBlock) throws(QueryError) {
-        guard let weights = batch.weights?.int64s else { return ParquetParts.append(batch.rows, to: block) }
+        guard let weights = batch.weights?.int64s else { return TypedParts.append(batch.rows, to: block) }
         var rows = Selection(capacity: ColumnBatch.rowLimit)
         rows.count = 0
         for row in 0..<batch.count {
@@ -114,14 +118,14 @@ package final class ChangeEncoder {
             precondition(weights[row] >= 0, "a file must not be planned as the sink of a result that updates")
             for _ in 0..<weights[row] {
                 if rows.count == ColumnBatch.rowLimit {
-                    ParquetParts.append(batch.rows.gathered(rows), to: block)
+                    TypedParts.append(batch.rows.gathered(rows), to: block)
                     rows.count = 0
                 }
                 rows.rows[rows.count] = UInt32(row)
                 rows.count += 1
             }
         }
-        if rows.count > 0 { ParquetParts.append(batch.rows.gathered(rows), to: block) }
+        if rows.count > 0 { TypedParts.append(batch.rows.gathered(rows), to: block) }
     }
 
     private static func checkRepetitions(_ weight: Int64) throws(QueryError) {
@@ -175,7 +179,7 @@ package final class ChangeEncoder {
                 for _ in 0..<weight.magnitude { self.appendEnvelope(key: key, before: before, after: after, to: block) }
                 if isUpdate { row = next }
             case .mapEntries: try entries.append(key: key ?? .empty, value: weight > 0 ? values[row] : nil, to: block)
-            case .nothing, .parquet: break
+            case .nothing, .parts, .native: break
             }
             row += 1
         }

@@ -2,6 +2,7 @@ internal import Columns
 internal import ConnectorKit
 internal import StreamQuery
 internal import TableFormats
+internal import TableKit
 
 /// A decoder that converts a table's records to row inserts, updates and deletes.
 struct RecordDecoding {

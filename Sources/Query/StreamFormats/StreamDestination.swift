@@ -1,8 +1,10 @@
 package import Columns
 package import ConnectorKit
+internal import CoreTypes
 package import SQLBinder
 package import StreamQuery
 internal import TableFormats
+package import TableKit
 
 /// The output of a streaming query: a sink, and the encoding of its records.
 package struct StreamDestination: Sendable {
@@ -26,11 +28,15 @@ package struct StreamDestination: Sendable {
         case debezium
         case mapEntries
         case nothing
-        case parquet(ParquetParts)
+        /// Batches of rows for the part files of a typed format.
+        case parts(TypedParts)
+        /// The records of the sink's own encoder.
+        case native(any RowStreamSink)
     }
 
     /// The name and options of the sink's connector.
     package let sinkSettings: ConnectorSettings
+    package let connector: SQLConnector
     package let accepts: Acceptance
     /// The content type for the sink's writers.
     package let content: SinkContent
@@ -45,10 +51,21 @@ package struct StreamDestination: Sendable {
     /// Creates an encoder for the given fields, which uses the table's format or, by default, JSON.
     let makeRecordEncoder: @Sendable (_ fields: [Field], _ isOfValues: Bool) throws(QueryError) -> TextRecordEncoder
 
-    /// Adds an encoder to a sink that was created from ``sinkSettings``, if the format is binary.
-    package func adapted(_ sink: any StreamSink) throws(ConnectorError) -> any StreamSink {
-        guard case .parquet(let parts) = self.encoding else { return sink }
-        guard let files = sink as? any FileStreamSink else { throw self.sinkSettings.error("it cannot write Parquet") }
+    /// Creates the sink for one run.
+    ///
+    /// `open` creates a sink of bytes from ``sinkSettings``.
+    package func makeSink(
+        _ open: (ConnectorSettings) throws(ConnectorError) -> any StreamSink
+    ) throws(ConnectorError) -> any StreamSink {
+        if let connector = self.connector.typed {
+            let schema = RowSchema(fields: self.fields, primaryKey: self.primaryKey)
+            do { return try connector.makeStreamSink(self.sinkSettings, writing: schema) } catch {
+                throw ConnectorError(error)
+            }
+        }
+        let sink = try open(self.sinkSettings)
+        guard case .parts(let parts) = self.encoding else { return sink }
+        guard let files = sink as? any FileStreamSink else { throw self.sinkSettings.error("it cannot write files") }
         return files.encoding(with: parts)
     }
 
@@ -67,47 +84,44 @@ extension StreamFormats {
     ) throws(QueryError) -> StreamDestination {
         var reference = reference
         if reference.paths == ["-"] || reference.paths == ["/dev/stdout"] {
-            (reference.connector, reference.paths) = ("stdout", [])
+            (reference.connector, reference.paths) = (StandardConnector.output, [])
         }
-        if reference.connector == "blackhole" { reference.paths = [] }
-        var options = try StreamOptions(reference)
+        if self.formats.connector(of: reference).traits.resource == .nothing { reference.paths = [] }
+        var options = try self.options(of: reference)
         try Self.checkWritable(reference, options, primaryKey: primaryKey)
         let format = options.format ?? "json"
-        let formatOptions = try options.takeOptions(ofFormat: format)
+        let isTyped = FormatCatalog.isTyped(format)
+        let formatOptions = options.traits.hasTypedRows ? [:] : try options.takeOptions(ofFormat: format)
         let makeEncoder: @Sendable ([Field], Bool) throws(QueryError) -> TextRecordEncoder = {
             [formats] fields, isOfValues throws(QueryError) in
-            let (name, given) = isOfValues && format != "parquet" ? (format, formatOptions) : ("json", [:])
+            let (name, given) = isOfValues && !isTyped ? (format, formatOptions) : ("json", [:])
             return try formats.recordEncoders(format: name, fields: fields, options: given)()
         }
         _ = try makeEncoder(fields, true)
         var encoding = options.isDebezium ? StreamDestination.Encoding.debezium : .rows(hasRawKey: options.hasRawKey)
-        var accepts = StreamDestination.Acceptance.appends
+        var accepts: StreamDestination.Acceptance =
+            options.traits.hasUpserts && !primaryKey.isEmpty ? .upserts(primaryKey) : .appends
         let partitioning = try self.partitioning(options, fields: fields)
         let stored = partitioning?.stored ?? fields.indices.filter { !options.omitsKey || !primaryKey.contains($0) }
         var added = partitioning.map { ["sql:folders": SettingValue.list($0.folderKeys.map { .string($0) })] } ?? [:]
-        let name: String
-        switch options.connector {
-        case .files where format == "parquet":
-            name = "distributed-path"
-            encoding = .parquet(try ParquetParts(fields: stored.map { fields[$0] }, options: formatOptions))
-        case .files:
-            name = "distributed-path"
-            added["compression"] = formatOptions["compression"]?.value.setting
-        case .kafka: (name, accepts) = ("kafka-topic", primaryKey.isEmpty ? .appends : .upserts(primaryKey))
-        case .map: (name, accepts, encoding) = ("distributed-map", .upserts(primaryKey), .mapEntries)
-        case .standardOutput: (name, accepts) = ("stdout", .anything)
-        case .discard: (name, accepts, encoding) = ("stdout", .anything, .nothing)
-        case .other(let other): name = other
+        switch options.traits.resource {
+        case .files where isTyped:
+            encoding = .parts(try TypedParts(format: format, fields: stored.map { fields[$0] }, options: formatOptions))
+        case .files: added["compression"] = formatOptions["compression"]?.value.setting(by: nil)
+        case .entries: encoding = .mapEntries
+        case .console: accepts = .anything
+        case .nothing: (accepts, encoding) = (.anything, .nothing)
+        case .messages, .other: break
         }
         if case .debezium = encoding { accepts = .changes(primaryKey.isEmpty ? nil : primaryKey) }
-        let taken = options.connector == .files ? ["partition_by"] + TableReference.updateOptions : []
-        let settings = options.call(name, without: ["from", "group", "pattern", "recursive"] + taken, adding: added)
-        // Creating a sink validates its options without opening it.
-        do { _ = try self.connectors.makeStreamSink(settings) } catch { throw QueryError(error) }
+        let taken = options.traits.resource == .files ? ["partition_by"] + TableReference.updateOptions : []
+        let settings = options.call(as: .streamSink, without: taken, adding: added)
+        encoding = try self.checkSink(settings, options, RowSchema(fields: fields, primaryKey: primaryKey)) ?? encoding
         return StreamDestination(
             sinkSettings: settings,
+            connector: options.connector,
             accepts: accepts,
-            content: format == "json" ? .json : format == "parquet" ? .bytes : .csv,
+            content: isTyped || options.traits.hasTypedRows ? .bytes : format == "json" ? .json : .csv,
             encoding: encoding,
             fields: fields,
             primaryKey: primaryKey,
@@ -118,8 +132,21 @@ extension StreamFormats {
         )
     }
 
+    /// Validates the options by creating the sink, which opens nothing, and returns the sink's own encoding, if any.
+    private func checkSink(
+        _ call: ConnectorSettings,
+        _ options: StreamOptions,
+        _ schema: RowSchema
+    ) throws(QueryError) -> StreamDestination.Encoding? {
+        if let connector = options.connector.typed {
+            return .native(try connector.makeStreamSink(call, writing: schema))
+        }
+        do { _ = try self.connectors.makeStreamSink(call) } catch { throw QueryError(error) }
+        return nil
+    }
+
     private func partitioning(_ options: StreamOptions, fields: [Field]) throws(QueryError) -> Partitioning? {
-        guard options.connector == .files, let option = options.rest["partition_by"] else { return nil }
+        guard options.traits.resource == .files, let option = options.rest["partition_by"] else { return nil }
         guard !options.isDebezium, options.rest["directories"] == nil else {
             let other = options.isDebezium ? "the format 'debezium-json'" : "the option directories"
             throw QueryError("unsupported", "partitioned output cannot have \(other)", help: "remove one of them")
@@ -145,11 +172,11 @@ extension StreamFormats {
         primaryKey: [Int]
     ) throws(QueryError) {
         try options.checkRawKey(columnCount: primaryKey.count)
-        if options.format == "parquet", options.connector != .files {
+        if let format = options.format, FormatCatalog.isTyped(format), options.traits.resource != .files {
             let help = "use format = 'json' or 'csv'"
-            throw QueryError("unsupported", "a stream can write Parquet only to files", help: help)
+            throw QueryError("unsupported", "a stream can write \(format.capitalisedName) only to files", help: help)
         }
-        if options.connector == .files, let name = reference.updateOption {
+        if options.traits.resource == .files, let name = reference.updateOption {
             let help = "remove it; a stream adds to its own output when it resumes from its checkpoint"
             throw QueryError("unsupported", "the option \(name) applies only to batch queries", help: help)
         }
@@ -157,7 +184,7 @@ extension StreamFormats {
             let help = "declare a second table without the metadata columns, and write to that table"
             throw QueryError("unsupported", "cannot write a table that has metadata columns", help: help)
         }
-        if options.connector == .map, primaryKey.isEmpty || options.paths.count != 1 {
+        if options.traits.resource == .entries, primaryKey.isEmpty || options.paths.count != 1 {
             let help = "declare a PRIMARY KEY, and set the option 'name'"
             throw QueryError(
                 "missing-option",
@@ -166,8 +193,10 @@ extension StreamFormats {
             )
         }
         let path = options.paths.first?.lowercased() ?? ""
-        guard options.connector == .files,
-            [".json", ".jsonl", ".csv", ".tsv", ".parquet"].contains(where: path.hasSuffix)
+        guard options.traits.resource == .files,
+            (["json", "jsonl", "csv", "tsv"] + FormatCatalog.typedFormats.map(\.name)).contains(where: {
+                path.hasSuffix(".\($0)")
+            })
         else { return }
         let message =
             "a stream cannot write the single file '\(options.paths[0])', because it adds a file at each checkpoint"

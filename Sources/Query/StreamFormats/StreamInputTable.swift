@@ -3,14 +3,16 @@ package import ConnectorKit
 package import SQLBinder
 package import StreamQuery
 internal import TableFormats
+package import TableKit
 
-/// Files or a topic that a streaming query reads.
+/// A table that a streaming query reads.
 package final class StreamInputTable: StreamTable {
     package let summary: String
     package let fields: [Field]
     package let streaming: StreamProperties
     /// The name and options of the connector that provides the records.
     package let sourceSettings: ConnectorSettings
+    package let connector: SQLConnector
     package let onError: MalformedPolicy
     /// The time in milliseconds after which an idle split no longer holds back the watermark, or nil for the default.
     package let idleAfter: Int64?
@@ -36,12 +38,16 @@ package final class StreamInputTable: StreamTable {
         self.fields = fields
         self.streaming = streaming
         self.sourceSettings = settings
+        self.connector = options.connector
         self.onError = options.onError
         self.idleAfter = options.idleAfter
         self.advancesWhenIdle = options.advancesWhenIdle
         self.layout = layout
         self.stored = stored
     }
+
+    package var isStandardInput: Bool { self.sourceSettings.name == StandardConnector.input }
+    package var isOfFiles: Bool { self.connector.traits.resource == .files && !self.isStandardInput }
 
     /// The framing that splits the source's blocks of bytes into records.
     package var framing: Framing { .lines(lengthLimit: Self.recordBytesLimit) }
@@ -71,15 +77,26 @@ package final class StreamInputTable: StreamTable {
         fields: [Int],
         connectors: any ConnectorResolver
     ) throws(ConnectorError) -> any Source {
-        guard let table = self.batchInput else { return try connectors.makeSource(call) }
-        do { return try TableBatchSource(table, fields: fields) } catch { throw ConnectorError(error) }
+        guard let table = self.batchInput else {
+            let schema = RowSchema(fields: self.fields, primaryKey: self.streaming.primaryKey)
+            if let source = try self.connector.typed?.makeSource(call, reading: fields, of: schema) { return source }
+            return try connectors.makeSource(call)
+        }
+        let source: TableBatchSource
+        do { source = try TableBatchSource(table, fields: fields) } catch { throw ConnectorError(error) }
+        guard !self.isOfFiles else { return source }
+        let empty = BatchCodec.encode(
+            ColumnBatch(fields.map { Column(self.fields[$0].type.storage, count: 0) }, count: 0)
+        )
+        return OnePassSource(source, emptyBlock: withExtendedLifetime(empty) { empty.bytes.array })
     }
 
     /// The batch table to read from if the files cannot be decoded line by line, or nil otherwise.
     ///
     /// It is used only if malformed records are errors, because its readers cannot report the records that they skip.
     private var batchInput: (any Table)? {
-        guard let stored = self.stored, self.sourceSettings.name == "distributed-files", self.onError == .fail else {
+        if self.connector.traits.hasTypedRows { return self.stored }
+        guard let stored = self.stored, self.isOfFiles, self.onError == .fail else {
             return nil
         }
         return TextRecordDecoder(stored, fields: [], checksAllFields: false) == nil ? stored : nil
@@ -153,7 +170,7 @@ struct RecordLayout: Sendable {
         self.metadata = reference.metadata.compactMapValues { MessageMetadata(rawValue: $0.lowercased()) }
         (self.hasRawKey, self.timeUnit) = (options.hasRawKey, options.timeUnit)
         if options.isDebezium { self.envelope = try makeTable(DebeziumEnvelopes.fields, false) }
-        guard !reference.primaryKey.isEmpty, options.isDebezium || options.connector == .kafka else { return }
+        guard !reference.primaryKey.isEmpty, options.isDebezium || options.traits.hasUpserts else { return }
         guard !reference.primaryKey.contains(where: { reference.metadata[$0] != nil }) else {
             throw QueryError("unsupported", "a metadata column cannot be part of a primary key")
         }

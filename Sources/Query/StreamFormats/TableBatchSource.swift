@@ -2,6 +2,7 @@ internal import Columns
 internal import ConnectorKit
 internal import CoreTypes
 internal import TableFormats
+internal import TableKit
 
 /// A source that reads the files of a batch table, such as Parquet files, and delivers each batch as one block.
 ///

@@ -1,5 +1,5 @@
 package import RowState
-package import StreamQuery
+internal import StreamQuery
 package import Columns
 
 /// The instance of a ``StreamOperation`` in one subtask.

@@ -20,6 +20,25 @@ package struct ConnectorCheck: ConnectorChecking {
 
     package var names: Set<String> { Set(self.declarations.map(\.name)) }
 
+    package var formats: Set<String> {
+        Set(
+            self.declarations.flatMap(\.options).flatMap { option -> [String] in
+                if case .format(let names) = option.rule { names } else { [] }
+            }
+        )
+    }
+
+    package func traits(of name: String) -> CallTraits {
+        var result: CallTraits = []
+        for traits in self.declarations.filter({ $0.name == name }).map(\.traits) {
+            if traits.isUnbounded { result.insert(.unbounded) }
+            if traits.hasTypedRows { result.formUnion(traits.isUnbounded ? .jsonRecords : [.jsonRecords, .lookup]) }
+            if traits.resource == .messages { result.insert(.messages) }
+            if traits.hasUpserts { result.insert(.upserts) }
+        }
+        return result
+    }
+
     package func givesTime(_ name: String) -> Bool {
         let sources = self.declarations.filter { $0.name == name && $0.roles.contains(.streamSource) }
         return sources.isEmpty || sources.contains(where: \.givesTime)

@@ -414,7 +414,7 @@ extension ConnectorCall {
     package func settings(overwriting: Bool) -> ConnectorSettings {
         if let settings = self.changesSettings { return settings }
         var options: [String: SettingValue] = [:]
-        for option in self.options {
+        for option in self.options where option.name != CallTraits.option {
             guard option.name == "format", case .connector(let format) = option.value else {
                 options[option.name] = SettingValue(option.value)
                 continue
@@ -423,7 +423,7 @@ extension ConnectorCall {
             options[option.name] = .string(format.name)
             for inner in format.options { options[inner.name] = SettingValue(inner.value) }
         }
-        if overwriting, self.name == "distributed-path" { options["overwrite"] = .boolean(true) }
+        if overwriting, self.traits.contains(.files) { options["overwrite"] = .boolean(true) }
         return ConnectorSettings(name: self.name, arguments: self.arguments.map { SettingValue($0) }, options: options)
     }
 }

@@ -17,7 +17,7 @@ package struct SourceSampler: RecordSampling {
 
     package func sample(_ source: ConnectorCall, _ format: RecordFormat) -> RecordSample? {
         let isTable = if case .csv(let dialect) = format { dialect.hasHeader } else { false }
-        guard source.name == "distributed-files", format == .json || isTable else { return nil }
+        guard CallTraits(of: source.name).contains(.files), format == .json || isTable else { return nil }
         // A file that the job tails is sampled from its start, like any other file.
         let call = ConnectorCall(
             name: source.name,

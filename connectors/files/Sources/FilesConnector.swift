@@ -5,7 +5,12 @@ internal import CoreTypes
 ///
 /// `distributed-files` reads them, `distributed-path` writes them, and `stdin` reads standard input.
 public struct FilesConnector: ConnectorFactory {
-    public let declarations = [
+    public let declarations: [ConnectorDeclaration]
+
+    /// The formats that an adapter implements on top of the bytes of the files.
+    private let typed: [TypedFormat]
+
+    private static let plainDeclarations = [
         Self.files(
             as: .batchSource,
             follow: .refused("a batch job cannot follow files; remove the option, or use define-streaming-job")
@@ -15,7 +20,7 @@ public struct FilesConnector: ConnectorFactory {
             Self.standardInput,
             as: [.batchSource, .streamSource],
             options: OptionDeclaration.readFormat() + [Self.encoding]
-        ),
+        ).with(ConnectorTraits(.console)),
         Self.path(
             as: .batchSink,
             options: [
@@ -36,13 +41,7 @@ public struct FilesConnector: ConnectorFactory {
                     "partition-by",
                     .refused("only batch jobs and SQL streams can partition by columns; remove the option")
                 ),
-                OptionDeclaration(
-                    "roll-after",
-                    .meaningful("a duration such as \"10 min\"") { text in
-                        Self.duration(text) == nil
-                            ? "must be a positive whole number and a unit, such as \"10 min\"" : nil
-                    }
-                ),
+                OptionDeclaration("roll-after", .duration),
                 OptionDeclaration("overwrite-partitions", .refused("it applies only to batch jobs; remove the option")),
                 OptionDeclaration("sorted", .refused("only a batch job can sort its output; remove the option")),
             ]
@@ -58,12 +57,7 @@ public struct FilesConnector: ConnectorFactory {
 
     private static let fileFormats = OptionDeclaration.formats + ["parquet"]
 
-    /// The format options of a file source, which include those of Parquet.
-    private static let readFormat =
-        OptionDeclaration.readFormat(Self.fileFormats) + [
-            OptionDeclaration("decimals", .word(["text", "scaled", "rounded"])),
-            OptionDeclaration("times", .word(["millis", "micros", "text"])),
-        ]
+    private static let readFormat = OptionDeclaration.readFormat(Self.fileFormats) + OptionDeclaration.typedValues
 
     private static func files(as role: ConnectorRole, follow: SettingRule) -> ConnectorDeclaration {
         ConnectorDeclaration(
@@ -96,14 +90,39 @@ public struct FilesConnector: ConnectorFactory {
         )
     }
 
-    public init() {}
+    public init() { self.init(adding: []) }
+
+    /// Creates the connector with more typed formats than Parquet, whose options are built in.
+    package init(adding formats: [TypedFormat]) {
+        let added = formats.filter { !Self.fileFormats.contains($0.name) }
+        self.typed = [TypedFormat("parquet")] + added
+        self.declarations = Self.plainDeclarations.map {
+            $0.name == Self.standardInput ? $0 : Self.extending($0, with: added)
+        }
+    }
+
+    private static func extending(_ plain: ConnectorDeclaration, with formats: [TypedFormat]) -> ConnectorDeclaration {
+        var rules = Dictionary(uniqueKeysWithValues: plain.options.map { ($0.name, $0.rule) })
+        rules["format"] = .format(Self.fileFormats + formats.map(\.name))
+        for option in formats.flatMap({ plain.roles[0].isSource ? $0.readOptions : $0.writeOptions }) {
+            if case .word(let known)? = rules[option.name], case .word(let words) = option.rule {
+                rules[option.name] = .word(known + words.filter { !known.contains($0) })
+            } else {
+                rules[option.name] = rules[option.name] ?? option.rule
+            }
+        }
+        let options = rules.map { OptionDeclaration($0.key, $0.value) }
+        return ConnectorDeclaration(plain.name, as: plain.roles, arguments: plain.arguments, options: options)
+            .with(ConnectorTraits(.files, sqlNames: ["files"]) { $0.isReplayable = true })
+    }
 
     public func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> (any Source)? {
         // Only streams may follow files. Any other job that receives such a source reports an error.
         let role: ConnectorRole =
             call.options["follow"] == nil && call.options["from"] == nil ? .batchSource : .streamSource
         guard try self.accepts(call, as: role) else { return nil }
-        try Self.refuseUnlessParquet(["decimals", "times"].first { call.text($0) != nil }.map { ":\($0)" }, of: call)
+        try self.refuseUnlessTyped(["decimals", "times"].first { call.text($0) != nil }.map { ":\($0)" }, of: call)
+        try self.refuseOptionsOfOtherFormats(call)
         let encoding = call.text("encoding").flatMap { TextEncoding(name: $0) }
         let ends = Self.recordEnds(of: call)
         guard call.name != Self.standardInput else { return StandardInputSource(encoding: encoding, ends: ends) }
@@ -118,8 +137,9 @@ public struct FilesConnector: ConnectorFactory {
                 ends: ends
             )
         }
-        guard call.text("format") != "parquet" else {
-            throw call.error("Parquet files cannot be followed; remove :follow to read the files that exist")
+        if let name = self.typedFormat(of: call)?.name {
+            let title = name.prefix(1).uppercased() + name.dropFirst()
+            throw call.error("\(title) files cannot be followed; remove :follow to read the files that exist")
         }
         guard call.text("format") != "bytes" else {
             throw call.error(
@@ -151,7 +171,7 @@ public struct FilesConnector: ConnectorFactory {
     public func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any Sink)? {
         let (call, superseded) = Self.taking("sql:append", from: call)
         guard try self.accepts(call, as: .batchSink), let path = call.paths.first else { return nil }
-        var options = try Self.options(of: call)
+        var options = try self.options(of: call)
         if call.boolean("overwrite-partitions") == true { options.update = .replacePartitions }
         if let superseded { options.update = .append(superseding: superseded) }
         // The narrower option takes precedence, so that --overwrite does not remove the other partitions.
@@ -162,7 +182,7 @@ public struct FilesConnector: ConnectorFactory {
     public func makeStreamSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any StreamSink)? {
         let (call, keys) = Self.taking("sql:folders", from: call)
         guard try self.accepts(call, as: .streamSink), let path = call.paths.first else { return nil }
-        var options = try Self.options(of: call)
+        var options = try self.options(of: call)
         options.folderKeys = keys ?? []
         return PathStreamSink(path: FileFinder.normalised(path), options: options)
     }
@@ -176,41 +196,41 @@ public struct FilesConnector: ConnectorFactory {
         return (ConnectorSettings(name: call.name, arguments: call.arguments, options: options), call.texts(name) ?? [])
     }
 
-    /// Throws if a setting that applies only to Parquet was given for another format.
-    private static func refuseUnlessParquet(_ setting: String?, of call: ConnectorSettings) throws(ConnectorError) {
-        guard let setting, call.text("format") != "parquet" else { return }
-        throw call.error("\(setting) applies only with :format 'parquet")
+    private func typedFormat(of call: ConnectorSettings) -> TypedFormat? {
+        self.typed.first { $0.name == call.text("format") }
+    }
+
+    /// Throws if a setting that applies only to typed formats was given for another format.
+    private func refuseUnlessTyped(_ setting: String?, of call: ConnectorSettings) throws(ConnectorError) {
+        guard let setting, self.typedFormat(of: call) == nil else { return }
+        throw call.error(
+            "\(setting) applies only with :format " + self.typed.map { "'\($0.name)" }.joined(separator: " or ")
+        )
+    }
+
+    private func refuseOptionsOfOtherFormats(_ call: ConnectorSettings) throws(ConnectorError) {
+        let own = self.typedFormat(of: call).map { $0.readOptions + $0.writeOptions } ?? []
+        let known = (own + Self.plainDeclarations.flatMap(\.options)).map(\.name)
+        guard let name = call.options.keys.filter({ !known.contains($0) }).min() else { return }
+        throw call.error(":\(name) does not apply to this format; remove the option")
     }
 
     /// Returns the options of the sink.
     ///
     /// The engine handles sorting and formatting.
-    private static func options(of call: ConnectorSettings) throws(ConnectorError) -> PathSinkOptions {
-        if case .list = call.options["columns"] { try Self.refuseUnlessParquet(":columns", of: call) }
-        try Self.refuseUnlessParquet(call.texts("partition-by").map { _ in ":partition-by" }, of: call)
-        let codec = call.text("compression").flatMap { ["snappy", "gzip"].contains($0) ? $0 : nil }
-        try Self.refuseUnlessParquet(codec.map { ":compression '\($0)" }, of: call)
+    private func options(of call: ConnectorSettings) throws(ConnectorError) -> PathSinkOptions {
+        try self.refuseOptionsOfOtherFormats(call)
+        if case .list = call.options["columns"] { try self.refuseUnlessTyped(":columns", of: call) }
+        try self.refuseUnlessTyped(call.texts("partition-by").map { _ in ":partition-by" }, of: call)
+        let codec = call.text("compression").flatMap { ["none", "zstd"].contains($0) ? nil : $0 }
+        try self.refuseUnlessTyped(codec.map { ":compression '\($0)" }, of: call)
         return PathSinkOptions(
             replacesOutput: call.boolean("overwrite") ?? false,
-            // Parquet compresses individual pages rather than the whole file.
-            compresses: call.text("compression") == "zstd" && call.text("format") != "parquet",
+            // A typed format compresses individual pages rather than the whole file.
+            compresses: call.text("compression") == "zstd" && self.typedFormat(of: call) == nil,
             isDurable: call.boolean("durable") ?? false,
             directories: call.text("directories").flatMap(DatedDirectories.init),
-            rollAfter: call.text("roll-after").flatMap(Self.duration)
+            rollAfter: call.duration("roll-after")
         )
-    }
-
-    private static let units: [(names: [String], milliseconds: Int64)] = [
-        (["ms", "millisecond", "milliseconds"], 1), (["s", "sec", "second", "seconds"], 1_000),
-        (["m", "min", "minute", "minutes"], 60_000), (["h", "hour", "hours"], 3_600_000),
-        (["d", "day", "days"], 86_400_000),
-    ]
-
-    private static func duration(_ text: String) -> Duration? {
-        let digits = text.prefix(while: \.isNumber)
-        let name = String(text.dropFirst(digits.count).drop { $0 == " " })
-        guard let count = Int32(digits), count > 0, let unit = Self.units.first(where: { $0.names.contains(name) })
-        else { return nil }
-        return .milliseconds(Int64(count) * unit.milliseconds)
     }
 }

@@ -40,7 +40,7 @@ struct SinkConfiguration: Sendable {
             OptionDeclaration("separator", .separator),
             OptionDeclaration("timeout", Self.timeRule(atLeast: 1)),
         ]
-    )
+    ).with(ConnectorTraits(sqlNames: ["http"]) { $0.argumentOption = "url" })
 
     /// Creates the configuration from settings that have already been validated against ``declaration``.
     init(_ call: ConnectorSettings) throws(ConnectorError) {

@@ -6,6 +6,7 @@ internal import CoreTypes
 /// `kafka-topic` reads and writes them, and `kafka-stream` is an alias for it.
 public struct KafkaConnector: ConnectorFactory {
     public let declarations = ["kafka-stream", "kafka-topic"].flatMap { [Self.source($0), Self.sink($0)] }
+        .map(Self.addingTraits)
 
     private let defaults: KafkaDefaults
 

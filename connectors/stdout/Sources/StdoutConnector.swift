@@ -12,7 +12,7 @@ public struct StdoutConnector: ConnectorFactory {
                 OptionDeclaration("sorted", .refused("only a batch job can sort its output; remove the option"))
             ]
         ),
-    ]
+    ].map { $0.with(ConnectorTraits(.console, sqlNames: ["stdout", "print"])) }
 
     public init() {}
 

@@ -12,6 +12,16 @@ package protocol ConnectorChecking: Sendable {
 
     /// Returns whether the named source provides event times for its records, or true if that is unknown.
     func givesTime(_ name: String) -> Bool
+
+    /// The record formats that any connector accepts.
+    var formats: Set<String> { get }
+
+    func traits(of name: String) -> CallTraits
+}
+
+extension ConnectorChecking {
+    package var formats: Set<String> { [] }
+    package func traits(of name: String) -> CallTraits { [] }
 }
 
 /// The statically known parts of a source or sink call.

@@ -23,6 +23,17 @@ enum ConnectorName: String, CaseIterable {
         }
     }
 
+    var traits: CallTraits {
+        switch self {
+        case .distributedFiles: [.files, .lookup]
+        case .distributedPath: .files
+        case .stdin, .stdout: .console
+        case .kafkaStream, .kafkaTopic: [.unbounded, .messages, .upserts]
+        case .httpSink: [.jsonRecords, .secretURL]
+        case .generate, .union, .table: []
+        }
+    }
+
     var usage: String {
         switch self {
         case .stdin, .stdout, .generate: "(\(self.rawValue))"

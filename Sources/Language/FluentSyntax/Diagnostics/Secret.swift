@@ -18,16 +18,51 @@ package enum Secret {
         return Self.marks.contains { Self.contains(hyphenated, $0) }
     }
 
-    /// Returns the text with the `user:password@` part of a URL masked.
+    /// Returns whether a parameter is a secret or contains one.
+    package static func isSecret(_ name: String, value: String) -> Bool {
+        Self.isSecret(name) || !Self.credentials(in: Array(value.utf8)).isEmpty
+    }
+
+    /// Returns the text with its ``credentials(in:)`` masked.
     package static func withoutCredentials(_ text: String) -> String {
-        guard let scheme = Self.index(of: "://", in: Array(text.utf8)) else { return text }
-        let bytes = Array(text.utf8)
-        let start = scheme + 3
-        let authorityEnd =
-            bytes[start...].firstIndex { [UInt8(ascii: "/"), UInt8(ascii: "?")].contains($0) } ?? bytes.count
-        guard let at = bytes[start..<authorityEnd].lastIndex(of: UInt8(ascii: "@")) else { return text }
-        return String(decoding: bytes[..<start], as: UTF8.self) + Self.mask
-            + String(decoding: bytes[at...], as: UTF8.self)
+        var bytes = Array(text.utf8)
+        for range in Self.credentials(in: bytes).reversed() { bytes.replaceSubrange(range, with: Self.mask.utf8) }
+        return String(decoding: bytes, as: UTF8.self)
+    }
+
+    /// Returns the ranges of `user:password` in a URL, and of the value of each `password=` in a connection string.
+    package static func credentials(in bytes: [UInt8]) -> [Range<Int>] {
+        let scheme = Self.index(of: "://", in: bytes)
+        var ranges = scheme.flatMap { Self.userInformation(in: bytes, schemeEnd: $0) }.map { [$0] } ?? []
+        var rest = bytes[(ranges.last?.upperBound ?? 0)...]
+        let (space, quote) = (UInt8(ascii: " "), UInt8(ascii: "'"))
+        while let word = rest.firstRange(of: "password".utf8) {
+            rest = rest[word.upperBound...].drop { $0 == space }
+            guard rest.first == UInt8(ascii: "=") else { continue }
+            rest = rest.dropFirst().drop { $0 == space }
+            let isInURL = scheme ?? .max < word.lowerBound
+            var end = rest.firstIndex(of: isInURL ? UInt8(ascii: "&") : space) ?? rest.endIndex
+            // The escapes depend on the enclosing language, so the value is assumed to be as long as possible.
+            if rest.first == quote || rest[..<end].last == UInt8(ascii: "\\") { end = rest.endIndex }
+            if end > rest.startIndex { ranges.append(rest.startIndex..<end) }
+            rest = rest[end...]
+        }
+        return ranges
+    }
+
+    private static func userInformation(in bytes: [UInt8], schemeEnd: Int) -> Range<Int>? {
+        let (rest, colon, at) = (bytes[(schemeEnd + 3)...], UInt8(ascii: ":"), UInt8(ascii: "@"))
+        var authority = rest.prefix { !"/?".utf8.contains($0) }
+        // A port that is not a number is the start of a password with an unescaped slash.
+        if !authority.contains(at), let last = authority.lastIndex(of: colon),
+            UInt16(String(decoding: authority[(last + 1)...], as: UTF8.self)) == nil
+        {
+            authority = rest
+        }
+        guard let end = authority.lastIndex(of: at) else { return nil }
+        // A web service may take a token as the user name, whereas the name of a database's user is no secret.
+        let isDatabase = Self.index(of: "postgres", in: Array(bytes[..<schemeEnd])) != nil
+        return isDatabase && !rest[..<end].contains(colon) ? nil : rest.startIndex..<end
     }
 
     /// Returns the given source line with the values of secrets masked.
@@ -69,6 +104,8 @@ private struct SecretScanner {
                     self.isAfterSecretName = false
                 } else {
                     self.note(line[(place + 1)..<end])
+                    let text = line[(place + 1)..<end].map { UInt8(clamping: $0.value) }
+                    for index in Secret.credentials(in: text).joined() { shown[place + 1 + index] = "*" }
                 }
                 place = end + 1
             case ";": return shown

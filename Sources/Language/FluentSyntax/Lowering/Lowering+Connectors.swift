@@ -31,7 +31,17 @@ extension Lowering {
                 at: range
             )
         }
-        return Expression(.connector(name: name, arguments: arguments, options: options), range: range)
+        var hidden: [JobForm.Option] = []
+        if case let traits = self.traits(ofConnector: name), traits != CallTraits(of: name) {
+            let value = Expression(.constant(.integer(traits.rawValue)), range: range)
+            hidden = [JobForm.Option(name: CallTraits.option, value: value)]
+        }
+        return Expression(.connector(name: name, arguments: arguments, options: options + hidden), range: range)
+    }
+
+    func traits(ofConnector name: String) -> CallTraits {
+        let fixed = CallTraits(of: name)
+        return fixed.isEmpty ? self.connectors?.traits(of: name) ?? [] : fixed
     }
 
     /// Returns the lowered positional arguments of a call and its unlowered options.
@@ -122,7 +132,8 @@ extension Lowering {
         if value.headSymbol == "csv", !self.scope.contains("csv"), self.globals["csv"] == nil {
             return self.lowerOptionCall(value)
         }
-        return self.lowerWord(value, of: "format", among: Self.formats, also: "(csv :header true)")
+        let added = self.connectors?.formats.subtracting(Self.formats).sorted() ?? []
+        return self.lowerWord(value, of: "format", among: Self.formats + added, also: "(csv :header true)")
     }
 
     private mutating func lowerErrorPolicy(_ value: SyntaxNode) -> Expression {

@@ -152,8 +152,9 @@ extension Lowering {
                 self.isEndless($0, followsNames: followsNames && isDirect)
             }
         }
+        if options.contains(where: { $0.name == "until" }) { return false }
         let follows = options.contains { $0.name == "follow" && $0.value.constant == .boolean(true) }
-        return DataflowForm.isEndless(name, follows: follows)
+        return follows || self.traits(ofConnector: name).contains(.unbounded)
     }
 
     /// Checks the source and sink connectors, whose roles depend on whether the dataflow is a stream or a batch job.
@@ -170,7 +171,9 @@ extension Lowering {
             // A file source without an event time is treated as a lookup table and read in batch mode.
             let isLookup =
                 joins && draft.value("time", of: source.part) == nil && !self.isEndless(value)
-                && self.connectorCalls.parts(of: value).map(\.name) == [ConnectorName.distributedFiles.rawValue]
+                && self.connectorCalls.parts(of: value).map { self.traits(ofConnector: $0.name).contains(.lookup) } == [
+                    true
+                ]
             let isStream = isStream && !isLookup
             let isRight: (ConnectorName) -> Bool = isStream ? \.isSource : \.isBatchSource
             let role = "the source \(source.name)"

@@ -31,6 +31,7 @@ struct Lowering {
     ///
     /// Built-in names take precedence.
     var addedConnectors: Set<String> = []
+    var connectors: (any ConnectorChecking)?
     private var depth = 0
     private let patternProblem: ((String) -> String?)?
 

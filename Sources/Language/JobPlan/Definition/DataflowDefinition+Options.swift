@@ -16,7 +16,7 @@ extension DataflowDefinition {
         let sinks = dataflow.sinks.compactMap { sink in reader.reading(sink.part) { $0.sink(of: sink.name) } }
         let settings = reader.streamSettings(input: nil, output: nil, hasSlide: true)
         let isEndless = sources.flatMap { StreamSourceCall.parts(of: $0.call) }.contains {
-            DataflowForm.isEndless($0.call.name, follows: $0.call.option("follow") == .boolean(true))
+            $0.call.traits.contains(.unbounded)
         }
         let definition = DataflowDefinition(
             name: form.name,

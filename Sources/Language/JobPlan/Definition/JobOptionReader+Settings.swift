@@ -146,8 +146,9 @@ extension JobOptionReader {
         fallback: Constant?,
         standard: RecordFormat = .text
     ) -> RecordFormat {
-        guard let value = call.option("format") ?? fallback, value != .nil else {
-            return call.name == "http-sink" ? .json : standard
+        let isJSON = call.traits.contains(.jsonRecords)
+        guard let value = call.option("format") ?? (isJSON ? nil : fallback), value != .nil else {
+            return isJSON ? .json : standard
         }
         if case .connector(let format) = value, format.name == "csv" {
             return .csv(self.dialect(of: format))
@@ -155,22 +156,22 @@ extension JobOptionReader {
         switch value.optionText {
         case "text": return .text
         case "json": return .json
-        // The connector converts between rows and JSON records.
-        case "parquet" where call.option("format") == value: return .json
-        case "parquet":
-            let message = ":format 'parquet must be an option of the source"
-            let help = "write (distributed-files \"…\" :format 'parquet)"
-            self.problems.append(Diagnostic(.error, "option-value", message, help: help, at: self.place(of: "format")))
-            return .json
         case "bytes": return .bytes
         case "csv": return .csv(self.dialect(of: call))
-        default:
+        // The connector validates any other format, and converts between it and JSON records.
+        case .some where call.option("format") == value: return .json
+        case .some(let name):
+            let message = ":format '\(name) must be an option of the source"
+            let help = "write (\(call.name) \"…\" :format '\(name))"
+            self.problems.append(Diagnostic(.error, "option-value", message, help: help, at: self.place(of: "format")))
+            return .json
+        case nil:
             self.problems.append(
                 Diagnostic(
                     .error,
                     "option-value",
                     ":format must be one of \(RecordFormat.names.joined(separator: ", ")), not "
-                        + (value.optionText ?? value.typeName),
+                        + value.typeName,
                     at: call.option("format") == nil ? self.place(of: "format") : call.range
                 )
             )

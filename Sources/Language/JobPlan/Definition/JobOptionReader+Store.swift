@@ -33,8 +33,9 @@ extension JobOptionReader {
     mutating func sourceFormat(of source: ConnectorCall, fallback: Constant?) -> RecordFormat {
         guard !source.isStoreSource else { return .json }
         let format = self.format(of: source, fallback: fallback, standard: .json)
-        let isUnbounded = source.name.hasPrefix("kafka-") || source.option("follow") == .boolean(true)
-        if isUnbounded, case .csv(let dialect) = format, dialect.types == .inferred {
+        if !source.traits.isDisjoint(with: [.unbounded, .messages]), case .csv(let dialect) = format,
+            dialect.types == .inferred
+        {
             let example = dialect.hasHeader ? ":price" : ":column2"
             let reason =
                 "cannot be inferred from a topic or a file read with :follow, because its records arrive one at a time"

@@ -106,7 +106,7 @@ extension FieldShape {
         if case .global(let name) = source?.kind { source = definitions[name] }
         guard case .connector(let name, _, let options) = source?.kind, name != "union" else { return }
         guard let format = options.first(where: { $0.name == "format" })?.value ?? format else {
-            if !isStream, name == "distributed-files" { self = .text }
+            if !isStream, CallTraits(of: name).contains(.files) { self = .text }
             return
         }
         if case .connector("csv", _, let options) = format.kind {

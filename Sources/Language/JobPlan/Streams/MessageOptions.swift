@@ -27,7 +27,7 @@ package struct MessageOptions: Sendable {
     ///
     /// `isRekeyed` is true if a keyed stage or a window precedes the sink.
     init(_ sink: ConnectorCall?, isRekeyed: Bool) {
-        guard let sink, sink.isKafkaTopic else { return }
+        guard let sink, sink.hasMessages else { return }
         self.keepsKey = if case .boolean(let keeps)? = sink.option("keep-key") { keeps } else { !isRekeyed }
         switch sink.option("keep-headers") {
         case .boolean(true)?: self.keptHeaders = .all
@@ -47,7 +47,7 @@ package struct MessageOptions: Sendable {
 }
 
 extension ConnectorCall {
-    package var isKafkaTopic: Bool { self.name == "kafka-topic" || self.name == "kafka-stream" }
+    package var hasMessages: Bool { self.traits.contains(.messages) }
 }
 
 extension StreamDefinition {
@@ -62,7 +62,7 @@ extension StreamDefinition {
 
     private func messageOptions(of sink: ConnectorCall?, isRekeyed: Bool) -> MessageOptions {
         var options = MessageOptions(sink, isRekeyed: isRekeyed)
-        if !self.sources.contains(where: \.call.isKafkaTopic) {
+        if !self.sources.contains(where: \.call.hasMessages) {
             (options.keepsKey, options.keptHeaders) = (false, .nothing)
         }
         return options
@@ -92,7 +92,7 @@ extension JobOptionReader {
                 at: sink
             )
         }
-        for case let sink? in [stream.output] + stream.settings.sides.map(\.sink) where sink.isKafkaTopic {
+        for case let sink? in [stream.output] + stream.settings.sides.map(\.sink) where sink.hasMessages {
             guard case .map(let entries)? = sink.option("headers"),
                 entries.contains(where: { $0.key.optionText == nil })
             else { continue }

@@ -5,7 +5,7 @@ extension ConnectorCall {
     ///
     /// The path of a webhook is often its only credential.
     var withoutHTTPSecrets: ConnectorCall {
-        guard self.name == "http-sink" else { return self }
+        guard self.traits.contains(.secretURL) else { return self }
         let mask = Array(Secret.mask.utf8)
         let arguments = self.arguments.map { argument -> Constant in
             guard case .string(let url) = argument else { return .string(mask) }

@@ -45,7 +45,7 @@ struct ExpressionPrinter {
             self.form(
                 name,
                 arguments,
-                options.map { ":\($0.name) \(Secret.isSecret($0.name) ? Secret.mask : self.text($0.value))" }
+                options.compactMap { Self.option($0.name, self.text($0.value)) }
             )
         case .define(let name, let value): "(define \(name) \(self.text(value)))"
         case .defineJob(let form): "(\(form.kind.rawValue) \(form.name) …)"
@@ -103,11 +103,14 @@ extension ExpressionPrinter {
 
     func text(_ call: ConnectorCall) -> String {
         let call = call.withoutHTTPSecrets
-        let options = call.options.map { option in
-            ":\(option.name) \(Secret.isSecret(option.name) ? Secret.mask : self.text(option.value))"
-        }
+        let options = call.options.compactMap { Self.option($0.name, self.text($0.value)) }
         let arguments = call.arguments.map { Secret.withoutCredentials(self.text($0)) }
         return "(\(([call.name] + arguments + options).joined(separator: " ")))"
+    }
+
+    private static func option(_ name: String, _ value: String) -> String? {
+        guard name != CallTraits.option else { return nil }
+        return ":\(name) \(Secret.isSecret(name) ? Secret.mask : Secret.withoutCredentials(value))"
     }
 
     private func text(masking entry: ConstantEntry) -> String {

@@ -36,7 +36,8 @@ struct ParameterDefinition: Hashable, Sendable {
         for definition in definitions {
             guard let first = values.updateValue(definition.value, forKey: definition.name) else { continue }
             let name = definition.name
-            let shown = Secret.isSecret(name) ? "" : ", as '\(first)' and as '\(definition.value)'"
+            let isSecret = [first, definition.value].contains { Secret.isSecret(name, value: $0) }
+            let shown = isSecret ? "" : ", as '\(first)' and as '\(definition.value)'"
             throw ValidationError("the parameter -D \(name)=… is given twice\(shown); specify it only once")
         }
     }

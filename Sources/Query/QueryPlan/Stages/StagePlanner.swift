@@ -386,6 +386,7 @@ final class StagePlanner {
         } else {
             fragment = self.fragment(plan.input, needed: needed)
         }
+        if let end, self.options.optimises { fragment.limitScan(to: end) }
         if let end, fragment.isPlainScan, fragment.estimatedRows >= 10 * Double(end) || self.keepsMostRows(fragment) {
             // One subtask reads the first rows of the input, and stops early.
             fragment.stages[0].parallelism = 1

@@ -96,7 +96,7 @@ extension Binder {
         switch entry {
         case .view(let view): relation = self.relation(try self.reference(to: view, at: name.range), named: name.text)
         case .table(let definition, let contents):
-            let definition = try self.hinted(definition, at: name)
+            let definition = try self.completed(self.hinted(definition, at: name), at: name)
             let rows = try self.rows(of: definition, contents, at: name.range)
             self.trackModifiers(of: definition, in: rows)
             relation = self.relation(rows, named: name.text)
@@ -182,7 +182,8 @@ extension Binder {
         _ syntax: FromSyntax
     ) throws(QueryError) -> Relation {
         try self.countTable(at: name.range)
-        guard let format = Self.readers[name.key] else {
+        let added = self.context.resolver.fileFormats.first { name.key == "read_\($0)" }
+        guard let format = Self.readers[name.key] ?? added else {
             throw .unknown(
                 "function",
                 name,

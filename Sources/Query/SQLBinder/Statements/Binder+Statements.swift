@@ -51,13 +51,15 @@ extension Binder {
             guard cascades, case .drop(let dropped) = bound else { return bound }
             return .drop(self.withDependentViews(dropped))
         case .insert(let table, let columns, let query):
-            return try self.insert(query, into: self.hinted(self.target(table), at: table), columns)
+            let target = try self.completed(self.hinted(self.target(table), at: table), writing: columns, at: table)
+            return try self.insert(query, into: target, columns)
         case .copyFrom(let table, let columns, let path, let options):
-            return try self.copy(from: path, options, into: self.target(table), columns)
+            let target = try self.completed(self.target(table), writing: columns, at: table)
+            return try self.copy(from: path, options, into: target, columns)
         case .copyTo(let query, let path, let options):
             let rows = self.withUniqueNames(try self.result(query))
             let destination = try self.reference(paths: [self.text(of: path)], format: nil, options)
-            return .copy(rows, to: destination)
+            return .copy(rows, to: try self.completed(destination, for: rows, at: path.range))
         case .createSchema(let name, let isOptional): return try self.createSchema(name, isOptional: isOptional)
         case .dropSchemas(let names, let isOptional, let cascades):
             return try self.dropSchemas(names, isOptional: isOptional, cascades: cascades)
@@ -164,7 +166,7 @@ extension Binder {
         guard syntax.columns.count + syntax.computed.count <= SQLLimits.columns else {
             throw .limitExceeded(SQLLimits.columns, "columns", at: name.range)
         }
-        var table = TableDefinition(name: name.text, fields: [])
+        var table = TableDefinition(name: name.text, fields: try self.providedFields(syntax, at: name))
         var keys: Set<String> = []
         for column in syntax.columns {
             let (name, field) = (column.name, Field(column.name.text, column.type, isNullable: column.isNullable))
@@ -199,7 +201,7 @@ extension Binder {
         return .createTable(table, contents: nil)
     }
 
-    private func positions(of names: [Name], in table: TableDefinition) throws(QueryError) -> [Int] {
+    func positions(of names: [Name], in table: TableDefinition) throws(QueryError) -> [Int] {
         guard !names.isEmpty else { return [] }
         let list = ColumnList(table.fields.map { ScopeColumn(name: $0.name, value: .always) })
         var (positions, seen) = ([Int](), Set<Int>())

@@ -2,6 +2,7 @@ internal import Columns
 internal import ConnectorKit
 internal import Engine
 internal import JobPlan
+internal import TableKit
 
 /// A CSV cell reader, which matches each file's columns to the table's columns by name.
 ///

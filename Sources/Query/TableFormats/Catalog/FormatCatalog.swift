@@ -1,6 +1,8 @@
 package import Columns
 package import ConnectorKit
+internal import CoreTypes
 package import SQLBinder
+package import TableKit
 internal import WireFormat
 
 /// The entry point for reading and writing tables in files and through other connectors.
@@ -25,7 +27,7 @@ package struct FormatCatalog: TableResolver, Sendable {
         FormatOption("maximum_object_size", "new_line", "parallel", kind: .text),
     ]
 
-    let connectors: any ConnectorResolver
+    package let connectors: any ConnectorResolver
     let warn: @Sendable (String) -> Void
     private let readsPipes: Bool
 
@@ -59,6 +61,9 @@ package struct FormatCatalog: TableResolver, Sendable {
     /// - Returns: The table, and a description from which ``reopen(_:from:)`` recreates it in another process.
     /// - Throws: An error if an option is invalid, or if the input is missing or unreadable.
     package func open(_ reference: TableReference) throws(QueryError) -> (table: any Table, description: [UInt8]) {
+        if let (connector, call, schema) = try self.typedInput(reference) {
+            return try connector.open(call, as: schema)
+        }
         let formatName = try self.formatName(of: reference)
         let (format, input, options) = try self.input(of: reference, formatName: formatName)
         var folders = try PathColumns.folders(of: input, isEnabled: options.flag("hive_partitioning"))
@@ -74,6 +79,9 @@ package struct FormatCatalog: TableResolver, Sendable {
 
     /// Opens a table using the fields, statistics and dialect that another process has already inferred for it.
     package func reopen(_ reference: TableReference, from description: [UInt8]) throws(QueryError) -> any Table {
+        if let (connector, call, schema) = try self.typedInput(reference) {
+            return try connector.reopen(call, as: schema, from: description)
+        }
         var reader = MessageReader(description)
         let (formatName, folders) = try reader.described { reader throws(MessageError) in
             (try reader.readText(), try reader.readArray(Field.init(from:)))
@@ -85,6 +93,37 @@ package struct FormatCatalog: TableResolver, Sendable {
             .table(stored, columns: columns, source: input.source)
     }
 
+    package var fileFormats: [String] { Self.formats.map { $0.names[0] } }
+
+    package func connector(of reference: TableReference) -> SQLConnector {
+        SQLConnector(reference.connector, among: self.connectors.listed)
+    }
+
+    private func typedInput(
+        _ reference: TableReference
+    ) throws(QueryError) -> (any TableConnector, ConnectorSettings, RowSchema)? {
+        let connector = self.connector(of: reference)
+        guard let typed = connector.typed else { return nil }
+        let call = try connector.checkedCall(as: .batchSource, arguments: reference.paths, options: reference.options)
+        guard let fields = reference.fields else {
+            return (typed, call, try typed.schema(of: call, declared: nil, isWritten: false))
+        }
+        return (typed, call, RowSchema(fields: fields, primaryKey: reference.primaryKey))
+    }
+
+    /// Returns the call for a connector other than files, built from the options that the format does not implement.
+    func call(_ reference: TableReference, as role: ConnectorRole, _ format: any TableFormat) -> ConnectorSettings {
+        let connector = self.connector(of: reference)
+        let own = reference.options(in: role.isSource ? format.readOptions : format.writeOptions)
+        let call = connector.call(
+            as: role,
+            arguments: reference.paths,
+            options: reference.options.filter { own[$0.key] == nil }
+        )
+        return connector.declares("format", as: role)
+            ? call.setting("format", to: .string(format.content.rawValue)) : call
+    }
+
     /// Returns the settings of the connector that provides the files of a table, or nil if it does not read files.
     package static func filesCall(of reference: TableReference) -> ConnectorSettings? {
         guard reference.isOfFiles, !reference.isStandardInput else { return nil }
@@ -93,7 +132,7 @@ package struct FormatCatalog: TableResolver, Sendable {
         options["recursive"] = flag.map { .boolean(["true", "on", "1"].contains($0)) }
         options["encoding"] = reference.options["encoding"]?.text.map { .string($0) }
         return ConnectorSettings(
-            name: "distributed-files",
+            name: StandardConnector.fileSource,
             arguments: reference.paths.map { .string($0) },
             options: options
         )
@@ -174,7 +213,7 @@ package struct FormatCatalog: TableResolver, Sendable {
         )
         options.formatName = formatName
         let source =
-            reference.isOfFiles ? try self.source(of: reference) : try self.source(of: reference, format, known)
+            reference.isOfFiles ? try self.source(of: reference) : try self.source(of: reference, format)
         // CSV input can be split only if it is a file, because finding a split's first record requires random access.
         let isDivided = format.content == .json || format.content == .csv && reference.isOfFiles
         let input = TableInput(
@@ -196,7 +235,9 @@ package struct FormatCatalog: TableResolver, Sendable {
             throw QueryError("unsupported", message, help: "write the input to a file first")
         }
         let encoding = reference.options["encoding"]?.text.map { ["encoding": SettingValue.string($0)] } ?? [:]
-        let call = Self.filesCall(of: reference) ?? ConnectorSettings(name: "stdin", arguments: [], options: encoding)
+        let call =
+            Self.filesCall(of: reference)
+            ?? ConnectorSettings(name: StandardConnector.input, arguments: [], options: encoding)
         do throws(ConnectorError) {
             let source = try self.connectors.makeSource(call)
             return self.readsPipes ? try (source as? any SpoolingSource)?.spooled() ?? source : source
@@ -208,16 +249,16 @@ package struct FormatCatalog: TableResolver, Sendable {
     /// Returns the source for a non-file connector.
     private func source(
         of reference: TableReference,
-        _ format: any TableFormat,
-        _ known: [FormatOption]
+        _ format: any TableFormat
     ) throws(QueryError) -> any Source {
         let source: any Source
-        do { source = try self.connectors.makeSource(reference.call(format, without: known)) } catch {
+        do { source = try self.connectors.makeSource(self.call(reference, as: .batchSource, format)) } catch {
             throw QueryError(error)
         }
         let start = "cannot read '\(source.summary)' as a table: "
-        guard (source as? any StreamSource)?.isBounded != false else {
-            let help = "SQL can stream only from files and Kafka; use define-streaming-job for this source"
+        guard (source as? any StreamSource)?.isBounded != false || self.connector(of: reference).supports(.batchSource)
+        else {
+            let help = "declare it with CREATE TABLE, and run the query as a stream"
             throw QueryError("unsupported", start + "it is unbounded", help: help)
         }
         guard reference.fields != nil else {
@@ -240,43 +281,17 @@ extension FormatOptions {
 }
 
 extension TableReference {
-    private static let fileConnectors = ["files", "filesystem", "distributed-files", "distributed-path", "stdin"]
+    private static let fileConnectors = StandardConnector.fileNames + [StandardConnector.input]
 
     /// Whether the reference is to files or standard input, rather than to another connector.
-    var isOfFiles: Bool { self.connector.map(Self.fileConnectors.contains) ?? true }
+    package var isOfFiles: Bool { self.connector.map(Self.fileConnectors.contains) ?? true }
 
     fileprivate var isStandardInput: Bool {
-        self.connector == "stdin" || self.paths == ["-"] || self.paths == ["/dev/stdin"]
+        self.connector == StandardConnector.input || self.paths == ["-"] || self.paths == ["/dev/stdin"]
     }
 
     /// Returns the subset of the options that are in `known`.
     func options(in known: [FormatOption]) -> [String: TableOption] {
         self.options.filter { name, _ in known.contains { $0.names.contains(name) } }
-    }
-
-    /// Returns the settings for a non-file connector, built from the options that are not format options.
-    func call(_ format: any TableFormat, without known: [FormatOption]) -> ConnectorSettings {
-        var options = ["format": SettingValue.string(format.content.rawValue)]
-        let own = self.options(in: known)
-        for (name, option) in self.options where own[name] == nil {
-            options[name.replacing("_", with: "-")] = option.value.setting
-        }
-        return ConnectorSettings(
-            name: self.connector ?? "",
-            arguments: self.paths.map { .string($0) },
-            options: options
-        )
-    }
-}
-
-extension TableOption.Value {
-    /// The value converted to a connector setting.
-    package var setting: SettingValue {
-        switch self {
-        case .text(let text): Bool(text).map { .boolean($0) } ?? Int64(text).map { .integer($0) } ?? .string(text)
-        case .list(let values): .list(values.map(\.setting))
-        case .structure(let names, let values):
-            .map(Dictionary(zip(names, values.map(\.setting))) { _, last in last })
-        }
     }
 }

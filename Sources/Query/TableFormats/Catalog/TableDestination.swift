@@ -1,6 +1,8 @@
 package import Columns
 package import ConnectorKit
+internal import CoreTypes
 package import SQLBinder
+internal import TableKit
 
 /// The destination of `COPY … TO` or `INSERT`: a sink, and an encoder for each output part.
 package struct TableDestination: Sendable {
@@ -43,9 +45,12 @@ extension FormatCatalog {
     /// A path that ends in a format's extension denotes one file, `-` standard output, and any other path a directory.
     /// Partitioned output is always a directory.
     package func destination(_ reference: TableReference, fields: [Field]) throws(QueryError) -> TableDestination {
+        if let typed = try self.typedDestination(reference, fields: fields) { return typed }
         var reference = reference
         if reference.paths == ["-"] || reference.paths == ["/dev/stdout"] {
-            (reference.connector, reference.paths, reference.format) = ("stdout", [], reference.format ?? "csv")
+            (reference.connector, reference.paths, reference.format) = (
+                StandardConnector.output, [], reference.format ?? "csv"
+            )
         }
         let named = reference.isOfFiles ? reference.paths.first.flatMap(Self.formatName(ofPath:)) : nil
         let formatName = reference.format == "csv" && named == "tsv" ? "tsv" : reference.format ?? named
@@ -74,16 +79,31 @@ extension FormatCatalog {
             let suffix = "." + (formatName == "tsv" ? "tsv" : format.extensions[0]) + (compression?.suffix ?? "")
             sink = try self.fileSink(reference, options: options, partSuffix: isFile ? nil : suffix)
         } else {
-            do { sink = try self.connectors.makeSink(reference.call(format, without: known)) } catch {
+            do { sink = try self.connectors.makeSink(self.call(reference, as: .batchSink, format)) } catch {
                 throw QueryError(error)
             }
         }
         return TableDestination(
             sink: sink,
-            isSingleOutput: isFile || reference.connector == "stdout",
+            isSingleOutput: isFile || self.connector(of: reference).traits.resource == .console,
             content: compression == nil ? format.content : .bytes,
             makeEncoder: try encoders(fields),
             partitioning: partitioning
+        )
+    }
+
+    private func typedDestination(_ reference: TableReference, fields: [Field]) throws(QueryError) -> TableDestination?
+    {
+        let connector = self.connector(of: reference)
+        guard let typed = connector.typed else { return nil }
+        let call = try connector.checkedCall(as: .batchSink, arguments: reference.paths, options: reference.options)
+        let sink = try typed.makeSink(call, writing: RowSchema(fields: fields, primaryKey: reference.primaryKey))
+        return TableDestination(
+            sink: sink,
+            isSingleOutput: false,
+            content: .bytes,
+            makeEncoder: { () throws(QueryError) in try sink.makeEncoder() },
+            partitioning: nil
         )
     }
 
@@ -147,7 +167,7 @@ extension FormatCatalog {
         ]
         if modes == ["append"] { settings["sql:append"] = .list(self.supersededRuns.map { .string($0) }) }
         if modes == ["overwrite_partitions"], partSuffix != nil { settings["overwrite-partitions"] = .boolean(true) }
-        let call = ConnectorSettings(name: "distributed-path", arguments: [.string(path)], options: settings)
+        let call = ConnectorSettings(name: StandardConnector.fileSink, arguments: [.string(path)], options: settings)
         let sink: any Sink
         do { sink = try self.connectors.makeSink(call) } catch { throw QueryError(error) }
         guard let files = sink as? any FileSink else {

@@ -43,6 +43,9 @@ protocol TableFormat: Sendable {
         from description: inout MessageReader
     ) throws(QueryError) -> any Table
 
+    /// Opens one file of a typed format for a FluentAI job.
+    func openRecords(_ path: String, of source: any FileSource, options: FormatOptions) throws(QueryError) -> any Table
+
     /// Checks the options, and returns a function that creates an encoder for each file.
     func encoders(
         for fields: [Field],

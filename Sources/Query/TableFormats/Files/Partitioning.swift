@@ -1,7 +1,7 @@
 package import Columns
 internal import ConnectorKit
 package import QueryEngine
-package import SQLBinder
+
 @_spi(_Unicode) import Swift
 
 /// The partitioning of rows into folders such as `day=2024-03-05/country=de`, whose files omit the partition columns.

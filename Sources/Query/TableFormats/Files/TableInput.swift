@@ -2,6 +2,7 @@ internal import Columns
 internal import ConnectorKit
 internal import CoreTypes
 internal import Synchronization
+internal import TableKit
 
 /// The files or other resources of a table, as provided by a connector.
 ///

@@ -3,6 +3,7 @@ internal import Columns
 internal import ConnectorKit
 internal import Engine
 internal import JobPlan
+internal import TableKit
 
 /// A reader for the top-level fields of JSON Lines files and JSON documents.
 final class JSONCellReader: CellReader {

@@ -1,6 +1,7 @@
 internal import Columns
 internal import ConnectorKit
 internal import Parquet
+internal import TableKit
 internal import WireFormat
 
 /// The Apache Parquet format.
@@ -74,6 +75,11 @@ struct ParquetFormat: TableFormat {
         }
     }
 
+    func openRecords(_ path: String, of source: any FileSource, options: FormatOptions) throws(QueryError) -> any Table
+    {
+        try ParquetTable(files: [path], summary: path, readsNestedAsJSON: true, open: Self.opener(source))
+    }
+
     private static func warn(_ input: TableInput) -> ParquetTable.Warn {
         { [warnings = input.warnings] text, column in warnings.report(text, about: column) }
     }
@@ -108,6 +114,8 @@ struct ParquetFormat: TableFormat {
         return chosen
     }
 }
+
+extension ParquetTable: NumberedTable {}
 
 /// An adapter that exposes a connector's file to the Parquet reader.
 private final class ConnectorFile: ByteRangeFile {

@@ -1,4 +1,5 @@
 package import Columns
+internal import TableKit
 
 /// A buffer of already delimited records, such as messages, each followed by a newline.
 package struct RecordText {
@@ -77,18 +78,6 @@ package struct RecordText {
     /// Zeroes the padding after the content, which scanners may read.
     func terminate() {
         unsafe (self.buffer.base + self.byteCount).initializeMemory(as: UInt8.self, repeating: 0, count: Self.readAhead)
-    }
-}
-
-/// A record that cannot be decoded.
-package struct MalformedRecord: Hashable, Sendable {
-    /// The record's index within its decoded batch.
-    package var index: Int
-    package var reason: String
-
-    package init(_ index: Int, _ reason: String) {
-        self.index = index
-        self.reason = reason
     }
 }
 

@@ -1,6 +1,7 @@
 package import Columns
 package import ConnectorKit
 internal import Glibc
+package import TableKit
 
 /// A decoder for individual JSON or CSV records, which follows the same rules as the table's batch reader.
 ///

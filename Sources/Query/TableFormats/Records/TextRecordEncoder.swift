@@ -1,6 +1,5 @@
 package import Columns
 internal import ConnectorKit
-package import SQLBinder
 internal import WireFormat
 
 /// An encoder that turns each row into one JSON or CSV record.

@@ -1,5 +1,6 @@
 internal import Columns
 internal import ConnectorKit
+internal import TableKit
 
 /// A read buffer that holds the unconsumed bytes of an input file.
 ///

@@ -89,7 +89,7 @@ package enum ProgramDefinition: Sendable {
 extension ConnectorCall {
     /// The directory that the connector writes to, or nil if it does not write files.
     package var outputDirectory: String? {
-        guard self.name == "distributed-path", case .string(let path) = self.arguments.first else { return nil }
+        guard self.traits.contains(.files), case .string(let path) = self.arguments.first else { return nil }
         return LocalPath.resolved(String(decoding: path, as: UTF8.self), home: ProcessEnvironment.value("HOME"))
     }
 }

@@ -23,7 +23,7 @@ final class ResultReader {
         connectors: any ConnectorResolver,
         at range: SourceRange
     ) throws(EvaluationError) {
-        guard definition.output.name == "distributed-path" else {
+        guard definition.output.traits.contains(.files) else {
             throw EvaluationError(
                 .host(message: "the results of a job can be read only if its output is a distributed-path"),
                 at: range
@@ -35,8 +35,8 @@ final class ResultReader {
             throw EvaluationError(.host(message: message), at: range)
         }
         let paths = definition.output.arguments.map { SettingValue($0) }
-        let format = definition.output.settings(overwriting: false).options["format"]
-        let options = format == .string("parquet") ? ["format": SettingValue.string("parquet")] : [:]
+        let format = definition.output.settings(overwriting: false).text("format") ?? "text"
+        let options = OptionDeclaration.formats.contains(format) ? [:] : ["format": SettingValue.string(format)]
         self.format = definition.sinkFormat
         self.range = range
         do {

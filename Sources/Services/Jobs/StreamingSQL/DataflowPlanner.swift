@@ -116,7 +116,7 @@ final class DataflowPlanner {
         for (index, stage) in (stages + sinks).enumerated() {
             if case .sink(_, let mode) = stage.operation {
                 let call = query.sinks.dropFirst(index - stages.count).first?.call
-                (result.mode, result.topic) = (mode, call?.isKafkaTopic == true ? call?.layoutName : nil)
+                (result.mode, result.topic) = (mode, call?.hasMessages == true ? call?.layoutName : nil)
                 self.results[self.query.stages.count] = result
             }
             plan.stages.append(self.add(stage, of: query))
@@ -212,16 +212,16 @@ final class DataflowPlanner {
         _ updates: DataflowQuery.Updates
     ) throws(QueryError) -> StreamQuery.Stage {
         let range = sink.range.start..<sink.range.end
-        if sink.call.name == "stdout" {
+        if sink.call.traits.contains(.console) {
             guard result.hasChangeField else { return changes }
             let message = "\(sink.input) has a field named op, but stdout uses that name to mark each change"
             throw QueryError("duplicate-name", message, help: "rename the field", at: range)
         }
-        if sink.call.isKafkaTopic, sink.format != .json, sink.format != .text {
+        if sink.call.hasMessages, sink.format != .json, sink.format != .text {
             let message = "\(sink.input) updates because of \(updates.cause), so its messages can only be JSON"
             throw QueryError("updating-result", message, help: "write :format 'json", at: range)
         }
-        guard sink.call.isKafkaTopic || sink.call.name == StoreConnector.map.rawValue else {
+        guard sink.call.traits.contains(.upserts), !sink.call.traits.contains(.jsonRecords) else {
             throw QueryError(
                 "updating-result",
                 "\(sink.call.name) only accepts new records, but \(sink.input) updates because of \(updates.cause)",

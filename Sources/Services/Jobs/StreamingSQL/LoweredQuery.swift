@@ -108,7 +108,7 @@ struct LoweredQuery: Sendable {
         for (index, (source, table)) in zip(self.query.sources, self.tables).enumerated() {
             // The splits of a file would otherwise arrive in an order that depends on the threads.
             let needsOrder =
-                table.sourceSettings.name == "distributed-files"
+                table.isOfFiles
                 && self.stages(after: index).contains(where: \.usesArrivalOrder)
             var settings = StreamDefinition.Settings()
             settings.onError =

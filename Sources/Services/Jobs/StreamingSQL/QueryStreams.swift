@@ -10,6 +10,7 @@ internal import StreamOperators
 internal import Storage
 internal import StreamPlanning
 internal import StreamQuery
+internal import TableKit
 internal import WorkerService
 
 /// The backend that plans streaming queries and runs them on the stream runtime.
@@ -153,7 +154,8 @@ struct PlannedStreamQuery: PlannedStream {
         }
         return { () throws(ConnectorError) in
             let open = { (call: ConnectorSettings) throws(ConnectorError) in
-                try connectors.makeStreamSink(overwrites ? call.overwriting : call)
+                let replaces = overwrites && SQLConnector(call.name, among: connectors.listed).traits.resource == .files
+                return try connectors.makeStreamSink(replaces ? call.setting("overwrite", to: .boolean(true)) : call)
             }
             let sides = try sinks.map { name, storages, destination throws(ConnectorError) in
                 guard let destination else {
@@ -162,7 +164,7 @@ struct PlannedStreamQuery: PlannedStream {
                         sink: ResultSink(result: result, storages: storages, errors: errors)
                     )
                 }
-                return StreamEndpoints.Side(name: name, sink: try destination.adapted(open(destination.sinkSettings)))
+                return StreamEndpoints.Side(name: name, sink: try destination.makeSink(open))
             }
             let unused = ResultSink(result: nil, storages: [], errors: errors)
             let sources = try Self.sources(lowered, connectors)
@@ -175,14 +177,5 @@ struct PlannedStreamQuery: PlannedStream {
                 sides: sides
             )
         }
-    }
-}
-
-extension ConnectorSettings {
-    /// A copy of the sink's settings that overwrites the output directory, if there is one.
-    fileprivate var overwriting: ConnectorSettings {
-        guard self.name == "distributed-path" else { return self }
-        let options = self.options.merging(["overwrite": .boolean(true)]) { $1 }
-        return ConnectorSettings(name: self.name, arguments: self.arguments, options: options)
     }
 }

@@ -1,5 +1,5 @@
 internal import Glibc
-internal import HTTPCore
+package import HTTPCore
 
 /// The process-wide HTTP clients and their host allow-list.
 ///
@@ -22,10 +22,13 @@ extension OutboundClient {
     /// The allow-list from the environment.
     ///
     /// A malformed list allows no hosts.
-    private static let allowList: HostPolicy? = {
+    package static let allowList = OutboundClient.processPolicy
+
+    /// The current value of ``allowList``, which may be read before the process is restricted.
+    package static var processPolicy: HostPolicy? {
         guard let text = unsafe getenv(OutboundClient.variable) else { return nil }
         return (try? HostPolicy(unsafe String(cString: text))) ?? .closed
-    }()
+    }
 
     /// Restricts outbound calls from this process and its child processes to the given comma-separated list of hosts.
     ///

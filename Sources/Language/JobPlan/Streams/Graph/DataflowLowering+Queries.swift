@@ -126,7 +126,7 @@ extension DataflowLowering {
                 isLookup: branches == nil,
                 hasTime: branches?.allSatisfy { $0.timeLoss == nil } ?? false,
                 isBounded: !parts.contains {
-                    DataflowForm.isEndless($0.call.name, follows: $0.call.option("follow") == .boolean(true))
+                    $0.call.traits.contains(.unbounded)
                 }
             )
         }

@@ -108,7 +108,7 @@ struct DataflowLowering {
             if branches.first?.updates != nil {
                 branches = [branches[number - 1]]
                 // The text format also writes records as JSON, but writes a deletion as a tombstone, not `null`.
-                if sink.call.isKafkaTopic { format = .text }
+                if sink.call.hasMessages { format = .text }
             }
             let side = self.addSink(sink.input, number: number, sink.call, format)
             self.write(branches, to: side, of: sink.input, at: sink.range)

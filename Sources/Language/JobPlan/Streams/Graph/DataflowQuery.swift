@@ -73,10 +73,10 @@ package struct DataflowQuery {
 extension DataflowDefinition {
     /// The sources and flows that are computed by a batch job before the stream starts.
     ///
-    /// These are the file sources with neither `:time` nor `:follow`, and the flows that depend only on such sources.
+    /// These are the files and database tables with neither `:time` nor `:follow`, and the flows that depend only on such sources.
     package var lookups: Set<String> {
         let sources = self.sources.filter {
-            $0.call.name == "distributed-files" && $0.call.option("follow") != .boolean(true) && $0.settings.time == nil
+            $0.call.traits.contains(.lookup) && $0.settings.time == nil
         }
         var names = Set(sources.map(\.name))
         for flow in self.flows where flow.head.inputs.allSatisfy(names.contains) {

@@ -12,7 +12,7 @@ extension ProgramDefinition {
         var footprint = JobFootprint()
         footprint.outputs = self.sinks.compactMap(\.footprintOutput)
         for call in self.inputs {
-            if case .stream = self, call.isUnbounded {
+            if case .stream = self, call.traits.contains(.unbounded) {
                 footprint.subscriptions += call.footprintInputs
                 footprint.isFinite = stopsWhenIdle
             } else {
@@ -73,17 +73,13 @@ extension ConnectorCall {
         return resolved.isEmpty ? "/" : resolved
     }
 
-    fileprivate var isUnbounded: Bool {
-        self.isKafkaTopic || self.isSet("follow") || StoreConnector(rawValue: self.name)?.isSource == true
-    }
-
     fileprivate var footprintInputs: [JobFootprint.Input] {
         // `table` and `changes` are wrappers around another connector call.
         if case .connector(let inner)? = self.arguments.first { return inner.footprintInputs }
         if let files = FilePatterns(self.settings(overwriting: false)) {
             return files.patterns.map { .files(Self.canonical($0), isRecursive: files.isRecursive) }
         }
-        if self.isKafkaTopic { return self.names.map { self.isSet("pattern") ? .topics($0) : .topic($0) } }
+        if self.hasMessages { return self.names.map { self.isSet("pattern") ? .topics($0) : .topic($0) } }
         switch StoreConnector(rawValue: self.name) {
         case .map: return self.names.prefix(1).map { .map($0) }
         case .queue: return self.names.prefix(1).map { .queue($0) }
@@ -94,7 +90,7 @@ extension ConnectorCall {
     fileprivate var footprintOutput: JobFootprint.Output? {
         if let directory = self.outputDirectory { return .directory(Self.canonical(directory)) }
         guard let name = self.names.first else { return nil }
-        if self.isKafkaTopic { return .topic(name) }
+        if self.hasMessages { return .topic(name) }
         switch StoreConnector(rawValue: self.name) {
         case .map: return .map(name)
         case .queue: return .queue(name)

@@ -7,14 +7,14 @@ internal import FluentSyntax
 internal import JobPlan
 
 /// A connector resolver that lets SQL read and write strongly consistent maps as tables.
-package struct MapTables: ConnectorResolver {
+package struct MapTables: ListingResolver {
     private let base: any ConnectorResolver
-    private let store: JobStore
+    private let maps: MapConnector
 
     /// Creates the resolver, which calls `open` when a statement first accesses a map.
     package init(_ base: any ConnectorResolver, open: @escaping @Sendable () throws -> any DataLog) {
         self.base = base
-        self.store = JobStore(open: open)
+        self.maps = MapConnector(store: JobStore(open: open))
     }
 
     /// Creates the resolver for a worker process, which accesses the store through its node.
@@ -27,30 +27,45 @@ package struct MapTables: ConnectorResolver {
         }
     }
 
+    package var factories: [any ConnectorFactory] { self.base.listed + [self.maps] }
+
     package func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> any Source {
-        try Self.isMap(call) ? MapRows(call, in: self.store) : try self.base.makeSource(call)
+        if let source = try self.maps.makeSource(call) { source } else { try self.base.makeSource(call) }
     }
 
     package func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> any Sink {
-        guard try Self.isMap(call) else { return try self.base.makeSink(call) }
-        throw ConnectorError(.user, retry: .never, "a batch query cannot write to a map; run it with --mode stream")
+        if let sink = try self.maps.makeSink(call) { sink } else { try self.base.makeSink(call) }
     }
 
     package func makeStreamSink(_ call: ConnectorSettings) throws(ConnectorError) -> any StreamSink {
-        guard try Self.isMap(call) else { return try self.base.makeStreamSink(call) }
-        return StoreStreamSink(target: SinkTarget(.map, call, in: self.store))
+        if let sink = try self.maps.makeStreamSink(call) { sink } else { try self.base.makeStreamSink(call) }
+    }
+}
+
+/// The connector of map tables.
+private struct MapConnector: ConnectorFactory {
+    let store: JobStore
+
+    let declarations = [
+        ConnectorDeclaration(
+            StoreConnector.map.rawValue,
+            as: [.batchSource, .streamSink],
+            arguments: ArgumentsDeclaration("the name of a map", count: 1...1),
+            options: [OptionDeclaration("timeout", .either([.integer(0...Int64.max), .text("a duration")]))]
+        ).with(ConnectorTraits(.entries, sqlNames: ["map"]) { ($0.argumentOption, $0.hasUpserts) = ("name", true) })
+    ]
+
+    func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> (any Source)? {
+        try self.accepts(call, as: .batchSource) ? MapRows(call, in: self.store) : nil
     }
 
-    private static func isMap(_ call: ConnectorSettings) throws(ConnectorError) -> Bool {
-        guard call.name == StoreConnector.map.rawValue else { return false }
-        if let unknown = call.options.keys.sorted().first(where: { $0 != "format" && $0 != "timeout" }) {
-            let message = "a map table has no option \(unknown); the valid options are 'name' and 'timeout'"
-            throw ConnectorError(.user, retry: .never, message)
-        }
-        guard call.arguments.count == 1 else {
-            throw ConnectorError(.user, retry: .never, "a map table needs the option 'name'")
-        }
-        return true
+    func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any Sink)? {
+        guard try self.accepts(call, as: .streamSink) else { return nil }
+        throw ConnectorError(.user, retry: .never, "a batch query cannot write to a map; run it with --mode stream")
+    }
+
+    func makeStreamSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any StreamSink)? {
+        try self.accepts(call, as: .streamSink) ? StoreStreamSink(target: SinkTarget(.map, call, in: self.store)) : nil
     }
 }
 

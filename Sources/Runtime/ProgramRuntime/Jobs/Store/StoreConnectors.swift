@@ -12,7 +12,7 @@ internal import WorkerService
 /// A connector resolver that adds maps, queues and actor types to the built-in connectors.
 ///
 /// The jobs service treats them as ordinary connectors, so it does not depend on the store or on actors.
-struct StoreConnectors: ConnectorResolver {
+struct StoreConnectors: ListingResolver {
     let base: any ConnectorResolver
     let store: JobStore
 
@@ -40,6 +40,8 @@ struct StoreConnectors: ConnectorResolver {
     /// The internal connector name for `(changes MAP)`, chosen so that it cannot clash with a connector from another
     /// package.
     fileprivate static let changesName = "(changes)"
+
+    var factories: [any ConnectorFactory] { self.base.listed }
 
     func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> any Source {
         let origin: StoreSource.Origin

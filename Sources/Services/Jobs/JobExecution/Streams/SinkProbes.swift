@@ -15,7 +15,7 @@ struct SinkProbes {
     /// Throws if a sink did not respond while the stream was waiting for it.
     mutating func check(_ job: StreamJob, isAwaited: (WrittenOutput.Sink) -> Bool) throws(ConnectorError) {
         for (name, sink) in job.endpoints.sinks {
-            guard let sink = sink as? any RemoteSink, isAwaited(name) else {
+            guard let sink = sink.remote, isAwaited(name) else {
                 self.waits[name] = nil
                 continue
             }

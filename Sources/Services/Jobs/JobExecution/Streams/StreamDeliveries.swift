@@ -83,6 +83,10 @@ struct StreamDeliveries {
         before sink: any StreamSink,
         _ name: WrittenOutput.Sink
     ) throws(ConnectorError) -> any StreamSink {
+        if var transcoding = sink as? TranscodingSink {
+            transcoding.base = try self.outbox(before: transcoding.base, name)
+            return transcoding
+        }
         guard let base = sink as? any ExactlyOnceSink, base.wantsExactlyOnce != false else { return sink }
         guard let store = self.job.options.store, let directory = self.job.options.stateDirectory else {
             guard base.wantsExactlyOnce == true else { return sink }
@@ -172,7 +176,7 @@ struct StreamDeliveries {
         _ body: @escaping @Sendable () throws(ConnectorError) -> Value
     ) throws(ConnectorError) -> Value {
         let sink = self.job.endpoints.sinks.first { $0.name == delivery.sink }?.sink
-        guard let sink = sink as? any RemoteSink else { return try body() }
+        guard let sink = sink?.remote else { return try body() }
         return try self.job.waiting(for: sink.summary, graceMilliseconds: Self.graceMilliseconds, body)
     }
 

@@ -9,7 +9,7 @@ internal import Synchronization
 /// results` finds them.
 ///
 /// The node's own standard output is its log, which is not a suitable place for results.
-final class PrintedOutput: ConnectorResolver {
+final class PrintedOutput: ListingResolver {
     private let connectors: any ConnectorResolver
 
     /// The job's output directory.
@@ -33,6 +33,8 @@ final class PrintedOutput: ConnectorResolver {
         let path = "\(stateDirectory)/printed"
         return path.hasPrefix("/") ? path : "\(FileManager.default.currentDirectoryPath)/\(path)"
     }
+
+    var factories: [any ConnectorFactory] { self.connectors.listed }
 
     func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> any Source {
         try self.connectors.makeSource(call)

@@ -89,7 +89,7 @@ struct DataflowFacts {
         for source in definition.sources {
             // Listing any other kind of source might consume it or contact a server. Missing files are reported later,
             // when the job runs.
-            let files = source.call.name == "distributed-files" ? try environment.source(source.call) : nil
+            let files = source.call.traits.contains(.files) ? try environment.source(source.call) : nil
             let splits = try? files?.enumerateSplits(framing: RecordTable.lines, targetBytes: RecordTable.splitBytes)
             let bytes = splits?.reduce(0) { $0 + max($1.weightBytes, 0) } ?? 0
             self.estimatedRows[source.name] = (bytes > 0 ? bytes : Self.unknownBytes) / RecordTable.recordBytes + 1

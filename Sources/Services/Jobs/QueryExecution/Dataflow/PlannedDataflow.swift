@@ -64,7 +64,7 @@ package struct PlannedDataflow {
                 RecordEncoder(format.map { RecordLineWriter(format: $0, limits: limits, sink: name) }, source: program)
             }
         }
-        let roots = lowering.roots.map { ($0.plan, $0.format == nil || $0.call.name == "stdout") }
+        let roots = lowering.roots.map { ($0.plan, $0.format == nil || $0.call.traits.contains(.console)) }
         let graph = try QueryPlanner.plan(
             roots,
             identifiers: lowering.identifiers,
@@ -109,7 +109,7 @@ package struct PlannedDataflow {
                     in: call.range
                 )
             }
-            guard call.name == "distributed-path", let text = call.arguments.first?.optionText else { continue }
+            guard call.traits.contains(.files), let text = call.arguments.first?.optionText else { continue }
             let path = (text.hasPrefix("/") ? ["/"] : ["."]) + text.split(separator: "/").filter { $0 != "." }
             guard !paths.contains(where: { $0.starts(with: path) || path.starts(with: $0) }) else {
                 let message = "the directory \(text) overlaps another sink's directory"

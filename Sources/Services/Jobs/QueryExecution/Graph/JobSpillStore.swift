@@ -3,6 +3,7 @@ internal import ConnectorKit
 internal import Engine
 internal import QueryEngine
 internal import Synchronization
+internal import TableKit
 internal import WorkerService
 
 /// An adapter through which one subtask's operators use the job's spill store.

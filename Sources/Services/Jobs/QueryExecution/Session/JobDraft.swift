@@ -36,6 +36,7 @@ struct JobDraft {
     var settings = QuerySettings()
     var members: [Member] = []
     var inputs: [Input] = []
+    var schemas = ProvidedSchemas()
 
     var targets: [WriteTarget] { self.members.compactMap(\.target) }
 
@@ -91,6 +92,8 @@ struct WriteTarget {
     /// The external table, or nil for `COPY … TO`.
     let table: TableDefinition?
 
+    var primaryKey: [Int] { self.table?.primaryKey ?? self.reference.primaryKey }
+
     func isSameTable(as other: WriteTarget) -> Bool {
         // The columns of a table without a declaration come from each query, and nested values need equal encodings.
         let types = [self, other].map { $0.table?.fields.map { $0.type.isNested ? $0.type : .null } }
@@ -107,7 +110,8 @@ struct WriteTarget {
         overwrites: Bool
     ) throws(QueryError) -> (destination: QueryDestination, isSingleOutput: Bool) {
         var reference = self.reference
-        if reference.connector != nil || self.table != nil, try StreamFormats.needsStreamToWrite(reference) {
+        let streams = StreamFormats(formats: formats, connectors: formats.connectors)
+        if reference.connector != nil || self.table != nil, try streams.needsStreamToWrite(reference) {
             throw QueryError(
                 "unsupported",
                 "only a stream can write to '\(self.table?.name ?? reference.paths.first ?? "")', but the statement is a "
@@ -115,8 +119,9 @@ struct WriteTarget {
                 help: "put the rows in a file, select from that file, and run the statement with --mode stream"
             )
         }
-        if self.table != nil, try !StreamFormats.isStreamOnly(reference) {
-            reference = try StreamFormats.batchReference(reference)
+        let isPlainTable = self.table == nil ? false : try !streams.isStreamOnly(reference)
+        if isPlainTable || !reference.isOfFiles {
+            reference = try streams.batchReference(reference)
         }
         if reference.filePatterns != nil, reference.paths != ["-"], reference.paths != ["/dev/stdout"],
             reference.updateOption == nil

@@ -18,6 +18,7 @@ package final class QuerySession {
 
     var catalog = Catalog()
     var settings = QuerySettings()
+    var schemas = ProvidedSchemas()
     let zones = ZoneStore()
 
     /// The rows of the in-memory tables, keyed by lower-case name.

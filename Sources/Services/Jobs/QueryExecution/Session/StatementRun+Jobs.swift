@@ -9,6 +9,7 @@ internal import Platform
 internal import QueryPlan
 internal import SQLBinder
 internal import TableFormats
+internal import TableKit
 internal import WorkerService
 
 /// A job that has completed successfully.

@@ -12,6 +12,7 @@ internal import SQLBinder
 internal import SQLSyntax
 internal import Synchronization
 internal import TableFormats
+internal import TableKit
 
 /// The execution state for one batch of statements submitted to a ``QuerySession``.
 final class StatementRun {
@@ -34,6 +35,7 @@ final class StatementRun {
     var output: ResultOutput? { self.destination?.printingTimes(in: self.session.time) }
     private let destination: ResultOutput?
     var findings = QueryFindings()
+    var askedSchemas: Set<TableReference> = []
 
     /// A job failure that has already been rendered.
     ///
@@ -102,7 +104,8 @@ final class StatementRun {
             if isDeferred { self.deferred = self.draft } else { try self.execute(bound) }
             switch bound {
             case .createView(let view): self.session.viewStatements[view.name.lowercased()] = statement
-            case .createTable(let table, nil) where table.external?.fields != nil || table.enforcesModifiers:
+            case .createTable(let table, nil)
+            where table.external?.fields != nil || table.external?.isOfFiles == false || table.enforcesModifiers:
                 self.session.viewStatements[table.name.lowercased()] = statement
             default: break
             }
@@ -149,9 +152,11 @@ final class StatementRun {
             self.session.neededGeneration = self.draft.identifiers.neededGeneration
             if let target = bound.target, self.mustFollowDeferred(target.reference),
                 self.deferred?.conflicts(with: target) == true
+                    || self.mayChange(target.reference, self.deferred, isWritten: true)
             {
                 throw Self.dependency
             }
+            self.draft.schemas = self.session.schemas
             self.draft.add(bound, at: self.offset, self.session.catalog, views: self.session.viewStatements)
             if bound.query != nil { self.draft.members[self.draft.members.count - 1].record = context.record }
             return bound
@@ -293,7 +298,7 @@ final class StatementRun {
 
     /// Stores the result of a query on a cluster, where `weir results` finds it, and prints its first lines.
     private func publish() throws(QueryError) {
-        self.draft.redirect(to: TableReference(connector: "stdout", format: "csv"))
+        self.draft.redirect(to: TableReference(connector: StandardConnector.output, format: "csv"))
         guard let summary = try self.run(self.draft, receive: { _ in })?.summary else { return }
         let lines = (try? JobOutput(directory: summary.output).page(from: JobOutput.Place()).lines) ?? []
         let shown = lines.prefix(Self.publishedRowLimit + 1)
@@ -387,6 +392,7 @@ extension StatementRun: TableResolver {
         guard !self.mustFollowDeferred(reference) || !written.contains(where: reference.overlaps) else {
             throw Self.dependency
         }
+        if self.mayChange(reference, self.deferred, isWritten: false) { throw Self.dependency }
         if let known = self.draft.inputs.first(where: { $0.reference == reference }) { return known.table }
         if self.output == nil, let patterns = reference.filePatterns { self.findings.inputs.append(patterns) }
         do throws(QueryError) {
@@ -400,7 +406,7 @@ extension StatementRun: TableResolver {
             return table
         } catch {
             // Only errors in options have a source range. Other errors concern the files, not the statement.
-            self.isValidating = error.range != nil || (try? StreamFormats.isStreamOnly(reference)) != false
+            self.isValidating = error.range != nil || (try? self.streamFormats.isStreamOnly(reference)) != false
             throw error
         }
     }

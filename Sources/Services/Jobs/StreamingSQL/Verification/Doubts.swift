@@ -7,6 +7,7 @@ internal import QueryPlan
 internal import Storage
 internal import StreamFormats
 internal import StreamQuery
+internal import TableKit
 
 /// The reasons why a stream's sink may differ from a batch recomputation of its query even though the stream is
 /// correct.
@@ -44,8 +45,8 @@ struct Doubts {
         if run.checkpoint.origin == .savepoint { self.note("the job may have written more rows since the savepoint") }
         guard let destination = run.destination(of: output) else { return }
         let sink = destination.sinkSettings
-        let readsFiles = run.lowered.tables.contains { $0.sourceSettings.name == "distributed-files" }
-        if run.checkpoint.origin == .cluster, readsFiles || sink.name == "distributed-path" {
+        let readsFiles = run.lowered.tables.contains(where: \.isOfFiles)
+        if run.checkpoint.origin == .cluster, readsFiles || destination.connector.traits.resource == .files {
             self.note("the files on this machine may differ from those on the nodes")
         }
         if sink.options["exactly-once"] == .boolean(false) { self.note("the sink is not written exactly once") }

@@ -6,6 +6,7 @@ internal import Platform
 internal import StreamFormats
 internal import StreamQuery
 internal import TableFormats
+internal import TableKit
 
 /// A reader that replays a table's changes from the beginning, up to a checkpoint's positions or to the current end.
 final class TableReplay {
@@ -43,8 +44,8 @@ final class TableReplay {
 
     func read(_ connectors: any ConnectorResolver, receive: Receiver) throws(QueryError) {
         var call = self.table.sourceSettings
-        guard call.name == "kafka-topic" || call.name == "distributed-files" else {
-            throw self.failure("only files and Kafka topics can be read again")
+        guard self.table.connector.traits.isReplayable else {
+            throw self.failure("the connector '\(self.table.connector.name)' cannot read earlier records again")
         }
         if self.ends == nil {
             let options = call.options.filter { $0.key != "from" }

@@ -12,6 +12,7 @@ internal import StreamFormats
 internal import StreamQuery
 internal import Synchronization
 internal import TableFormats
+internal import TableKit
 internal import WorkerService
 
 /// A comparison of a stream's sinks with the result of a batch query over the input that a checkpoint covers.
@@ -59,21 +60,21 @@ struct Verification {
 
     private func read(_ output: StreamDraft.Output) throws(QueryError) -> NetRows {
         guard var reference = output.reference, let destination = self.destination(of: output),
-            destination.sinkSettings.name != "stdout"
+            case let traits = destination.connector.traits, traits.resource != .console, traits.resource != .nothing
         else { throw .undecided("the rows are printed or discarded, so they cannot be read back") }
         (reference.fields, reference.watermark, reference.primaryKey) = (output.fields, nil, [])
         reference.tableName = output.name
         reference.options = reference.options.filter { !Self.unreadOptions.contains($0.key) }
-        if reference.options["format"] == nil { reference.format = reference.format ?? "json" }
+        if reference.options["format"] == nil, !traits.hasTypedRows { reference.format = reference.format ?? "json" }
         // A stream writes CSV records without a header.
         if case .csv = destination.content { reference.options["header"] = TableOption(.text("false")) }
         // Debezium changes are summed without a key, so the order of the part files does not matter. A map needs no key
         // either, because its entries never replace each other, even if their key columns are equal.
-        if case .upserts(let keys) = destination.accepts, destination.sinkSettings.name != "distributed-map" {
+        if case .upserts(let keys) = destination.accepts, traits.resource != .entries {
             reference.primaryKey = keys
         }
         var rows = NetRows(self.budget, keys: reference.primaryKey)
-        guard try self.hasDelivered(output.name, to: destination.sinkSettings) else { return rows }
+        guard try self.hasDelivered(output.name, to: destination) else { return rows }
         let (formats, fields) = (FormatCatalog(connectors: self.draft.connectors), Array(output.fields.indices))
         let table = try self.draft.formats.table(reference, opening: formats.table)
         guard let stored = table.stored else {
@@ -97,10 +98,10 @@ struct Verification {
     }
 
     /// Returns whether a sink may contain rows, and throws if the checkpoint's output has not been delivered to it yet.
-    private func hasDelivered(_ name: String, to sink: ConnectorSettings) throws(QueryError) -> Bool {
+    private func hasDelivered(_ name: String, to sink: StreamDestination) throws(QueryError) -> Bool {
         let key = WrittenOutput.Sink.side(name).rawValue
         let tokens = self.manifest.deliveries.filter { $0.sink == key }.map(\.token)
-        guard sink.name == "distributed-path", case .string(let path)? = sink.arguments.first else {
+        guard sink.connector.traits.resource == .files, let path = sink.sinkSettings.texts.first else {
             let delivered = self.checkpoint.delivered[key] ?? 0
             guard tokens.isEmpty || self.checkpoint.origin == .savepoint || delivered >= self.manifest.number else {
                 throw Self.undelivered

@@ -5,6 +5,7 @@ internal import StreamQuery
 internal import SQLBinder
 internal import StreamFormats
 internal import TableFormats
+internal import Units
 
 /// The execution mode, which selects whether a query runs as a batch job or as a stream.
 package enum QueryMode: String, CaseIterable, Sendable {
@@ -24,10 +25,6 @@ struct QuerySettings: Hashable, Sendable {
     var zone: String?
 
     private static let modes: [String: QueryMode] = ["streaming": .stream, "automatic": .auto]
-    private static let units: [(names: [String], milliseconds: Int64)] = [
-        (["", "ms", "milli", "millisecond"], 1), (["s", "sec", "second"], 1_000), (["m", "min", "minute"], 60_000),
-        (["h", "hour"], 3_600_000), (["d", "day"], 86_400_000), (["w", "week"], 604_800_000),
-    ]
 
     /// The Weir equivalents of common Flink settings, as hints for error messages.
     private static let equivalents = [
@@ -54,7 +51,7 @@ struct QuerySettings: Hashable, Sendable {
         case "timezone", "table.local-time-zone":
             self.zone = try TimeContext(zones).zone(forSetting: value, isJava: name != "timezone")
         case "state_ttl", "table.exec.state.ttl":
-            guard let time = Self.milliseconds(text) else {
+            guard let time = DurationText.milliseconds(text.contains(where: \.isLetter) ? text : text + "ms") else {
                 let help =
                     "write a whole number and a unit, such as '30 min' or '1 h', or '0' to keep state indefinitely"
                 throw QueryError("option-value", "'\(value)' is not a valid duration", help: help)
@@ -70,14 +67,6 @@ struct QuerySettings: Hashable, Sendable {
         }
     }
 
-    private static func milliseconds(_ text: String) -> Int64? {
-        let digits = text.prefix(while: \.isNumber)
-        let name = String(text.dropFirst(digits.count).drop(while: \.isWhitespace))
-        let unit = self.units.first { $0.names.contains { $0 == name || ($0.count > 2 && $0 + "s" == name) } }
-        guard let count = UInt32(digits), let unit else { return nil }
-        return Int64(count) * unit.milliseconds
-    }
-
     /// Opens a table for a batch query, a stream or both.
     ///
     /// `open` opens files for a batch query.
@@ -86,8 +75,8 @@ struct QuerySettings: Hashable, Sendable {
         _ formats: StreamFormats,
         opening open: (TableReference) throws(QueryError) -> any Table
     ) throws(QueryError) -> any Table {
-        guard try !StreamFormats.isStreamOnly(reference) else { return try formats.table(reference, opening: open) }
-        let stored = try open(reference.tableName == nil ? reference : StreamFormats.batchReference(reference))
+        guard try !formats.isStreamOnly(reference) else { return try formats.table(reference, opening: open) }
+        let stored = try open(reference.tableName == nil ? reference : formats.batchReference(reference))
         guard self.mode == .stream || (self.mode == .auto && reference.watermark != nil) else { return stored }
         // A table that cannot be read as a stream can still be joined with a stream.
         return try Self.streamTable(reference, stored: stored, formats) ?? stored
@@ -101,7 +90,7 @@ struct QuerySettings: Hashable, Sendable {
     ) throws(QueryError) -> StreamInputTable? {
         let table = try formats.table(reference) { _ in stored }
         // Standard input has already been read to its end.
-        guard table.sourceSettings.name != "stdin" else { return nil }
+        guard !table.isStandardInput else { return nil }
         return (try? table.makeDecoder(fields: [])) == nil ? nil : table
     }
 }

@@ -11,6 +11,7 @@ internal import JobsCore
 internal import Platform
 internal import SQLBinder
 internal import SQLSyntax
+internal import TableKit
 internal import WorkerService
 
 /// The planning and running of streaming jobs.
@@ -58,7 +59,10 @@ extension StatementRun {
         }
         // A cluster worker's standard output goes to its node's log.
         if self.options.isClusterWorker, let index = shown.first {
-            draft.members[index].target = WriteTarget(reference: TableReference(connector: "stdout"), table: nil)
+            draft.members[index].target = WriteTarget(
+                reference: TableReference(connector: StandardConnector.output),
+                table: nil
+            )
         }
         let planned = try self.planStream(draft)
         let warnings = planned.explained.warnings.map { self.text.warning($0, at: draft.members[0].offset) }

@@ -68,7 +68,7 @@ package struct StreamDraft {
                 plan: query.plan,
                 fields: fields,
                 reference: target?.reference,
-                primaryKey: target?.table?.primaryKey ?? []
+                primaryKey: target?.primaryKey ?? []
             )
         }
         self.name = text.streamName

@@ -62,7 +62,8 @@ package struct QueryText: Sendable {
     func failure(_ error: QueryError, at offset: Int, isRefusal: Bool = false) -> QueryFailure {
         let range = error.range ?? offset..<offset
         let secrets =
-            SQLSecrets(in: self.source.bytes).values + self.parameters.filter { SQLSecrets.isSecret($0.key) }.values
+            SQLSecrets(in: self.source.bytes).values
+            + self.parameters.filter { Secret.isSecret($0.key, value: $0.value) }.values
         let ordered = secrets.filter { !$0.isEmpty }.sorted { $0.count > $1.count }
         let diagnostic = Diagnostic(
             .error,

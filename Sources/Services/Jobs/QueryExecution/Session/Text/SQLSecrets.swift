@@ -60,11 +60,9 @@ package struct SQLSecrets {
     }
 
     private mutating func addCredentials(in range: Range<Int>) {
-        let text = self.bytes[range]
-        guard let colon = text.firstIndex(of: UInt8(ascii: ":")), text[colon...].starts(with: "://".utf8) else {
-            return
+        let start = range.lowerBound
+        self.ranges += Secret.credentials(in: Array(self.bytes[range])).map {
+            start + $0.lowerBound..<start + $0.upperBound
         }
-        let authority = text[(colon + 3)...].prefix { $0 != UInt8(ascii: "/") && $0 != UInt8(ascii: "?") }
-        if let end = authority.lastIndex(of: UInt8(ascii: "@")) { self.ranges.append(colon + 3..<end) }
     }
 }

@@ -98,7 +98,8 @@ struct WorkerPlan {
         writer.write(draft.members) { member, writer in
             Self.write(member, in: text, isStream: stream != nil, hasBinding: hasBindings, to: &writer)
         }
-        writer.write(draft.inputs.map { ($0.reference, $0.description) } + Self.narrowTypes(of: draft)) {
+        let others = Self.narrowTypes(of: draft) + draft.schemas.descriptions.map { ($0.key, $0.value) }
+        writer.write(draft.inputs.map { ($0.reference, $0.description) } + others) {
             input,
             writer in
             input.0.write(to: &writer)
@@ -242,7 +243,7 @@ struct WorkerPlan {
 extension TableReference {
     /// Whether reading the table depends on parts of its declaration that are not sent to workers.
     fileprivate var needsDeclaration: Bool {
-        self.watermark != nil || !self.metadata.isEmpty || (try? StreamFormats.batchReference(self)) != self
+        self.watermark != nil || !self.metadata.isEmpty || !StreamFormats.isPlainFiles(self)
     }
 
     /// The parts of the reference that are sent to workers.

@@ -202,7 +202,7 @@ package enum WorkerQuery {
         catalog.dialect = known.dialect
         var context = BindingContext(
             catalog: catalog,
-            resolver: UndescribedTables(),
+            resolver: UndescribedTables(descriptions: plan.descriptions),
             identifiers: PlanIdentifiers(),
             parameters: description.parameters,
             nowMicroseconds: plan.nowMicroseconds
@@ -237,7 +237,13 @@ package enum WorkerQuery {
 private struct UndescribedTables: TableResolver {
     static let error = QueryError("different-plan", "the job's manager did not send a description of this table")
 
+    let descriptions: [TableReference: [UInt8]]
+
     func table(_ reference: TableReference) throws(QueryError) -> any Table { throw Self.error }
+
+    func schema(of reference: TableReference, isWritten: Bool) -> RowSchema? {
+        ProvidedSchemas(descriptions: self.descriptions)[ProvidedSchemas.key(reference, isWritten: isWritten)]
+    }
 }
 
 /// A resolver that opens each external table once, from the description that the manager has sent.
@@ -254,6 +260,12 @@ private final class DescribedTables: TableResolver {
         self.descriptions = plan.descriptions
         self.formats = formats
         self.streamFormats = streamFormats
+    }
+
+    var fileFormats: [String] { self.formats.fileFormats }
+
+    func schema(of reference: TableReference, isWritten: Bool) -> RowSchema? {
+        UndescribedTables(descriptions: self.descriptions).schema(of: reference, isWritten: isWritten)
     }
 
     func table(_ reference: TableReference) throws(QueryError) -> any Table {

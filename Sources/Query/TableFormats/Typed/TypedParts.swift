@@ -1,31 +1,40 @@
 package import Columns
 package import ConnectorKit
-internal import Parquet
-package import SQLBinder
+internal import TableKit
 
-/// The Parquet encoding for a streaming job's part files.
-package struct ParquetParts: PartEncoding {
-    private let fields: [Field]
-    private let options: ParquetEncoder.Options
+/// The encoding of part files in a typed format, such as Parquet.
+package struct TypedParts: PartEncoding {
+    let fields: [Field]
+    private let format: any TableFormat
+    private let options: FormatOptions
 
     /// The sink's name for error messages if the records are JSON lines from a FluentAI job, or nil if they are
     /// batches.
     private let recordSink: String?
 
-    package var suffix: String { ".parquet" }
+    package var suffix: String { "." + self.format.extensions[0] }
 
-    /// Creates an encoding for the records that ``append(_:to:)`` produces.
-    package init(fields: [Field], options: [String: TableOption]) throws(QueryError) {
-        let checked = try FormatOptions(options, known: ParquetFormat().writeOptions, for: "writing parquet")
+    /// Creates an encoding for the records that ``append(_:to:)`` produces, or for those of `recordSink`.
+    package init(
+        format name: String,
+        fields: [Field],
+        options: [String: TableOption],
+        recordSink: String? = nil
+    ) throws(QueryError) {
+        self.format = try FormatCatalog.format(named: name)
         self.fields = fields
-        self.options = try ParquetFormat.settings(checked, for: fields)
-        self.recordSink = nil
+        self.options = try FormatOptions(
+            options,
+            known: self.format.writeOptions,
+            ignoring: self.format.readOptions,
+            for: "writing \(name)"
+        )
+        self.recordSink = recordSink
+        _ = try self.encoders(for: fields)
     }
 
-    init(_ layout: ParquetRecordLayout, summary: String) {
-        self.fields = layout.fields
-        self.options = layout.options
-        self.recordSink = summary
+    func encoders(for fields: [Field]) throws(QueryError) -> @Sendable () throws(QueryError) -> any TableEncoder {
+        try self.format.encoders(for: fields, options: self.options, warnings: TableWarnings { _ in })
     }
 
     /// Appends a length-prefixed batch as one record, followed by empty records so that the record count equals the row
@@ -44,21 +53,21 @@ package struct ParquetParts: PartEncoding {
     }
 
     package func makeWriter(to file: any SinkWriter) throws(ConnectorError) -> any SinkWriter {
-        let encoder: ParquetEncoder
-        do { encoder = try ParquetEncoder(fields: self.fields, options: self.options) } catch {
+        let encoder: any TableEncoder
+        do { encoder = try self.encoders(for: self.fields)() } catch {
             throw ConnectorError(error)
         }
-        return self.recordSink.map { ParquetRecordWriter(self.fields, summary: $0, encoder: encoder, writer: file) }
+        return self.recordSink.map { TypedRecordWriter(self.fields, summary: $0, encoder: encoder, writer: file) }
             ?? BatchWriter(storages: self.fields.map(\.type.storage), encoder: encoder, file: file)
     }
 
     package func merge(_ paths: [String], of source: any FileSource, to file: any SinkWriter) throws(ConnectorError) {
         do throws(QueryError) {
             // Take the columns from the files, because an earlier run may have written different columns.
-            let table = try ParquetTable(files: paths, summary: paths[0], open: ParquetFormat.opener(source))
+            let table = try self.format.open(paths, of: source, options: FormatOptions([:], known: [], for: "merging"))
             let request = ScanRequest(columns: Array(table.fields.indices))
             let reader = try table.makeReader(for: request)
-            let encoder = try ParquetEncoder(fields: table.fields, options: self.options)
+            let encoder = try self.encoders(for: table.fields)()
             for split in try table.splits(for: request) {
                 try reader.open(split)
                 while case let count = try reader.advance(), count > 0 {
@@ -76,10 +85,10 @@ package struct ParquetParts: PartEncoding {
 
     private final class BatchWriter: SinkWriter {
         private let storages: [Storage]
-        private let encoder: ParquetEncoder
+        private let encoder: any TableEncoder
         private let file: any SinkWriter
 
-        init(storages: [Storage], encoder: ParquetEncoder, file: any SinkWriter) {
+        init(storages: [Storage], encoder: any TableEncoder, file: any SinkWriter) {
             self.storages = storages
             self.encoder = encoder
             self.file = file
@@ -90,7 +99,7 @@ package struct ParquetParts: PartEncoding {
             var rest = unsafe Bytes(base, count: records.count)
             while rest.count > 0 {
                 guard rest.count >= 8, rest.word(at: 0) <= rest.count - 8 else {
-                    throw ConnectorError(.internal, retry: .never, "cannot write Parquet: a batch is truncated")
+                    throw ConnectorError(.internal, retry: .never, "cannot write a part file: a batch is truncated")
                 }
                 let end = 8 + Int(rest.word(at: 0))
                 do throws(QueryError) {

@@ -1,34 +1,26 @@
 package import Columns
 package import ConnectorKit
 
-/// The adapters through which FluentAI jobs read and write Parquet files as JSON records.
-package enum ParquetRecords {
-    /// Wraps a source in a Parquet decoder if its settings specify the Parquet format.
-    package static func wrapping(_ source: any Source, of call: ConnectorSettings) -> any Source {
-        guard call.text("format") == "parquet", let files = source as? any FileSource else { return source }
-        return ParquetRecordSource(files, rules: RecordRules(call))
+/// An encoder that turns typed rows into FluentAI records, each of which is a JSON object on its own line.
+///
+/// The checkpoints of a stream over typed files store offsets in this text, so it must never change.
+package struct RecordLines {
+    let fields: [Field]
+    private let rules: RecordRules
+    private let encoder: JSONRowEncoder
+
+    /// Creates an encoder that follows the options `:times` and `:decimals` of a call.
+    package init(_ fields: [Field], _ call: ConnectorSettings) {
+        self.fields = fields
+        self.rules = RecordRules(call)
+        self.encoder = JSONRowEncoder(fields.map { Field($0.name, .json) }, isArray: false, keepsNames: true)
     }
 
-    /// Wraps a sink in a Parquet encoder if its settings specify the Parquet format.
-    package static func wrapping(_ sink: any Sink, of call: ConnectorSettings) throws(ConnectorError) -> any Sink {
-        guard call.text("format") == "parquet", let files = sink as? any FileSink else { return sink }
-        return try ParquetRecordSink(files, call: call)
-    }
-
-    /// Wraps a stream sink in a Parquet encoder if its settings specify the Parquet format.
-    package static func wrapping(
-        stream sink: any StreamSink,
-        of call: ConnectorSettings
-    ) throws(ConnectorError) -> any StreamSink {
-        guard call.text("format") == "parquet", let files = sink as? any FileStreamSink else { return sink }
-        return files.encoding(with: ParquetParts(try ParquetRecordLayout(call), summary: sink.summary))
-    }
-}
-
-extension ConnectorError {
-    package init(_ error: QueryError) {
-        let domain: Domain = error.cause == .query ? .user : .external
-        self.init(domain, retry: error.cause == .transient ? .after(.seconds(1)) : .never, error.description)
+    package func encode(_ batch: ColumnBatch, to output: (Bytes) throws(QueryError) -> Void) throws(QueryError) {
+        let columns = try zip(batch.columns, self.fields).map { column, field throws(QueryError) in
+            try self.rules.json(column, of: field)
+        }
+        try self.encoder.encode(ColumnBatch(columns, count: batch.count), to: output)
     }
 }
 

@@ -1,108 +1,13 @@
-internal import Columns
-internal import ConnectorKit
+package import Columns
 internal import Engine
-internal import Parquet
-internal import QueryEngine
 
-/// The columns and options with which a FluentAI job writes Parquet files.
-struct ParquetRecordLayout: Sendable {
-    let fields: [Field]
-    let options: ParquetEncoder.Options
-
-    init(_ call: ConnectorSettings) throws(ConnectorError) {
-        guard let columns = call.options["columns"].flatMap({ try? OutputColumn.list($0) }) else {
-            throw call.error(
-                "Parquet output needs the names and types of its columns, as in :columns \(OutputColumn.example)"
-            )
-        }
-        self.fields = columns.map { Field($0.name, Self.type(of: $0.kind)) }
-        self.options = .init(compression: call.text("compression").flatMap { .init(rawValue: $0) } ?? .zstd)
-    }
-
-    private static func type(of kind: OutputColumn.Kind) -> SQLType {
-        switch kind {
-        case .string: .text
-        case .integer: .bigint
-        case .float: .double
-        case .boolean: .boolean
-        case .bytes: .bytea
-        case .date: .date
-        case .time: .timestamptz
-        case .decimal(let precision, let scale): .decimal(precision: precision, scale: scale)
-        case .nested: .json
-        }
-    }
-}
-
-/// A sink that writes each part of a FluentAI job's JSON lines as one Parquet file, or as one file per folder.
-struct ParquetRecordSink: Sink {
-    /// The memory in which one writer of partitioned output sorts its rows.
-    private static let sortBytes = 16 << 20
-
-    private var sink: any Sink
-    private let layout: ParquetRecordLayout
-    private let partitioning: Partitioning?
-
-    init(_ files: any FileSink, call: ConnectorSettings) throws(ConnectorError) {
-        let layout = try ParquetRecordLayout(call)
-        do throws(QueryError) {
-            self.partitioning = try call.texts("partition-by").map { names throws(QueryError) in
-                try Partitioning(by: names, fields: layout.fields) { fields in
-                    { () throws(QueryError) in try ParquetEncoder(fields: fields, options: layout.options) }
-                }
-            }
-        } catch {
-            throw call.error(error.description)
-        }
-        self.sink =
-            self.partitioning == nil ? files.namingParts(suffix: ".parquet") : files.partitioned(suffix: ".parquet")
-        self.layout = layout
-    }
-
-    var summary: String { self.sink.summary }
-    var ticket: String? { self.sink.ticket }
-
-    func checkSpares(_ resources: [String]) throws(ConnectorError) { try self.sink.checkSpares(resources) }
-    func prepare() throws(ConnectorError) { try self.sink.prepare() }
-    func commit(_ parts: [SinkPart]) throws(ConnectorError) { try self.sink.commit(parts) }
-    func abort() { self.sink.abort() }
-
-    func joined(by ticket: String) throws(ConnectorError) -> (any Sink)? {
-        guard let sink = try self.sink.joined(by: ticket) else { return nil }
-        var joined = self
-        joined.sink = sink
-        return joined
-    }
-
-    func makeWriter(partition: Int, attempt: Int, contentType: SinkContent) throws(ConnectorError) -> any SinkWriter {
-        let memory = MemoryBudget(limitBytes: .max, threadCount: 1, tableBytes: Self.sortBytes)
-        let context = OperatorContext(memory: memory, spill: TemporaryRuns(directory: self.summary))
-        let encoder: any TableEncoder
-        do {
-            if let partitioning = self.partitioning {
-                encoder = partitioning.makeEncoder(context)
-            } else {
-                encoder = try ParquetEncoder(fields: self.layout.fields, options: self.layout.options)
-            }
-        } catch {
-            throw ConnectorError(error)
-        }
-        let writer = try self.sink.makeWriter(partition: partition, attempt: attempt, contentType: .bytes)
-        return ParquetRecordWriter(self.layout.fields, summary: self.summary, encoder: encoder, writer: writer)
-    }
-}
-
-/// A writer that maps the key and the value of each result to the columns.
-final class ParquetRecordWriter: SinkWriter {
+/// A converter from the JSON lines of a FluentAI job to typed rows.
+///
+/// A line is either a record, or the key and the value of a result.
+package final class RecordRows {
     private let fields: [Field]
     private let summary: String
     private let names: [[UInt8]]
-    private let encoder: any TableEncoder
-    private let writer: any SinkWriter
-
-    /// The number of bytes to buffer before lines are converted, because a stream may write one line at a time.
-    private static let batchBytes = 32 << 10
-    private var waiting: [UInt8] = []
     private var lines = JSONMemberIndex()
     private var object = JSONMemberIndex()
     private var unescaped = Arena(limitBytes: 1 << 30)
@@ -110,51 +15,27 @@ final class ParquetRecordWriter: SinkWriter {
     /// The JSON text of each column in the current result.
     private var row: [Columns.Bytes?]
 
-    init(_ fields: [Field], summary: String, encoder: any TableEncoder, writer: any SinkWriter) {
+    package init(_ fields: [Field], summary: String) {
         self.fields = fields
         self.summary = summary
         self.names = fields.map { Array($0.name.utf8) }
-        self.encoder = encoder
-        self.writer = writer
         self.row = fields.map { _ in nil }
     }
 
-    func write(_ bytes: UnsafeRawBufferPointer) throws(ConnectorError) {
-        unsafe self.waiting.append(contentsOf: bytes)
-        if self.waiting.count >= Self.batchBytes { try self.encodeWaiting() }
-    }
-
-    private func encodeWaiting() throws(ConnectorError) {
-        defer { self.waiting.removeAll(keepingCapacity: true) }
-        let bytes = self.waiting
+    /// Converts whole lines, and calls `body` with each batch of rows.
+    package func convert(_ bytes: [UInt8], _ body: (ColumnBatch) throws(QueryError) -> Void) throws(QueryError) {
         let buffer = Buffer(byteCount: bytes.count + JSONFieldExtractor.readAhead, isZeroed: true)
         unsafe UnsafeMutableRawBufferPointer(start: buffer.base, count: bytes.count).copyBytes(from: bytes)
         var start = 0
-        do throws(QueryError) {
-            while start < bytes.count {
-                self.lines.build(
-                    buffer.bytes[0..<bytes.count].engineBytes,
-                    from: start,
-                    recordLimit: ColumnBatch.rowLimit
-                )
-                guard self.lines.invalidLineEnd == nil else {
-                    throw self.error("a record is not a map, or is nested too deeply", help: "write a map for each row")
-                }
-                start = self.lines.end
-                if !self.lines.records.isEmpty { try self.encoder.encode(self.batch(in: buffer), to: self.writer.pass) }
+        while start < bytes.count {
+            self.lines.build(buffer.bytes[0..<bytes.count].engineBytes, from: start, recordLimit: ColumnBatch.rowLimit)
+            guard self.lines.invalidLineEnd == nil else {
+                throw self.error("a record is not a map, or is nested too deeply", help: "write a map for each row")
             }
-        } catch {
-            throw ConnectorError(error)
+            start = self.lines.end
+            if !self.lines.records.isEmpty { try body(self.batch(in: buffer)) }
         }
     }
-
-    func finish() throws(ConnectorError) -> SinkPart {
-        try self.encodeWaiting()
-        do { try self.encoder.finish(to: self.writer.pass) } catch { throw ConnectorError(error) }
-        return try self.writer.finish()
-    }
-
-    func discard() { self.writer.discard() }
 
     private func error(_ problem: String, help: String = "") -> QueryError {
         QueryError("invalid-value", "cannot write to '\(self.summary)': \(problem)", help: help)
@@ -205,7 +86,7 @@ final class ParquetRecordWriter: SinkWriter {
         return members.contains { member in
             guard let column = self.column(named: member.key(in: text)) else { return true }
             let start = member.value(in: text)[0]
-            return (start == UInt8(ascii: "{") || start == UInt8(ascii: "[")) && self.fields[column].type != .json
+            return (start == UInt8(ascii: "{") || start == UInt8(ascii: "[")) && !self.fields[column].takesJSON
         }
     }
 
@@ -217,7 +98,7 @@ final class ParquetRecordWriter: SinkWriter {
     private func isRecord(_ value: Columns.Bytes) -> Bool {
         guard value[0] == UInt8(ascii: "{") else { return false }
         self.object.build(value.engineBytes, from: 0, recordLimit: 1)
-        guard self.fields.contains(where: { $0.type == .json }) else { return true }
+        guard self.fields.contains(where: { $0.takesJSON }) else { return true }
         return self.object.members.contains { self.column(named: $0.key(in: value)) != nil }
     }
 
@@ -254,7 +135,7 @@ final class ParquetRecordWriter: SinkWriter {
             }
             throw self.error("there is no column for \(value.excerpt)", help: "add one to :columns")
         }
-        guard value[0] == UInt8(ascii: "["), self.fields[next].type != .json else {
+        guard value[0] == UInt8(ascii: "["), !self.fields[next].takesJSON else {
             self.row[next] = value
             return
         }
@@ -279,7 +160,7 @@ final class ParquetRecordWriter: SinkWriter {
         in arena: inout TextArena
     ) throws(QueryError) -> TextView? {
         guard value[0] != UInt8(ascii: "n") else { return nil }
-        guard field.type != .json else { return TextView(padded: value) }
+        guard !field.takesJSON else { return TextView(padded: value) }
         guard value[0] != UInt8(ascii: "\"") else {
             defer { self.unescaped.reset() }
             let content = value[1..<value.count - 1]
@@ -288,9 +169,10 @@ final class ParquetRecordWriter: SinkWriter {
             }
             return unsafe arena.store(Columns.Bytes(text.start, count: text.count))
         }
-        guard field.type == .date || field.type == .timestamptz else {
+        guard field.type == .date || field.type == .timestamptz || field.type == .timestamp || field.type == .time
+        else {
             // A float without a fraction is a valid integer.
-            let isWhole = field.type == .bigint && value.count > 2 && value.word(at: value.count - 2) & 0xFFFF == 0x302E
+            let isWhole = field.type.isInteger && value.count > 2 && value.word(at: value.count - 2) & 0xFFFF == 0x302E
             return TextView(padded: isWhole ? value[0..<value.count - 2] : value)
         }
         // The marker distinguishes a number of milliseconds from a date string.
@@ -304,14 +186,18 @@ final class ParquetRecordWriter: SinkWriter {
     private static let numberMarker: UInt8 = 0xFF
 
     private func converted(_ cells: Column, to field: Field) throws(QueryError) -> Column {
-        guard field.type.storage != .bytes else { return cells }
-        var values = try TextConversion.parse(cells, as: field.type, isLenient: true)
+        guard field.type.storage != .bytes || field.type.isNested else { return cells }
+        var values =
+            field.type.isNested
+            ? try NestedParser.parse(cells, as: field.type, .json, isLenient: true)
+            : try TextConversion.parse(cells, as: field.type, isLenient: true)
         guard values.nulls != nil else { return values }
+        let range = field.type == .time ? 0..<Interval.dayMicroseconds / 1_000 : Self.millisecondRange
         for row in 0..<cells.count where values.isNull(row) && !cells.isNull(row) {
             var text = cells.texts.bytes(at: row)
             let isNumber = text.count > 0 && text[0] == Self.numberMarker
             if isNumber { text = text[1..<text.count] }
-            guard isNumber, let milliseconds = Int64(text.string), Self.millisecondRange.contains(milliseconds) else {
+            guard isNumber, let milliseconds = Int64(text.string), range.contains(milliseconds) else {
                 let problem = "'\(text.excerpt)' is not a valid \(field.type) for the column '\(field.name)'"
                 throw self.error(problem, help: "change the value, or the type in :columns")
             }
@@ -330,4 +216,8 @@ final class ParquetRecordWriter: SinkWriter {
 extension JSONMemberIndex.Member {
     fileprivate func key(in text: Columns.Bytes) -> Columns.Bytes { text[Int(self.keyStart)..<Int(self.keyEnd)] }
     fileprivate func value(in text: Columns.Bytes) -> Columns.Bytes { text[Int(self.valueStart)..<Int(self.valueEnd)] }
+}
+
+extension Field {
+    fileprivate var takesJSON: Bool { self.type == .json || self.type.isNested }
 }

@@ -1,5 +1,5 @@
 /// A number followed by a unit, such as `1.5 h` or `512MiB`.
-struct MeasuredAmount {
+package struct MeasuredAmount {
     /// The maximum number of decimal places.
     ///
     /// More digits would be meaningless for bytes or milliseconds.
@@ -10,14 +10,14 @@ struct MeasuredAmount {
     /// The denominator of `fraction`.
     private let scale: Int64
     /// The unit in lower case, or an empty string if there is none.
-    let unit: String
+    package let unit: String
     /// Whether the unit is a single capital letter, which may denote a different unit from its lower-case form.
-    let isCapital: Bool
+    package let isCapital: Bool
 
     /// Consumes an amount and the spaces around it from the start of `rest`.
     ///
     /// Fails if `rest` does not start with a number.
-    init?(from rest: inout Substring) {
+    package init?(from rest: inout Substring) {
         rest = rest.drop { $0 == " " }
         guard let whole = Self.number(from: &rest) else { return nil }
         var fraction: (value: Int64, scale: Int64) = (0, 1)
@@ -39,7 +39,7 @@ struct MeasuredAmount {
     ///
     /// - Parameter count: The number of smaller units in this amount's unit.
     /// - Returns: The amount, or nil if it exceeds 64 bits. If a fraction is truncated, `isExact` is false.
-    func converted(_ count: Int64) -> (amount: Int64, isExact: Bool)? {
+    package func converted(_ count: Int64) -> (amount: Int64, isExact: Bool)? {
         let parts = Int128(self.fraction) * Int128(count)
         let sum = Int128(self.whole) * Int128(count) + parts / Int128(self.scale)
         return Int64(exactly: sum).map { ($0, parts % Int128(self.scale) == 0) }

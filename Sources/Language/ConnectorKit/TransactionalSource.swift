@@ -1,0 +1,45 @@
+/// A source that reads the changes of one table from a transaction log, which other sources of the job may share.
+///
+/// Each source has one split. One subtask reads the splits of all sources in a group, so that a checkpoint contains
+/// either all changes of a transaction or none.
+package protocol TransactionalSource: StreamSource {
+    /// The name of the group, on whose first member the methods below are called.
+    var group: String { get }
+
+    /// The size of the log that the external system retained for the group when splits were last discovered.
+    var retainedBytes: Int64? { get }
+
+    /// Checks that the members can be read, and returns the split of each, without changing the external system.
+    ///
+    /// `known` holds each member's splits in the restored checkpoint. `owner` identifies the job across restarts, and is
+    /// nil if the job takes no checkpoints. The call is repeated if its error allows a retry.
+    func discoverSplits(
+        of members: [any TransactionalSource],
+        known: [[StreamSplit]],
+        owner: String?
+    ) throws(ConnectorError) -> [StreamSplit]
+
+    /// Creates one subtask's reader for each member, which may buffer large transactions in `scratchDirectory`.
+    func makeReaders(
+        of members: [any TransactionalSource],
+        scratchDirectory: String?,
+        wake: @escaping @Sendable () -> Void
+    ) -> [any TransactionalReader]
+}
+
+/// The reader of a ``TransactionalSource``.
+package protocol TransactionalReader: RemoteStreamReader {
+    /// Whether the messages that the group has delivered form complete transactions.
+    ///
+    /// If not, the remaining messages can be polled without waiting for the external system.
+    var allowsBarrier: Bool { get }
+
+    /// The position after the last transaction that has been delivered completely.
+    var position: Int64 { get }
+
+    /// Notes that a checkpoint may contain the current position.
+    func noteCheckpoint()
+
+    /// Allows the external system to discard the log before the position in the oldest retained checkpoint.
+    func release(before position: Int64)
+}

@@ -1,0 +1,89 @@
+/// A stream sink that converts each record before another sink receives it.
+///
+/// The engine places its outbox between the two, so a record that cannot be converted never enters a checkpoint.
+package struct TranscodingSink: StreamSink {
+    /// A function that converts the records from index `first` on, and appends the results to `output`.
+    package typealias Transcoder = (_ records: OutputBlock, _ first: Int, _ output: OutputBlock) throws(ConnectorError)
+        -> Void
+
+    package var base: any StreamSink
+    package let recordForm: OutputForm
+    private let makeTranscoder: @Sendable () throws(ConnectorError) -> Transcoder
+
+    package init(
+        _ base: any StreamSink,
+        taking form: OutputForm,
+        makeTranscoder: @escaping @Sendable () throws(ConnectorError) -> Transcoder
+    ) {
+        self.base = base
+        self.recordForm = form
+        self.makeTranscoder = makeTranscoder
+    }
+
+    package var summary: String { self.base.summary }
+    package var showsAtOnce: Bool { self.base.showsAtOnce }
+
+    package func prepareStream() throws(ConnectorError) { try self.base.prepareStream() }
+    package func commitEpoch(_ tokens: [String]) throws(ConnectorError) { try self.base.commitEpoch(tokens) }
+    package func endStream() throws(ConnectorError) { try self.base.endStream() }
+    package func abortStream() { self.base.abortStream() }
+
+    package func resumeStream(keeping tokens: [String]) throws(ConnectorError) {
+        try self.base.resumeStream(keeping: tokens)
+    }
+
+    package func newestEpoch(besides tokens: [String]) throws(ConnectorError) -> Int64? {
+        try self.base.newestEpoch(besides: tokens)
+    }
+
+    package func makeStreamWriter(
+        subtask: Int,
+        content: SinkContent,
+        wake: @escaping @Sendable () -> Void
+    ) throws(ConnectorError) -> any StreamWriter {
+        Writer(try self.makeTranscoder(), try self.base.makeStreamWriter(subtask: subtask, content: .bytes, wake: wake))
+    }
+
+    private final class Writer: StreamWriter {
+        private let transcode: Transcoder
+        private let base: any StreamWriter
+        private let pending = OutputBlock()
+        private var writtenCount = 0
+        /// The number of the caller's records from which `pending` was converted.
+        private var convertedCount = 0
+
+        init(_ transcode: @escaping Transcoder, _ base: any StreamWriter) {
+            self.transcode = transcode
+            self.base = base
+        }
+
+        var warning: String? { self.base.warning }
+
+        /// Accepts records only when the other writer has accepted all their results, so that the caller retries.
+        func write(_ records: OutputBlock, from first: Int) throws(ConnectorError) -> Int {
+            var next = first
+            while next < records.count {
+                if self.convertedCount == 0 {
+                    self.pending.removeAll()
+                    try self.transcode(records, next, self.pending)
+                    (self.writtenCount, self.convertedCount) = (0, records.count - next)
+                }
+                if self.writtenCount < self.pending.count {
+                    self.writtenCount += try self.base.write(self.pending, from: self.writtenCount)
+                }
+                guard self.writtenCount == self.pending.count else { break }
+                next += exchange(&self.convertedCount, with: 0)
+            }
+            return next - first
+        }
+
+        func flush() throws(ConnectorError) -> Bool { try self.base.flush() }
+        func endEpoch(_ checkpoint: Int64) throws(ConnectorError) -> [String] { try self.base.endEpoch(checkpoint) }
+        func close() { self.base.close() }
+    }
+}
+
+extension StreamSink {
+    /// The sink that finally receives the records, if its external system can be unavailable.
+    package var remote: (any RemoteSink)? { (self as? TranscodingSink)?.base.remote ?? self as? any RemoteSink }
+}

@@ -1,0 +1,39 @@
+package import Columns
+package import ConnectorKit
+
+extension ConnectorError {
+    package init(_ error: QueryError) {
+        let domain: Domain = error.cause == .query ? .user : .external
+        self.init(domain, retry: error.cause == .transient ? .after(.seconds(1)) : .never, error.description)
+    }
+}
+
+extension QueryError {
+    /// Converts a connector error, rewriting its hint in SQL terms.
+    package init(_ error: ConnectorError) {
+        let cause: Cause =
+            switch (error.domain, error.retry) {
+            case (.reader, _): .readerGone
+            case (_, .after): .transient
+            case (.user, _): .query
+            default: .permanent
+            }
+        self.init("connector", error.message.inSQLTerms, cause: cause)
+    }
+}
+
+extension String {
+    private static let sqlPhrases = [
+        ("cannot use (distributed-files …): it", "the table"), ("cannot use (distributed-path …): it", "COPY"),
+        ("cannot use (distributed-files …): option :", "the option "), (" with (distributed-files …)", ""),
+        (":recursive true", "recursive => true"), (":recursive false", "recursive => false"),
+        (":encoding \"windows-1252\"", "encoding => 'windows-1252'"), (":overwrite true", "the option overwrite"),
+        ("set :overwrite-partitions true", "set the option APPEND to add to them, set OVERWRITE_PARTITIONS"),
+        (":format 'parquet", "format => 'parquet'"), (", or read the whole file with :format 'bytes", ""),
+        ("cannot use (kafka-topic …): option :", "the option "), ("cannot use (kafka-topic …): it", "the Kafka table"),
+        ("a job that reads (stdin)", "a query that reads '-'"),
+    ]
+
+    /// This connector message with its option names rewritten in SQL syntax.
+    package var inSQLTerms: String { Self.sqlPhrases.reduce(self) { $0.replacing($1.0, with: $1.1) } }
+}

@@ -1,0 +1,33 @@
+internal import Columns
+internal import ConnectorKit
+internal import CoreTypes
+internal import SQLBinder
+internal import StreamFormats
+internal import TableFormats
+internal import TableKit
+
+extension StatementRun {
+    var fileFormats: [String] { self.formats.fileFormats }
+
+    /// Asks a table's connector for its schema, once for each batch of statements.
+    func schema(of reference: TableReference, isWritten: Bool) throws(QueryError) -> RowSchema? {
+        let key = ProvidedSchemas.key(reference, isWritten: isWritten)
+        if !self.askedSchemas.contains(key) {
+            self.session.schemas[key] = try self.streamFormats.schema(of: reference, isWritten: isWritten)
+            self.askedSchemas.insert(key)
+        }
+        return self.session.schemas[key]
+    }
+
+    /// Returns whether a table is in a system that a pending batch job writes to.
+    ///
+    /// The names of the tables do not matter, because views and foreign keys can connect any two of them.
+    func mayChange(_ reference: TableReference, _ pending: JobDraft?, isWritten: Bool) -> Bool {
+        guard let pending, !pending.isStream, !reference.isOfFiles else { return false }
+        let connector = self.formats.connector(of: reference)
+        guard connector.supports(.batchSink), !isWritten || connector.traits.hasTypedRows else { return false }
+        return pending.targets.contains {
+            self.formats.connector(of: $0.reference).declarations.first?.name == connector.declarations.first?.name
+        }
+    }
+}
