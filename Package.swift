@@ -138,6 +138,7 @@ let cLibraries: [Target] = [
     cTarget("CKernels", links: "m"),
     .target(name: "CPlatform", path: "Sources/Base/C/CPlatform"),
     .target(name: "CRocksdb", path: "Sources/Base/C/CRocksdb"),
+    .target(name: "CPostgres", path: "Sources/Base/C/CPostgres"),
     cTarget("CColumnKernels", links: "m"),
     .target(name: "CLineEditor", path: "Sources/Base/C/CLineEditor"),
     cTarget("CCrypto", links: "crypto"),
@@ -433,6 +434,7 @@ let simulation: [Target] = [
 let connectors: [Target] =
     connector("files", "FilesConnector", ["Compression", "PathCalls", "CPlatform"])
     + connector("stdout", "StdoutConnector")
+    + connector("postgres", "PostgresConnector", ["CPostgres", "Columns", "HTTPCore", "HTTPCalls", "PathCalls"])
     + connector("generator", "GeneratorConnector")
     + connector("http", "HTTPConnector", ["FluentSyntax", "HTTPCore", "HTTPCalls"], testKit: ["HTTPTestKit"])
     + connector("kafka", "KafkaConnector", ["CRdkafka", "PathCalls", "RegularExpressions"], testKit: ["KafkaTestKit"])

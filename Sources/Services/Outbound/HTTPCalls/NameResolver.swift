@@ -72,7 +72,7 @@ final class SystemResolver: NameResolver {
         }
     }
 
-    private static func lookUp(_ name: String) -> Result<[IPAddress], OutboundError.Reason> {
+    static func lookUp(_ name: String) -> Result<[IPAddress], OutboundError.Reason> {
         var hints = unsafe addrinfo()
         unsafe hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         var list: UnsafeMutablePointer<addrinfo>?

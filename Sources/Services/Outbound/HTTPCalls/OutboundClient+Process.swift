@@ -1,5 +1,5 @@
 internal import Glibc
-internal import HTTPCore
+package import HTTPCore
 
 /// The process-wide HTTP clients and their host allow-list.
 ///
@@ -22,7 +22,7 @@ extension OutboundClient {
     /// The allow-list from the environment.
     ///
     /// A malformed list allows no hosts.
-    private static let allowList: HostPolicy? = {
+    package static let allowList: HostPolicy? = {
         guard let text = unsafe getenv(OutboundClient.variable) else { return nil }
         return (try? HostPolicy(unsafe String(cString: text))) ?? .closed
     }()
