@@ -9,9 +9,9 @@ internal import CPostgres
     private static let shared = ClientLibrary()
 
     private init() {
-        var functions = unsafe weir_pq()
+        var functions = weir_pq()
         self.problem = unsafe Self.string(weir_pq_load(&functions))
-        unsafe self.call = functions
+        self.call = functions
     }
 
     static func load() throws(PostgresError) -> ClientLibrary {

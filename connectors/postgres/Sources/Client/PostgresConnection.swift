@@ -52,8 +52,8 @@ internal import Glibc
             failure = try self.logIn(text, within: server.connectTimeout)
         }
         if let failure { throw failure }
-        guard self.serverVersion >= 140_000 else {
-            throw PostgresError("the server is older than PostgreSQL 14", help: "upgrade it to version 15 or later")
+        guard self.serverVersion >= 150_000 else {
+            throw PostgresError("the server is older than PostgreSQL 15", help: "upgrade it")
         }
         _ = unsafe self.library.call.setnonblocking(self.handle, 1)
         try self.execute(Self.settings)
@@ -181,15 +181,15 @@ internal import Glibc
     }
 
     private func reply(of result: OpaquePointer) -> Reply {
-        let call = unsafe self.library.call
+        let call = self.library.call
         let (width, count) = unsafe (call.nfields(result), call.ntuples(result))
         var reply = Reply(rows: Array(repeating: [], count: Int(count)))
         for column in 0..<width {
             let type = unsafe PostgresType.Reference(oid: call.ftype(result, column), modifier: call.fmod(result, column))
-            reply.columns.append((unsafe String(cString: call.fname(result, column)), type))
+            reply.columns.append((unsafe ClientLibrary.string(call.fname(result, column)) ?? "", type))
             for row in 0..<count {
                 let isNull = unsafe call.getisnull(result, row, column) == 1
-                let text = unsafe String(cString: call.getvalue(result, row, column))
+                let text = unsafe ClientLibrary.string(call.getvalue(result, row, column)) ?? ""
                 reply.rows[Int(row)].append(isNull ? nil : text)
             }
         }

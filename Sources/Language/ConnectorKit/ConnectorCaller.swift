@@ -1,0 +1,32 @@
+/// The job on whose behalf the current thread calls a connector.
+///
+/// The released protocols have no parameter for it. A connector uses it if a call waits for an external system.
+package struct ConnectorCaller: Sendable {
+    private static let bound = TaskLocal<ConnectorCaller?>(wrappedValue: nil)
+
+    /// The caller, or nil if the call cannot be cancelled and therefore should not wait for an outage to end.
+    package static var current: ConnectorCaller? { self.bound.get() }
+
+    package let isCancelled: @Sendable () -> Bool
+
+    /// The function that shows a warning to the user, or nil if warnings go to standard error.
+    package let warn: (@Sendable (String) -> Void)?
+
+    /// A name of the output that is being committed, which stays the same if another node runs the job again.
+    package let outputID: String?
+
+    package init(
+        outputID: String? = nil,
+        warn: (@Sendable (String) -> Void)? = nil,
+        isCancelled: @escaping @Sendable () -> Bool
+    ) {
+        self.outputID = outputID
+        self.warn = warn
+        self.isCancelled = isCancelled
+    }
+
+    /// Runs `body` with this caller as the current one.
+    package func run<Value, Failure: Error>(_ body: () throws(Failure) -> Value) throws(Failure) -> Value {
+        try Self.bound.withValue(self) { Result<Value, Failure>(catching: body) }.get()
+    }
+}
