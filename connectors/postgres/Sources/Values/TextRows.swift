@@ -80,7 +80,7 @@ struct TextRows {
     }
 
     /// Decodes the rest of a value in place, moves `offset` to its delimiter, and returns the end of the decoded value.
-    private static func unescape(_ text: Cells<UInt8>, _ offset: inout Int) -> Int {
+    static func unescape(_ text: Cells<UInt8>, _ offset: inout Int) -> Int {
         var end = offset
         while text[offset] &- 9 >= 2 {
             var byte = text[offset]

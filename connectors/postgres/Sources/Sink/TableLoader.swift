@@ -1,0 +1,144 @@
+internal import Columns
+
+/// The statements that apply a job's output to a table, inside one transaction of the caller.
+struct TableLoader {
+    /// The size of the pieces in which rows are sent.
+    private static let sendBytes = 64 << 10
+
+    private let connection: PostgresConnection
+    private let address: TableAddress
+    private let table: PostgresRelation
+
+    /// The keys that ON CONFLICT can use, which excludes those of deferrable constraints.
+    private let arbiters: [Set<String>]
+
+    /// Whether COPY has the same effect as INSERT, which is not so for views, rules and row-level security.
+    private let acceptsCopy: Bool
+    private var deadLetters: String?
+    private var chunk = LineChunk()
+    private var outgoing = TextWriter()
+    private var isStageUsed = false
+
+    /// The number of skipped rows, and the reason for the first of them.
+    private(set) var skipped = (count: 0, reason: "")
+
+    init(_ address: TableAddress, _ connection: PostgresConnection) throws(PostgresError) {
+        (self.address, self.connection) = (address, connection)
+        // The table is looked up for each transaction, because it may be altered while a stream runs.
+        self.table = try connection.relation(named: address.name)
+        self.arbiters = try connection.keys(of: self.table.oid, where: "\(PostgresRelation.uniqueIndex) AND indimmediate").map { Set($0) }
+        let query = "SELECT relhasrules OR row_security_active(oid) FROM pg_catalog.pg_class WHERE oid = \(self.table.oid)"
+        self.acceptsCopy = try connection.value(query) == "f"
+        if let table = HelperTable.deadLetters(of: address) { self.deadLetters = try connection.relation(named: table.name).quoted }
+        // A violation that is found at COMMIT could not be attributed to a row.
+        try connection.execute("SET CONSTRAINTS ALL \(address.skipsErrors ? "IMMEDIATE" : "DEFERRED")")
+    }
+
+    /// Applies all output, of which `next` appends a piece or returns false at the end.
+    mutating func load(_ next: (inout TextWriter) throws(PostgresError) -> Bool) throws(PostgresError) {
+        var hasMore = true
+        while hasMore {
+            try self.connection.whileWaiting(.zero)
+            hasMore = try next(&self.chunk.text)
+            guard self.chunk.isFull || !hasMore else { continue }
+            try self.chunk.parse()
+            if !self.chunk.rows.isEmpty { try self.apply(self.chunk.rows.indices) }
+            self.chunk.removeRows()
+        }
+        guard self.chunk.text.count == 0 else { throw LineChunk.damaged }
+    }
+
+    /// Applies rows, and if the server refuses them, applies each half in turn.
+    ///
+    /// This finds the refused row. It also restores the order of the rows if a constraint depends on it, and separates
+    /// keys that the server considers equal although their text differs.
+    private mutating func apply(_ range: Range<Int>) throws(PostgresError) {
+        // Many savepoints in one transaction slow the server down, and COPY's own error shows the row.
+        let isDivisible = self.address.skipsErrors || self.chunk.layouts.contains { $0.action != .append }
+        let skipped = self.skipped
+        do {
+            try self.connection.whileWaiting(.zero)
+            if isDivisible { try self.connection.execute("SAVEPOINT chunk") }
+            for group in self.chunk.groups(of: range) { try self.apply(group) }
+            if isDivisible { try self.connection.execute("RELEASE chunk") }
+        } catch {
+            // These are duplicate keys, invalid data, violated constraints, oversized values and errors of triggers.
+            guard ["21", "22", "23", "44", "54000", "P0"].contains(where: error.code.hasPrefix) else { throw error }
+            guard isDivisible else { throw error.refusing(error.context.isEmpty ? "one of the rows" : error.context) }
+            try self.connection.execute("ROLLBACK TO chunk; RELEASE chunk")
+            self.skipped = skipped
+            guard range.count == 1 else {
+                try self.apply(range.prefix(range.count / 2))
+                return try self.apply(range.dropFirst(range.count / 2))
+            }
+            let layout = self.chunk.layouts[Int(self.chunk.rows[range.lowerBound].layout)]
+            let record = RowLineEncoder.json(layout.names, LineLayout.values(in: self.chunk.line(range.lowerBound)))
+            guard self.address.skipsErrors else { throw error.refusing(record) }
+            try self.skip(record, because: error.message)
+        }
+    }
+
+    private mutating func skip(_ record: String, because reason: String) throws(PostgresError) {
+        self.skipped = (self.skipped.count + 1, self.skipped.count == 0 ? reason : self.skipped.reason)
+        guard let table = self.deadLetters else { return }
+        let values = ["\(self.table)", record, reason].map(Quoted.literal).joined(separator: ", ")
+        try self.connection.execute("INSERT INTO \(table) (failed_at, target, record, error) VALUES (now(), \(values))")
+    }
+
+    private mutating func apply(_ group: LineChunk.Group) throws(PostgresError) {
+        let (columns, target) = (self.table.columns, self.table.quoted)
+        let names = try group.layout.names.map { name throws(PostgresError) in columns[try columns.position(named: name)].name }
+        switch group.layout.action {
+        case .reject:
+            for row in group.rows {
+                let values = LineLayout.values(in: self.chunk.line(Int(row))).map { $0 ?? "" }
+                try self.skip(values[0], because: values.last ?? "")
+            }
+        // TRUNCATE would block readers, and would show them an empty table in their older snapshots.
+        case .truncate: try self.connection.execute("DELETE FROM \(target)")
+        case .append where self.acceptsCopy: try self.copy(group.rows, names, to: target)
+        case .append, .delete, .upsert:
+            // The session reuses the temporary table until the columns change, because each new one grows the catalogue.
+            let definition = columns.map { "\(Quoted.name($0.name)) \($0.type.name)" }.joined(separator: ", ")
+            let stage = "pg_temp.weir_stage_\(UInt(bitPattern: definition.hashValue))"
+            let create = "CREATE TEMPORARY TABLE IF NOT EXISTS \(stage) (\(definition)) ON COMMIT DELETE ROWS"
+            try self.connection.execute(exchange(&self.isStageUsed, with: true) ? "\(create); TRUNCATE \(stage)" : create)
+            try self.copy(group.rows, names, to: stage)
+            try self.connection.execute(self.statement(group.layout, names, from: stage))
+        }
+    }
+
+    private func statement(_ layout: LineLayout, _ names: [String], from stage: String) -> String {
+        let (target, list, key) = (self.table.quoted, Quoted.names(names), Array(names.prefix(layout.keyCount)))
+        let insert = "INSERT INTO \(target) AS t (\(list)) OVERRIDING SYSTEM VALUE SELECT \(list) FROM \(stage)"
+        guard layout.action != .append else { return insert }
+        let matches = key.map(Quoted.name).map { "t.\($0) = excluded.\($0)" }.joined(separator: " AND ")
+        // Without statistics, the server may scan the whole table to join a few rows.
+        let analyse = "ANALYZE \(stage) (\(Quoted.names(key)))"
+        guard layout.action != .delete else { return "\(analyse); DELETE FROM \(target) t USING \(stage) excluded WHERE \(matches)" }
+        let changes = names.dropFirst(key.count).map(Quoted.name).map { "\($0) = excluded.\($0)" }.joined(separator: ", ")
+        // ON CONFLICT evaluates the defaults and constraints of omitted columns even if the row exists.
+        if self.arbiters.contains(Set(key)), self.table.columns.count(where: { !$0.isGenerated }) == names.count {
+            return "\(insert) ON CONFLICT (\(Quoted.names(key))) DO \(changes.isEmpty ? "NOTHING" : "UPDATE SET \(changes)")"
+        }
+        let values = names.map { "excluded.\(Quoted.name($0))" }.joined(separator: ", ")
+        return """
+            \(analyse); MERGE INTO \(target) t USING \(stage) excluded ON \(matches)
+            WHEN MATCHED THEN \(changes.isEmpty ? "DO NOTHING" : "UPDATE SET \(changes)")
+            WHEN NOT MATCHED THEN INSERT (\(list)) OVERRIDING SYSTEM VALUE VALUES (\(values))
+            """
+    }
+
+    private mutating func copy(_ rows: [Int32], _ names: [String], to table: String) throws(PostgresError) {
+        try self.connection.execute("COPY \(table) (\(Quoted.names(names))) FROM STDIN")
+        self.outgoing.count = 0
+        for row in rows {
+            self.outgoing.append(self.chunk.line(Int(row)))
+            guard self.outgoing.count >= Self.sendBytes else { continue }
+            try self.connection.writeCopy(self.outgoing.bytes)
+            self.outgoing.count = 0
+        }
+        try self.connection.writeCopy(self.outgoing.bytes)
+        try self.connection.endCopy()
+    }
+}
