@@ -403,6 +403,7 @@ let programs: [Target] = [
         "Program/ConnectorCatalog",
         [
             "ConnectorKit", "FilesConnector", "StdoutConnector", "GeneratorConnector", "KafkaConnector",
+            "PostgresConnector",
             "HTTPConnector", "HTTPCalls", "HTTPCore", "StreamFormats", "TableFormats", "TableKit",
         ],
         isCold: true
@@ -439,7 +440,12 @@ let simulation: [Target] = [
 let connectors: [Target] =
     connector("files", "FilesConnector", ["Compression", "PathCalls", "CPlatform"])
     + connector("stdout", "StdoutConnector")
-    + connector("postgres", "PostgresConnector", ["CPostgres", "Columns", "HTTPCore", "HTTPCalls", "PathCalls"])
+    + connector(
+        "postgres",
+        "PostgresConnector",
+        ["CPostgres", "Columns", "PathCalls", "TableKit", "WireFormat"],
+        testKit: ["SeedKit"]
+    )
     + connector("generator", "GeneratorConnector")
     + connector("http", "HTTPConnector", ["FluentSyntax", "HTTPCore", "HTTPCalls"], testKit: ["HTTPTestKit"])
     + connector(
@@ -701,6 +707,7 @@ let fuzzTargets: [Target] =
         ),
         fuzz("SQLJob", ["QueryExecution"]),
         fuzz("RowState", ["RowState"]),
+        fuzz("PostgresText", ["Columns", "ConnectorKit", "PostgresConnector"]),
         fuzz("URL", ["HTTPCore"]),
         fuzz("RaftLog", ["RaftStorage", "RaftCore", "Simulation", "CoreTypes"]),
         fuzz("Data", ["DataCore", "ClusterCore", "CoreTypes"]),

@@ -3,6 +3,7 @@ internal import FilesConnector
 internal import GeneratorConnector
 internal import HTTPConnector
 internal import KafkaConnector
+internal import PostgresConnector
 internal import StdoutConnector
 internal import Synchronization
 internal import TableFormats
@@ -37,6 +38,7 @@ package struct ConnectorCatalog: ListingResolver {
             GeneratorConnector(),
             HTTPConnector(isForSubmittedProgram: context.isRestricted),
             KafkaConnector(defaults: defaults),
+            PostgresConnector(context),
             StdoutConnector(),
         ]
         self.init(own + Self.added.withLock { $0 })

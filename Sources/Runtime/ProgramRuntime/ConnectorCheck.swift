@@ -1,6 +1,7 @@
 package import ConnectorKit
 internal import CoreTypes
 package import FluentSyntax
+internal import JobExecution
 
 /// A checker that validates a program's source and sink calls against the connectors' declarations.
 package struct ConnectorCheck: ConnectorChecking {
@@ -30,6 +31,9 @@ package struct ConnectorCheck: ConnectorChecking {
 
     package func traits(of name: String) -> CallTraits {
         var result: CallTraits = []
+        if self.declarations.contains(where: { $0.name == name && $0.optionNames.contains("on-error") }) {
+            result.insert(.refusesRecords)
+        }
         for traits in self.declarations.filter({ $0.name == name }).map(\.traits) {
             if traits.isUnbounded { result.insert(.unbounded) }
             if traits.hasTypedRows { result.formUnion(traits.isUnbounded ? .jsonRecords : [.jsonRecords, .lookup]) }

@@ -347,7 +347,7 @@ final class ProgramContext: Sendable {
             let input = definition.input
             return WorkerEndpoints(
                 source: try self.connectors.makeSource(input.settings(overwriting: false)),
-                sink: try self.sink(definition.output),
+                sink: try self.sink(definition.output.following(definition.onError)),
                 deadLetters: deadLetters,
                 spill: self.makeSpillStore()
             )

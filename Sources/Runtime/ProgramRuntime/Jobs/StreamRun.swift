@@ -222,13 +222,20 @@ extension ProgramContext {
     private func endpoints(of stream: StreamDefinition) throws(EvaluationError) -> StreamEndpoints {
         var deadLetters: (any StreamSink)?
         if case .deadLetter(let call) = stream.settings.onError { deadLetters = try self.streamSink(call) }
-        let output = try self.streamSink(stream.output ?? .standardOutput(at: stream.range))
+        let output = try self.streamSink(
+            stream.output?.following(stream.settings.onError) ?? .standardOutput(at: stream.range)
+        )
         let alerts = try self.streamSink(stream.settings.alerts ?? .standardOutput(at: stream.range))
         var late: (any StreamSink)?
         if let call = stream.settings.late { late = try self.streamSink(call) }
         var sides: [StreamEndpoints.Side] = []
         for side in stream.settings.sides {
-            sides.append(StreamEndpoints.Side(name: side.name, sink: try self.streamSink(side.sink)))
+            sides.append(
+                StreamEndpoints.Side(
+                    name: side.name,
+                    sink: try self.streamSink(side.sink.following(stream.settings.onError))
+                )
+            )
         }
         return StreamEndpoints(
             sources: try StreamAssembly(connectors: self.connectors).sources(of: stream),

@@ -128,7 +128,9 @@ struct JobEnds: Sendable {
             }
             for (index, sink) in self.resultSinks.enumerated() {
                 let writers = attempts.filter { self.work.stages[$0.subtask.stage.rawValue].sink == index }
-                try sink.commit(writers.flatMap { outputs[$0]?.parts ?? [] })
+                try ConnectorCaller.naming(output: "\(index)") { () throws(ConnectorError) in
+                    try sink.commit(writers.flatMap { outputs[$0]?.parts ?? [] })
+                }
             }
             return .sinksCommitted
         } catch {

@@ -25,6 +25,7 @@ package final class LocalJob: Sendable {
 
     package let id: JobID
     private let ends: JobEnds
+    private let caller = BatchCaller()
 
     /// The program that contains the functions of a map-reduce job, or nil for a graph.
     private let source: SourceFile?
@@ -72,7 +73,9 @@ package final class LocalJob: Sendable {
     }
 
     /// Runs the job to completion.
-    package func run() -> JobSummary {
+    package func run() -> JobSummary { self.caller.run(self.runToEnd) }
+
+    private func runToEnd() -> JobSummary {
         let work = self.ends.work
         self.state.withLock { $0.spans = JobSpans(work.name, stages: work.stages, under: self.trace) }
         let (splits, input) = self.ends.listSplits(isCancelled: {
@@ -100,6 +103,7 @@ package final class LocalJob: Sendable {
 
     package func cancel() {
         self.report(.cancelRequested)
+        self.caller.cancel()
     }
 
     /// Performs an effect that may block.

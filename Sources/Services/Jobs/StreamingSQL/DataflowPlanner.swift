@@ -117,6 +117,7 @@ final class DataflowPlanner {
             if case .sink(_, let mode) = stage.operation {
                 let call = query.sinks.dropFirst(index - stages.count).first?.call
                 (result.mode, result.topic) = (mode, call?.hasMessages == true ? call?.layoutName : nil)
+                result.keepsDeletedRecords = call?.traits.contains(.jsonRecords) == true
                 self.results[self.query.stages.count] = result
             }
             plan.stages.append(self.add(stage, of: query))
@@ -221,7 +222,7 @@ final class DataflowPlanner {
             let message = "\(sink.input) updates because of \(updates.cause), so its messages can only be JSON"
             throw QueryError("updating-result", message, help: "write :format 'json", at: range)
         }
-        guard sink.call.traits.contains(.upserts), !sink.call.traits.contains(.jsonRecords) else {
+        guard sink.call.traits.contains(.upserts) else {
             throw QueryError(
                 "updating-result",
                 "\(sink.call.name) only accepts new records, but \(sink.input) updates because of \(updates.cause)",

@@ -1,23 +1,8 @@
 internal import ConnectorKit
-internal import HTTPCalls
-internal import HTTPCore
 internal import PathCalls
 
 /// The address and the credentials of a database.
 struct PostgresServer: Hashable, Sendable {
-    /// The settings that apply to all calls of a program.
-    struct Environment: Sendable {
-        let defaults: [String: String]
-
-        /// The node's allow-list, or nil if the program does not run on a node.
-        var policy: HostPolicy?
-
-        init(defaults: [String: String], isForSubmittedProgram: Bool) {
-            self.defaults = defaults
-            self.policy = OutboundClient.allowList ?? (isForSubmittedProgram ? .closed : nil)
-        }
-    }
-
     private static let example = "postgresql://user@host:5432/database"
 
     static let options = [
@@ -35,7 +20,8 @@ struct PostgresServer: Hashable, Sendable {
 
     /// The default parameters, with which the kernel detects a dead server within half a minute.
     private static let standard = [
-        "fallback_application_name": "weir", "keepalives_idle": "10", "keepalives_interval": "5", "keepalives_count": "4",
+        "fallback_application_name": "weir", "keepalives_idle": "10", "keepalives_interval": "5",
+        "keepalives_count": "4",
     ]
 
     private static let fileParameters = ["passfile", "sslcert", "sslkey", "sslrootcert", "sslcrl"]
@@ -55,10 +41,10 @@ struct PostgresServer: Hashable, Sendable {
     ]
 
     private let parameters: [String: String]
-    private let policy: HostPolicy?
+    private let context: ConnectorContext
 
-    init(_ call: ConnectorSettings, _ environment: Environment) throws(PostgresError) {
-        guard let text = call.text("url") ?? environment.defaults["postgres.url"] else {
+    init(_ call: ConnectorSettings, _ context: ConnectorContext) throws(PostgresError) {
+        guard let text = call.text("url") ?? context.defaults["postgres.url"] else {
             throw PostgresError("the connector \(Self.urlNeed.predicate)", help: Self.urlNeed.help)
         }
         let url = text.trimmingPrefix("jdbc:")
@@ -68,15 +54,18 @@ struct PostgresServer: Hashable, Sendable {
         )
         guard var parameters = try ClientLibrary.load().parameters(of: String(url)) else { throw invalid }
         for name in ["user", "password"] {
-            parameters[name] = call.text(name) ?? parameters[name] ?? environment.defaults["postgres.\(name)"]
+            parameters[name] = call.text(name) ?? parameters[name] ?? context.defaults["postgres.\(name)"]
         }
         self.parameters = parameters
-        self.policy = environment.policy
+        self.context = context
         // An unescaped @ or / moves a part of the password into a parameter that messages show.
-        let isMisplaced = ["host", "dbname"].compactMap { parameters[$0] }.contains { $0.contains("@") && url.contains($0) }
+        let isMisplaced = ["host", "dbname"].compactMap { parameters[$0] }.contains {
+            $0.contains("@") && url.contains($0)
+        }
         let ports = self.list("port")
         guard !isMisplaced, ports.allSatisfy({ $0.isEmpty || UInt16($0) != nil }),
-            ports.count == 1 || ports.count == self.list("host").count, !parameters.values.contains(where: { $0.utf8.contains(0) })
+            ports.count == 1 || ports.count == self.list("host").count,
+            !parameters.values.contains(where: { $0.utf8.contains(0) })
         else { throw invalid }
         try self.checkParameters()
     }
@@ -96,14 +85,17 @@ struct PostgresServer: Hashable, Sendable {
     }
 
     private func checkParameters() throws(PostgresError) {
-        guard self.policy != nil else { return }
+        guard self.context.isRestricted else { return }
         for (name, value) in self.parameters.sorted(by: <) where !Self.plainParameters.contains(name) {
             guard Self.fileParameters.contains(name) else {
                 throw PostgresError("a node does not accept the parameter \(name)", help: "remove it from the URL")
             }
             // An empty path selects the account's own file, and a colon in sslkey loads an OpenSSL engine.
             guard !value.isEmpty, !value.utf8.contains(UInt8(ascii: ":")), !GuardedPaths.include(value) else {
-                throw PostgresError("programs cannot open the files of their node", help: "set \(name) to the job's own file")
+                throw PostgresError(
+                    "programs cannot open the files of their node",
+                    help: "set \(name) to the job's own file"
+                )
             }
         }
     }
@@ -115,9 +107,9 @@ struct PostgresServer: Hashable, Sendable {
         common["client_encoding"] = "UTF8"
         common["replication"] = isForReplication ? "database" : nil
         var targets: [[String: String]] = []
-        if let policy = self.policy {
+        if self.context.isRestricted {
             common.merge(Self.withoutAccount) { own, _ in own }
-            targets = try self.allowedTargets(policy)
+            targets = try self.allowedTargets()
         } else if self.hosts.count > 1, common["hostaddr"] == nil {
             // The non-blocking interface of libpq would wait for the first host without a limit.
             targets = self.hosts.map { ["host": $0.name, "port": "\($0.port ?? 5432)"] }
@@ -130,26 +122,21 @@ struct PostgresServer: Hashable, Sendable {
         }
     }
 
-    private func allowedTargets(_ policy: HostPolicy) throws(PostgresError) -> [[String: String]] {
+    private func allowedTargets() throws(PostgresError) -> [[String: String]] {
         var targets: [[String: String]] = []
         for (name, port) in self.hosts {
-            guard let origin = Origin(host: name, port: port ?? 5432) else {
-                throw PostgresError("a node connects only through TCP", help: "name a host, as in \(Self.example)")
-            }
             do {
-                let addresses = try OutboundClient.allowedAddresses(of: origin, by: policy)
-                targets += addresses.map { ["host": name, "hostaddr": "\($0)", "port": "\(origin.port)"] }
+                let addresses = try self.context.allowedAddresses(name, port ?? 5432) ?? []
+                targets += addresses.map { ["host": name, "hostaddr": $0, "port": "\(port ?? 5432)"] }
             } catch {
-                if case .unresolved = error { continue }
-                let host = if case .addressNotAllowed(let address) = error { Origin.Host.address(address) } else { origin.host }
-                throw PostgresError(
-                    "the host \(host) is not allowed on this node",
-                    help: "add \(host):\(origin.port) to --allow-hosts of weir node"
-                )
+                guard error.retry != .never else { throw PostgresError(error.message) }
             }
         }
         return targets
     }
+
+    static func == (first: Self, second: Self) -> Bool { first.parameters == second.parameters }
+    func hash(into hasher: inout Hasher) { hasher.combine(self.parameters) }
 }
 
 /// Descriptions and reflection that hide the password.

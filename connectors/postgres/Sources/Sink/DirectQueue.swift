@@ -35,7 +35,11 @@ final class DirectQueue: Sendable {
     }
 
     /// Queues records, and returns the number of their transaction, or nil if the queue is full.
-    fileprivate func add(_ records: OutputBlock, from first: Int) throws(ConnectorError) -> Int64? {
+    fileprivate func add(
+        _ records: OutputBlock,
+        from first: Int,
+        after header: [UInt8]
+    ) throws(ConnectorError) -> Int64? {
         try self.state.withLock { state throws(ConnectorError) in
             if let failure = state.failure { throw failure }
             guard state.bytes.count < Self.bytesLimit else { return nil }
@@ -43,6 +47,7 @@ final class DirectQueue: Sendable {
             if state.bytes.isEmpty {
                 self.thread.asyncAfter(deadline: .now() + .milliseconds(Self.lingerMilliseconds)) { self.write(number) }
             }
+            state.bytes += header
             unsafe records.withBytes(from: first) { unsafe state.bytes.append(contentsOf: $0) }
             if state.bytes.count >= Self.bytesLimit { self.thread.async { self.write(number) } }
             return number
@@ -62,11 +67,14 @@ final class DirectQueue: Sendable {
             self.update { $0.warning = text }
         }
         do {
-            try ConnectorCaller(warn: warn) { self.state.withLock { $0.wakes.isEmpty } }.run { () throws(PostgresError) in
+            try ConnectorCaller(warn: warn) { self.state.withLock { $0.wakes.isEmpty } }.run {
+                () throws(PostgresError) in
                 try self.target.address.outage.waiting { () throws(PostgresError) in try self.attempt(number, output) }
             }
             self.update { ($0.committed, $0.warning) = (number, nil) }
         } catch {
+            // An idle stream would not call its writers, and so would not report the failure.
+            if error != .interrupted { Outage.log(self.target.error(error).message) }
             self.update { $0.failure = self.target.error(error) }
         }
     }
@@ -99,6 +107,9 @@ final class DirectWriter: StreamWriter {
     /// The number of the transaction that contains the last accepted record.
     private var number: Int64 = 0
 
+    /// The last header, which is repeated because a block may arrive in pieces with other writers' output between them.
+    private var header: [UInt8] = []
+
     init(_ queue: DirectQueue, wake: @escaping @Sendable () -> Void) {
         self.queue = queue
         let id = ObjectIdentifier(self)
@@ -108,7 +119,19 @@ final class DirectWriter: StreamWriter {
     var warning: String? { self.queue.state.withLock { $0.failure?.message ?? $0.warning } }
 
     func write(_ records: OutputBlock, from first: Int) throws(ConnectorError) -> Int {
-        guard first < records.count, let number = try self.queue.add(records, from: first) else { return 0 }
+        guard first < records.count, let number = try self.queue.add(records, from: first, after: self.header) else {
+            return 0
+        }
+        for index in (first..<records.count).reversed() {
+            let header = unsafe records.withRecord(index) { _, value, _ -> [UInt8]? in
+                guard let value = unsafe value, let base = value.baseAddress else { return nil }
+                let record = unsafe Bytes(base, count: value.count)
+                return LineLayout.isHeader(record) ? record.lineEnd(from: 0).map { record[0..<$0].array } : nil
+            }
+            guard let header else { continue }
+            self.header = header
+            break
+        }
         self.number = number
         return records.count - first
     }

@@ -62,7 +62,9 @@ private struct Members: Sequence, IteratorProtocol {
 
 extension Bytes {
     /// Returns whether this JSON value is the given string.
-    fileprivate func isString(_ text: StaticString) -> Bool { self.count >= 2 && self[1..<self.count - 1].equals(Bytes(text)) }
+    fileprivate func isString(_ text: StaticString) -> Bool {
+        self.count >= 2 && self[1..<self.count - 1].equals(Bytes(text))
+    }
 }
 
 /// The assignment of the parts of records to columns.
@@ -73,6 +75,7 @@ private struct RecordMapper {
     var lines: LineBuffer
     private let table: TargetTable
     private let appliesChanges: Bool
+    private let selectsColumns: Bool
 
     /// The positions of the columns, with the key first.
     private let order: [Int]
@@ -94,6 +97,7 @@ private struct RecordMapper {
         self.lines = LineBuffer(skipsErrors: skipsErrors)
         self.table = table
         self.appliesChanges = call.boolean("changes") == true
+        self.selectsColumns = call.texts("columns") != nil
         self.order = table.schema.primaryKey + table.columns.indices.filter { !table.schema.primaryKey.contains($0) }
         self.values = JSONValueWriter(table.columns, timeUnitMicroseconds: call.text("times") == "micros" ? 1 : 1_000)
         self.row = table.columns.map { _ in nil }
@@ -112,8 +116,9 @@ private struct RecordMapper {
     }
 
     private mutating func convert(_ line: Bytes) throws(PostgresError) {
-        guard TextCursor.isJSON(line), let members = Members(line) else { throw PostgresError("the record is not a map") }
+        guard TextCursor.isJSON(line) else { throw Self.notMap }
         for index in self.row.indices { self.row[index] = nil }
+        guard let members = Members(line) else { return try self.apply(update: line) }
         guard !self.appliesChanges else { return try self.apply(change: members) }
         var rest = members
         guard let key = rest.next(), key.name.isString("key"), let value = rest.next(), value.name.isString("value"),
@@ -127,13 +132,48 @@ private struct RecordMapper {
         try self.place(keyFields)
         try self.place(valueFields)
         for (name, value) in rest { if let column = self.column(named: name) { self.row[column] = value } }
-        let isKeyed = !self.table.schema.primaryKey.isEmpty && self.table.schema.primaryKey.allSatisfy { self.row[$0] != nil }
+        let isKeyed =
+            !self.table.schema.primaryKey.isEmpty && self.table.schema.primaryKey.allSatisfy { self.row[$0] != nil }
         let isRepeated = key.value[0] == UInt8(ascii: "n") || self.row.contains { $0?.equals(key.value) == true }
         // A key that only repeats a field must not fill a column that the record has left to its default.
         let isNeeded = !isKeyed && self.nextColumn.map { !self.table.columns[$0].hasDefault } == true
         if keyFields == nil, valueFields == nil || !isRepeated || isNeeded { try self.fill(with: key.value) }
         if valueFields == nil { try self.fill(with: value.value) }
         try self.write(.upsert)
+    }
+
+    private static let notMap = PostgresError("the record is not a map")
+
+    /// Applies a change of a dataflow's updating result, which is the list `[is-added key-values record]`.
+    private mutating func apply(update line: Bytes) throws(PostgresError) {
+        guard var parts = JSONElements(line), let isAdded = parts.next(),
+            var values = parts.next().flatMap(JSONElements.init),
+            let record = Members(parts.next())
+        else { throw Self.notMap }
+        for (name, value) in record {
+            // The step top nests its input in the field :record.
+            if name.isString("record"), self.column(named: name) == nil {
+                try self.place(Members(value))
+            } else {
+                try self.place(name, value)
+            }
+        }
+        // With any other key, a row would replace that of another group, or would never be replaced.
+        let key = self.table.schema.primaryKey
+        var (count, isSameKey) = (0, !key.isEmpty)
+        while let value = values.next() {
+            isSameKey = isSameKey && key.contains { self.row[$0]?.equals(value) == true }
+            count += 1
+        }
+        guard isSameKey, count == key.count else {
+            throw PostgresError(
+                "the result updates, so the key of the table must consist of the fields by which it is grouped",
+                help: "run ALTER TABLE \(self.table.relation) ADD PRIMARY KEY (…), or set :key"
+            )
+        }
+        guard isAdded[0] == UInt8(ascii: "f") else { return try self.write(.upsert) }
+        for index in self.row.indices where !key.contains(index) { self.row[index] = nil }
+        try self.write(.delete)
     }
 
     private mutating func apply(change: Members) throws(PostgresError) {
@@ -143,7 +183,8 @@ private struct RecordMapper {
         }
         if operation.isString("truncate") { return try self.write(.truncate) }
         let isDeletion = operation.isString("delete")
-        guard isDeletion || operation.isString("update") || operation.isString("insert") || operation.isString("read") else {
+        guard isDeletion || operation.isString("update") || operation.isString("insert") || operation.isString("read")
+        else {
             throw PostgresError("the field :op must be \"read\", \"insert\", \"update\", \"delete\" or \"truncate\"")
         }
         self.placeKey(Members(change["key"]))
@@ -163,7 +204,9 @@ private struct RecordMapper {
     private mutating func placeKey(_ fields: Members?) {
         guard let fields else { return }
         for (name, value) in fields where value[0] != UInt8(ascii: "n") {
-            if let column = self.column(named: name), self.table.schema.primaryKey.contains(column) { self.row[column] = value }
+            if let column = self.column(named: name), self.table.schema.primaryKey.contains(column) {
+                self.row[column] = value
+            }
         }
     }
 
@@ -203,14 +246,14 @@ private struct RecordMapper {
 
     private mutating func place(_ fields: Members?) throws(PostgresError) {
         guard let fields else { return }
-        for (name, value) in fields {
-            if let column = self.column(named: name) {
-                self.row[column] = value
-            } else {
-                // A field is ignored if its column is generated or is not among :columns, and is otherwise an error.
-                _ = try self.table.relation.columns.position(named: Self.decoded(name))
-            }
-        }
+        for (name, value) in fields { try self.place(name, value) }
+    }
+
+    private mutating func place(_ name: Bytes, _ value: Bytes) throws(PostgresError) {
+        if let column = self.column(named: name) { return self.row[column] = value }
+        // A field is ignored if :columns leaves it out or its column is generated, and is otherwise an error.
+        guard !self.selectsColumns else { return }
+        _ = try self.table.relation.columns.position(named: Self.decoded(name))
     }
 
     private var nextColumn: Int? { self.row.firstIndex { $0 == nil } }
@@ -221,7 +264,9 @@ private struct RecordMapper {
             if value[0] == UInt8(ascii: "n") { return }
             throw PostgresError("there is no column for the value \(value.quoted)")
         }
-        guard spreads, !self.holdsContainers(column), var elements = JSONElements(value) else { return self.row[column] = value }
+        guard spreads, !self.holdsContainers(column), var elements = JSONElements(value) else {
+            return self.row[column] = value
+        }
         while let element = elements.next() { try self.fill(with: element, spreads: false) }
     }
 
@@ -243,7 +288,9 @@ private struct RecordMapper {
         self.lines.beginRow(header)
         for index in 1..<self.shape.count {
             if index > 1 { self.lines.text.append(byte: 9) }
-            if let value = self.row[self.shape[index]] { try self.values.write(value, of: self.shape[index], to: &self.lines.text) }
+            if let value = self.row[self.shape[index]] {
+                try self.values.write(value, of: self.shape[index], to: &self.lines.text)
+            }
         }
         try self.lines.endRow()
     }
@@ -254,7 +301,11 @@ private struct RecordMapper {
         let keyCount = action == .upsert || action == .delete ? self.table.schema.primaryKey.count : 0
         let header =
             self.headers[self.shape]
-            ?? LineLayout(action: action, keyCount: keyCount, names: self.shape.dropFirst().map { self.table.columns[$0].name }).header
+            ?? LineLayout(
+                action: action,
+                keyCount: keyCount,
+                names: self.shape.dropFirst().map { self.table.columns[$0].name }
+            ).header
         (self.headers[self.shape], self.last) = (header, (self.shape, header))
         return header
     }

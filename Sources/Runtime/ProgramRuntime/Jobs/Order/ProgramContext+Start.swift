@@ -1,3 +1,4 @@
+internal import ConnectorKit
 internal import CoreTypes
 internal import Engine
 internal import FluentSyntax
@@ -45,13 +46,21 @@ extension ProgramContext {
             return try self.delegate(stream, to: streams, at: range)
         }
         let id = JobID(rawValue: "job-\(self.uuid().prefix(8))")
-        let make: @Sendable () throws(EvaluationError) -> any JobDriver = { () throws(EvaluationError) in
+        let caller = ConnectorCaller(
+            outputID: self.options.cluster?.outputID.map { "\($0)-\(earlier.count)" },
+            warn: self.warning(ofJob: definition.name),
+            isCancelled: { [weak self] in self?.wasCancelled == true }
+        )
+        let create: @Sendable () throws(EvaluationError) -> any JobDriver = { () throws(EvaluationError) in
             switch definition {
             case .job(let job): try self.makeDriver(job, id: id, after: earlier, at: range)
             case .dataflow(let dataflow): try self.makeDriver(dataflow, id: id, at: range)
             case .stream(let stream, let queries):
                 try self.makeDriver(stream, queries, id: id, number: earlier.count, at: range)
             }
+        }
+        let make: @Sendable () throws(EvaluationError) -> any JobDriver = { () throws(EvaluationError) in
+            try caller.run(create)
         }
         guard !prerequisites.entries.isEmpty else { return try make() }
         if let unset = (try? self.plan(definition))?.unsetParameters.first {

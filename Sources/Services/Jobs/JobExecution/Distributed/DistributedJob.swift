@@ -62,6 +62,7 @@ package final class DistributedJob: Sendable {
 
     package let id: JobID
     let ends: JobEnds
+    private let caller = BatchCaller()
     let settings: Settings
     let launcher: any WorkerLauncher
     private let trace: SpanParent?
@@ -156,7 +157,9 @@ package final class DistributedJob: Sendable {
     }
 
     /// Runs the job to completion.
-    package func run() -> JobSummary {
+    package func run() -> JobSummary { self.caller.run(self.runToEnd) }
+
+    private func runToEnd() -> JobSummary {
         let work = self.ends.work
         self.state.withLock { $0.spans = JobSpans(work.name, stages: work.stages, under: self.trace) }
         let (splits, input) = self.ends.listSplits(
@@ -195,7 +198,10 @@ package final class DistributedJob: Sendable {
     /// The interval at which subtask durations are checked.
     private static let tickMilliseconds: Int64 = 1_000
 
-    package func cancel() { self.step(.cancelRequested) }
+    package func cancel() {
+        self.step(.cancelRequested)
+        self.caller.cancel()
+    }
 
     /// Applies an input to the coordinator.
     ///

@@ -37,6 +37,9 @@ package struct ClusterRunOptions: Sendable {
     /// The maximum number of restarts after subtasks are lost, or nil for the default.
     package var restartLimit: Int?
 
+    /// A name that all runs of the job share, by which a sink recognises the output of an earlier run.
+    package var outputID: String?
+
     /// The queue that hands the program's streams to a worker process, or nil if they run in this process.
     package var streams: DelegatedStreams?
 

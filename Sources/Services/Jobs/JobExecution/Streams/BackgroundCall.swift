@@ -38,7 +38,9 @@ extension StreamJob {
         _ body: @escaping @Sendable () throws(ConnectorError) -> Value
     ) throws(ConnectorError) -> Value {
         self.state.withLock { $0.startWait = "is waiting for \(place)" }
-        let call = BackgroundCall("weir-start", wakeup: self.wakeup, body)
+        let caller = ConnectorCaller(warn: self.options.warn) { self.state.withLock { $0.failure != nil } }
+        let call = BackgroundCall("weir-start", wakeup: self.wakeup) { () throws(ConnectorError) in try caller.run(body)
+        }
         var stoppedAt: Int64?
         while stoppedAt.map({ self.now - $0 < graceMilliseconds }) ?? true {
             if let result = call.result { return try result.get() }

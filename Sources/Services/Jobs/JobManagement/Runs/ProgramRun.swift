@@ -337,6 +337,7 @@ final class ProgramRun: ManagedRun {
             keepsOutput: { self.state.withLock { $0.end == .abandoned } }
         )
         cluster.place = "node \(self.workers.id)"
+        cluster.outputID = "job-\(self.job.id)-\(self.job.program.submittedAt ?? 0)"
         cluster.streams = self.streams
         cluster.files = { [needs, parameters] call, source, outputs, readerCount in
             guard let input = FilePatterns(call) else { return nil }

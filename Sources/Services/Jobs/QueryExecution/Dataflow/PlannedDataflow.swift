@@ -56,7 +56,9 @@ package struct PlannedDataflow {
         try self.checkSinks(lowering.roots, settings: lowering.definition.settings)
         let destinations = try lowering.roots.map { root throws(QueryError) -> QueryDestination in
             let sink: any Sink
-            do throws(ConnectorError) { sink = try environment.connectors.makeSink(root.call) } catch {
+            do throws(ConnectorError) {
+                sink = try environment.connectors.makeSink(root.call.following(lowering.definition.settings.onError))
+            } catch {
                 throw QueryError("output", error.message, in: root.call.range)
             }
             let content = root.format.map { RecordLineWriter(format: $0, limits: limits).content } ?? .json

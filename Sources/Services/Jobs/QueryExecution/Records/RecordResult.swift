@@ -20,6 +20,9 @@ package struct RecordResult: Sendable {
     /// The topic that receives the upserts, whose message keys do not show the type of a key.
     package var topic: String?
 
+    /// Whether an upsert is the list `[is-added key-values record]`, for a table that finds its key in the record.
+    package var keepsDeletedRecords = false
+
     init(_ form: RecordInput, limits: MachineLimits) {
         self.form = form
         self.limits = limits
@@ -106,6 +109,10 @@ package final class RecordResultWriter {
         if case .pair = self.form { record = try self.arena.collection(.list, of: [record, right]) }
         guard let keys else { return try self.records.append(record, time: time, key: nil) }
         let values = try keys.map { try $0.decoding.value(in: columns, from: $0.column, row: row, &self.arena) }
+        if self.result.keepsDeletedRecords {
+            let change: [Value] = [Value(isAdded), try self.arena.collection(.list, of: values), record]
+            return try self.records.append(self.arena.collection(.list, of: change), time: time, key: nil)
+        }
         // A sink interprets nil as a missing key, so wrap a nil key in a list.
         let key = values.count == 1 && !values[0].has(.nil) ? values[0] : try self.arena.collection(.list, of: values)
         if self.result.topic != nil { try self.check(key) }

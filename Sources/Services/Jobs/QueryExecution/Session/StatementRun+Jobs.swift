@@ -103,11 +103,15 @@ extension StatementRun {
         let observer = self.session.observer
         let summary: JobSummary
         if planned.resources.isDistributed {
-            let driver = try self.makeDriver(job, id: id, planned, draft)
+            let driver = try ConnectorCaller.naming(output: "\(offset)") { () throws(QueryError) in
+                try self.makeDriver(job, id: id, planned, draft)
+            }
             observer.jobStarted(job.name) { driver.snapshot() }
             summary = self.cancellation.running(driver.run) { driver.cancel() }
         } else {
-            let driver = LocalJob(id: id, graph: job, threadCount: self.options.threadCount, trace: self.options.trace)
+            let driver = ConnectorCaller.naming(output: "\(offset)") {
+                LocalJob(id: id, graph: job, threadCount: self.options.threadCount, trace: self.options.trace)
+            }
             observer.jobStarted(job.name) { driver.snapshot() }
             summary = self.cancellation.running(driver.run) { driver.cancel() }
         }
@@ -125,6 +129,16 @@ extension StatementRun {
             summary: summary,
             graph: planned.graph,
             metrics: planned.resources.isDistributed ? reported : job.metrics
+        )
+    }
+
+    /// The caller that connectors see while the statements run.
+    var caller: ConnectorCaller {
+        let (observer, cancellation) = (self.session.observer, self.cancellation)
+        return ConnectorCaller(
+            outputID: self.options.cluster?.options.outputID,
+            warn: { observer.log(.warning, $0) },
+            isCancelled: { cancellation.isCancelled }
         )
     }
 

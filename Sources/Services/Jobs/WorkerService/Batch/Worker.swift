@@ -142,7 +142,12 @@ package final class Worker: Sendable {
         self.threads.run(
             self.makeSubtasks(of: thread),
             thread: thread,
-            step: { self.stepOrCancel($0) },
+            step: { member in
+                let (mailbox, isCancelled) = (member.mailbox, self.threads.isCancelledNow)
+                return ConnectorCaller(isCancelled: { isCancelled() || mailbox?.isCancelled == true }).run {
+                    self.stepOrCancel(member)
+                }
+            },
             cancel: { self.cancel($0) }
         )
     }
