@@ -157,6 +157,7 @@ let cLibraries: [Target] = [
 
 let base: [Target] = [
     target("Base/Calendars"),
+    target("Base/Counters"),
     target("Base/Units"),
     target("Base/CoreTypes", ["Calendars"]),
     target("Base/WireFormat", ["CoreTypes"]),
@@ -180,7 +181,7 @@ let engine: [Target] = [
         "Engine",
         [
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "ConnectorKit", "RegularExpressions", "CKernels",
-            "Calendars",
+            "Calendars", "Counters",
         ]
     )
 ]
@@ -198,7 +199,10 @@ let query: [Target] = [
     target("Query/SQLBinder", ["Columns", "Expressions", "QueryPlan", "SQLSyntax", "StreamQuery"], isCold: true),
     target("Query/StreamPlanning", ["Columns", "Expressions", "QueryPlan", "StreamQuery"], isCold: true),
     target("Query/QueryEngine", ["Columns", "Expressions", "QueryPlan"]),
-    target("Query/StreamOperators", ["Columns", "Expressions", "QueryEngine", "QueryPlan", "RowState", "StreamQuery"]),
+    target(
+        "Query/StreamOperators",
+        ["Columns", "Expressions", "QueryEngine", "QueryPlan", "RowState", "StreamQuery", "Counters"]
+    ),
     target(
         "Query/StreamFormats",
         [
@@ -285,7 +289,7 @@ let services: [Target] = [
             "PathCalls", "Telemetry", http1, deque,
         ] + nio
     ),
-    target("Services/Jobs/JobsCore", ["CoreTypes", "WireFormat", "JobPlan", "ClusterCore"]),
+    target("Services/Jobs/JobsCore", ["CoreTypes", "WireFormat", "JobPlan", "ClusterCore", "Counters"]),
     target(
         "Services/Jobs/Storage",
         [
@@ -297,14 +301,14 @@ let services: [Target] = [
         "Services/Jobs/WorkerService",
         [
             "CoreTypes", "WireFormat", "JobPlan", "JobsCore", "Compression", "Engine", "ConnectorKit", "Environment",
-            "Platform", "Storage", "SecureChannels", "Telemetry",
+            "Platform", "Storage", "SecureChannels", "Telemetry", "Counters",
         ] + nio
     ),
     target(
         "Services/Jobs/JobExecution",
         [
             "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "Platform",
-            "Storage", "SecureChannels", "Telemetry", "WorkerService",
+            "Storage", "SecureChannels", "Telemetry", "WorkerService", "Counters",
         ]
     ),
     target(
@@ -331,7 +335,7 @@ let services: [Target] = [
         [
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment",
             "ClusterCore", "ClusterService", "ClusterMessages", "Credentials", "Platform", "Storage", "SecureChannels",
-            "WorkerService", "JobExecution", "Telemetry", "PathCalls",
+            "WorkerService", "JobExecution", "Telemetry", "PathCalls", "Counters",
         ],
         isCold: true
     ),
@@ -414,7 +418,7 @@ let programs: [Target] = [
             "SecureChannels", "Storage", "WorkerService", "JobExecution", "ProgramRuntime", "JobManagement",
             "ClusterService", "ControlAPI", "Telemetry", "ActorsCore", "ActorSimulation", "DataCore", "WireFormat",
             "NodeRuntime", "APIClient", "ServingCore", "HTTPCore", "HTTPCalls", "QueryExecution", "SQLShell",
-            "StreamingSQL", arguments,
+            "StreamingSQL", "Counters", arguments,
             yaml,
         ],
         isCold: true

@@ -1,5 +1,6 @@
 import Columns
 import CoreTypes
+import Counters
 import StreamOperators
 import StreamQuery
 
@@ -134,7 +135,7 @@ struct RandomChanges {
             for (row, weight) in try harness.flush() { actual.add(comparable(row), weight) }
             var difference = actual
             for row in try model(live) { difference.add(comparable(row), -1) }
-            guard difference == Bag(), harness.sum(\.unknownRetractionCount) == 0 else {
+            guard difference == Bag(), harness.sum(\.counts[.unknownRetractions]) == 0 else {
                 throw Failure("seed \(self.seed), epoch \(epoch), \(stage.inputTypes): the surplus is\n\(difference)")
             }
             try harness.checkpoint(restoringAt: self.pick([nil, nil, 1, 2, 3]))

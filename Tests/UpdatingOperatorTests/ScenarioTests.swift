@@ -1,4 +1,5 @@
 import Columns
+import Counters
 import Expressions
 import QueryEngine
 import RowState
@@ -288,7 +289,11 @@ extension Harness {
             try harness.expire(now: 120_000)
             try harness.check([change(-1, 1, 5), change(1, 1, 6)], emits: [output])
 
-            #expect([keptCount, harness.sum(\.expiredKeyCount), harness.sum(\.unknownRetractionCount)] == [1, 1, 1])
+            #expect(
+                [keptCount, harness.sum(\.counts[.expiredKeys]), harness.sum(\.counts[.unknownRetractions])] == [
+                    1, 1, 1,
+                ]
+            )
         }
     }
 

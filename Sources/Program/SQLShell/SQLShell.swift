@@ -75,8 +75,8 @@ package final class SQLShell {
     }
 
     /// Prints the columns of the files that a path or a pattern matches.
-    package func describe(path: String) -> Status {
-        switch self.session.describe(path: path, output: self.output) {
+    package func describe(path: String, options: [String: String]) -> Status {
+        switch self.session.describe(path: path, options: options, output: self.output) {
         case .finished: return .finished
         case .readerGone, .cancelled: return .outputFailed
         case .failed(let failure):

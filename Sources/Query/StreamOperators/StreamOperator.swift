@@ -1,3 +1,4 @@
+package import Counters
 package import RowState
 internal import StreamQuery
 package import Columns
@@ -47,9 +48,7 @@ package protocol StreamOperator: AnyObject {
 /// The cumulative counters and the current state size of a ``StreamOperator``.
 package struct OperatorMetrics: Hashable, Sendable {
     package var lateCount = 0
-    /// The number of retractions that were dropped because the retracted row was not in the state.
-    package var unknownRetractionCount = 0
-    package var expiredKeyCount = 0
+    package var counts = QueryCounts()
     /// The number of window results emitted.
     package var firingCount = 0
     package var sessionCount = 0

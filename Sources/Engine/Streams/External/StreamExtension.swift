@@ -1,4 +1,5 @@
 package import ConnectorKit
+package import Counters
 package import WireFormat
 
 /// An extension that implements the external sources, stages and edges of a stream, which the engine does not run
@@ -148,9 +149,7 @@ package struct ExternalMetrics: Hashable, Sendable {
     package var steps = StepCounts()
     package var lateCount = 0
     package var rejectedCount = 0
-    /// The number of retractions that were dropped because the retracted row was not in the operator's state.
-    package var unknownRetractionCount = 0
-    package var expiredKeyCount = 0
+    package var counts = QueryCounts()
     package var keyCount = 0
     package var memoryBytes = 0
     package var diskBytes: Int64 = 0

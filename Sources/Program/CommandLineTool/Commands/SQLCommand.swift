@@ -107,33 +107,55 @@ struct SQLCommand: ToolCommand {
     }
 }
 
-/// `weir schema PATH`, which prints the columns of a file.
+/// `weir schema PATH`, which prints the columns of a file, a table or a topic.
 struct SchemaCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "schema",
-        abstract: "Show the columns and types of a CSV, JSON or Parquet file.",
+        abstract: "Show the columns and types of a file, a database table or a topic.",
         discussion: """
             Shows the columns as SQL queries see them. The types of CSV and JSON columns are inferred from the \
             data. A pattern or a directory describes all of its files together.
 
               weir schema orders.parquet
               weir schema 'logs/*.jsonl' --format json
+              weir schema clicks --with connector=kafka --with brokers=localhost:9092
             """
     )
 
-    @Argument(help: "The file, directory or pattern.", completion: .file())
+    @Argument(help: "The file, directory, pattern, table or topic.", completion: .file())
     var path: String
+
+    @Option(
+        name: .customLong("with"),
+        parsing: .unconditionalSingleValue,
+        help: ArgumentHelp(
+            "An option as in CREATE TABLE, such as connector=kafka. Repeatable.",
+            valueName: "name=value"
+        ),
+        transform: ParameterDefinition.parse
+    )
+    var tableOptions: [ParameterDefinition] = []
+
+    @Option(
+        name: .customShort("D", allowingJoined: true),
+        parsing: .unconditionalSingleValue,
+        help: ArgumentHelp("A connector setting, such as kafka.brokers. Repeatable.", valueName: "name=value"),
+        transform: ParameterDefinition.parse
+    )
+    var parameters: [ParameterDefinition] = []
 
     @OptionGroup var output: ResultFormatOption
 
     func perform(_ console: Console) -> CommandStatus {
         let shell = SQLShell(
             options: QueryOptions(),
-            connectors: ConnectorCatalog(defaults: ConnectorDefaults.values([:])),
+            connectors: ConnectorCatalog(
+                defaults: ConnectorDefaults.values(ParameterDefinition.values(self.parameters))
+            ),
             format: self.output.format,
             console: console
         )
-        return CommandStatus(shell.describe(path: self.path))
+        return CommandStatus(shell.describe(path: self.path, options: ParameterDefinition.values(self.tableOptions)))
     }
 }
 

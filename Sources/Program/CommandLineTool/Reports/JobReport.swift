@@ -1,4 +1,5 @@
 import CoreTypes
+import Counters
 import JobsCore
 import JobExecution
 
@@ -72,7 +73,7 @@ struct JobReport: Sendable {
             lines.append(self.row("late", Self.counted(late, "record") + cause))
         }
         if let problem = stream.status.retractionProblem { lines.append(self.row("dropped", problem)) }
-        if let count = stream.status.expiredKeys, count > 0 {
+        if let count = stream.status.queryCounts[.expiredKeys], count > 0 {
             lines.append(self.row("expired", Self.counted(count, "key")))
         }
         if stream.completedCheckpoints > 0 || stream.abandonedCheckpoints > 0 {

@@ -1,4 +1,5 @@
 import CoreTypes
+import Counters
 import FluentSyntax
 import JobExecution
 import JobPlan
@@ -65,10 +66,11 @@ struct RunReport: Sendable {
 
     /// Returns the additional JSON members of a streaming job.
     private static func members(_ stream: StreamMetrics) -> [JSONValue.Member] {
-        let counts = [
-            ("unknownRetractions", stream.status.unknownRetractions), ("expiredKeys", stream.status.expiredKeys),
-        ]
-        let ofQuery = counts.compactMap { name, count in count.map { JSONValue.Member(name, .integer($0)) } }
+        let ofQuery = QueryCounter.allCases.compactMap { counter in
+            stream.status.queryCounts[counter].map {
+                JSONValue.Member(StreamStatus.memberName(counter.row.name), .integer($0))
+            }
+        }
         return [
             .init("watermark", stream.status.watermark.map { .integer($0) } ?? .null),
             .init("lateRecords", .integer(stream.status.lateRecords ?? 0)),

@@ -1,4 +1,5 @@
 internal import Columns
+internal import Counters
 internal import RowState
 internal import StreamQuery
 
@@ -98,7 +99,7 @@ final class OperatorState {
         do {
             let time = self.store.clock - timeToLive + 1
             let result = try self.store.removeExpired(before: time, limit: Self.expiryStepLimit)
-            self.counters.expiredKeyCount += result.keyCount
+            self.counters.counts[.expiredKeys] += result.keyCount
             self.isExpiryDue = !result.isDone
         } catch { throw .init(error) }
     }

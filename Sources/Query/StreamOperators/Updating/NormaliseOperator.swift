@@ -1,4 +1,5 @@
 internal import Columns
+internal import Counters
 internal import RowState
 internal import StreamQuery
 
@@ -69,7 +70,7 @@ final class NormaliseOperator: ExpiringOperator {
                 if isDeletion { try state.remove(key, .empty) } else { try state.put(key, .empty, new) }
                 if isDeletion || isUnchanged { continue }
             } else if isDeletion {
-                state.counters.unknownRetractionCount += 1
+                state.counters.counts[.unknownRetractions] += 1
                 continue
             } else {
                 try state.put(key, .empty, new)

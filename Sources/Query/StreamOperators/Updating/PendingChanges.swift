@@ -1,4 +1,5 @@
 internal import Columns
+internal import Counters
 internal import QueryEngine
 internal import RowState
 internal import StreamQuery
@@ -122,7 +123,7 @@ extension OperatorState {
     /// Clamps a multiplicity at zero, counting any excess retractions in the metrics.
     @inline(__always) func limited(_ multiplicity: Int64) -> Int64 {
         guard multiplicity < 0 else { return multiplicity }
-        self.counters.unknownRetractionCount &-= Int(multiplicity)
+        self.counters.counts[.unknownRetractions] &-= Int(multiplicity)
         return 0
     }
 }

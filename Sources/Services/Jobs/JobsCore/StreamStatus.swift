@@ -1,3 +1,5 @@
+package import Counters
+
 /// A status snapshot of a running stream, which is displayed to users and evaluated by ``StreamDiagnosis``.
 ///
 /// In the text form, each line holds a name and a value. Unknown values are omitted and unknown names are skipped, so
@@ -80,12 +82,8 @@ package struct StreamStatus: Hashable, Sendable {
     package var windowPressure: Int64?
     package var lateRecords: Int64?
     package var rejectedRecords: Int64?
-    /// The number of retractions that a query dropped because their row was not stored, and the number of keys whose
-    /// state expired.
-    ///
-    /// They are reported only for streaming SQL.
-    package var unknownRetractions: Int64?
-    package var expiredKeys: Int64?
+    /// The counters that only streaming SQL reports.
+    package var queryCounts: [QueryCounter: Int64] = [:]
 
     /// The number of the newest complete checkpoint.
     ///
@@ -118,7 +116,7 @@ package struct StreamStatus: Hashable, Sendable {
 
     /// A description of the retractions that were dropped, or nil if there were none.
     package var retractionProblem: String? {
-        guard let count = self.unknownRetractions, count > 0 else { return nil }
+        guard let count = self.queryCounts[.unknownRetractions], count > 0 else { return nil }
         return "\(count) \(count == 1 ? "retraction was" : "retractions were") dropped because the row was not stored: "
             + "the change log was not read from its beginning, or the row had expired"
     }
@@ -172,7 +170,7 @@ package struct StreamStatus: Hashable, Sendable {
     }
 
     private static var numbers: [(name: String, path: NumberPath)] {
-        [
+        var numbers: [(name: String, path: NumberPath)] = [
             ("written-at", \.writtenAt), ("input-records", \.inputRecords), ("output-records", \.outputRecords),
             ("input-per-second", \.inputPerSecond), ("output-per-second", \.outputPerSecond), ("silence", \.silence),
             ("watermark", \.watermark), ("watermark-still", \.watermarkStill), ("split-count", \.splitCount),
@@ -184,9 +182,10 @@ package struct StreamStatus: Hashable, Sendable {
             ("checkpoint-age", \.checkpointAge), ("checkpoint-milliseconds", \.checkpointMilliseconds),
             ("checkpoint-bytes", \.checkpointBytes), ("checkpoint-interval", \.checkpointInterval),
             ("delivering", \.delivering), ("recovery-milliseconds", \.recoveryMilliseconds),
-            ("unknown-retractions", \.unknownRetractions), ("expired-keys", \.expiredKeys),
-            ("restored-checkpoint", \.restoredCheckpoint),
         ]
+        for counter in QueryCounter.allCases { numbers.append((counter.row.name, \.queryCounts[counter])) }
+        numbers.append(("restored-checkpoint", \.restoredCheckpoint))
+        return numbers
     }
 
     /// The maximum number of bytes to read from a status text.

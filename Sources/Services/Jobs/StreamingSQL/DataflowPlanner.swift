@@ -117,6 +117,7 @@ final class DataflowPlanner {
             if case .sink(_, let mode) = stage.operation {
                 let call = query.sinks.dropFirst(index - stages.count).first?.call
                 (result.mode, result.topic) = (mode, call?.hasMessages == true ? call?.layoutName : nil)
+                result.writesChanges = mode != .append && call?.takesChanges == true
                 self.results[self.query.stages.count] = result
             }
             plan.stages.append(self.add(stage, of: query))
@@ -221,13 +222,17 @@ final class DataflowPlanner {
             let message = "\(sink.input) updates because of \(updates.cause), so its messages can only be JSON"
             throw QueryError("updating-result", message, help: "write :format 'json", at: range)
         }
-        guard sink.call.traits.contains(.upserts), !sink.call.traits.contains(.jsonRecords) else {
+        guard sink.call.traits.contains(.upserts) else {
             throw QueryError(
                 "updating-result",
                 "\(sink.call.name) only accepts new records, but \(sink.input) updates because of \(updates.cause)",
                 help: "write it to a kafka-topic, a distributed-map or (stdout), or \(updates.help)",
                 at: range
             )
+        }
+        if sink.call.traits.contains(.jsonRecords), !sink.call.takesChanges {
+            let message = "\(sink.input) updates because of \(updates.cause), so its sink must also delete rows"
+            throw QueryError("updating-result", message, help: "add :changes true to \(sink.call.name)", at: range)
         }
         guard case .sink(let side, .changes(let keys?)) = changes.operation else {
             throw QueryError(
@@ -243,4 +248,9 @@ final class DataflowPlanner {
         stage.label = "upsert" + changes.label.dropFirst("write changes".count)
         return stage
     }
+}
+
+extension ConnectorCall {
+    /// Whether the sink applies records that describe changes.
+    fileprivate var takesChanges: Bool { self.options.contains { $0.name == "changes" && $0.value == .boolean(true) } }
 }

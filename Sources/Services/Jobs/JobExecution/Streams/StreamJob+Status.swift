@@ -1,5 +1,6 @@
 internal import ConnectorKit
 internal import CoreTypes
+internal import Counters
 internal import JobsCore
 package import Engine
 internal import Environment
@@ -100,9 +101,8 @@ extension StreamJob {
         status.lateRecords = self.counters.lateRecords
         status.rejectedRecords = self.counters.rejectedRecords
         if self.stream.external != nil {
-            let findings = self.counters.operatorFindings
-            status.unknownRetractions = findings.reduce(0) { $0 &+ $1.unknownRetractionCount }
-            status.expiredKeys = findings.reduce(0) { $0 &+ $1.expiredKeyCount }
+            let counts = self.counters.operatorFindings.reduce(into: QueryCounts()) { $0.add($1.counts) }
+            for counter in QueryCounter.allCases { status.queryCounts[counter] = Int64(counts[counter]) }
         }
         status.recoveryMilliseconds = state.firstRecordAt
         status.operators = self.operators(state.monitor, state.loads)

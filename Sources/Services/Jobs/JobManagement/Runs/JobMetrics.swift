@@ -1,4 +1,5 @@
 internal import ClusterService
+internal import Counters
 internal import JobsCore
 
 /// Prometheus metrics for the jobs that a node manages.
@@ -150,12 +151,10 @@ extension NodeMetrics {
     private typealias Count = (name: String, path: KeyPath<StreamStatus, Int64?>, kind: Kind, help: String)
 
     private static var streamCounters: [Count] {
-        [
+        let common: [Count] = [
             ("input_records_total", \.inputRecords, .counter, "Records read since the stream was last started."),
             ("output_records_total", \.outputRecords, .counter, "Results written since the stream was last started."),
             ("late_records_total", \.lateRecords, .counter, "Records that arrived after their windows had closed."),
-            ("unknown_retractions_total", \.unknownRetractions, .counter, "Retractions of rows that were not stored."),
-            ("expired_keys_total", \.expiredKeys, .counter, "Keys whose state was removed by state_ttl."),
             ("rejected_records_total", \.rejectedRecords, .counter, "Records that could not be read or processed."),
             (
                 "lag_records", \.lagRecords, .gauge,
@@ -171,6 +170,13 @@ extension NodeMetrics {
             ),
             ("checkpoint_bytes", \.checkpointBytes, .gauge, "Size on disk of the newest checkpoint."),
         ]
+        return common
+            + QueryCounter.allCases.map { counter -> Count in
+                (
+                    counter.row.name.replacing("-", with: "_") + "_total", \.queryCounts[counter], .counter,
+                    counter.row.help
+                )
+            }
     }
 
     private typealias Time = (name: String, help: String, milliseconds: (StreamStatus) -> Int64?)

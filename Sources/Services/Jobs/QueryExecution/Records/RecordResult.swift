@@ -20,6 +20,9 @@ package struct RecordResult: Sendable {
     /// The topic that receives the upserts, whose message keys do not show the type of a key.
     package var topic: String?
 
+    /// Whether each upsert or deletion becomes a record such as `{:op "delete" :before ROW}`.
+    package var writesChanges = false
+
     init(_ form: RecordInput, limits: MachineLimits) {
         self.form = form
         self.limits = limits
@@ -104,6 +107,15 @@ package final class RecordResultWriter {
         self.arena.reset()
         var (record, right) = try self.form.values(columns, row: row, &self.arena)
         if case .pair = self.form { record = try self.arena.collection(.list, of: [record, right]) }
+        if self.result.writesChanges {
+            let pairs = [
+                try self.arena.text(.keyword, "op"), try self.arena.text(.string, isAdded ? "insert" : "delete"),
+                try self.arena.text(.keyword, isAdded ? "after" : "before"), record,
+            ]
+            guard let elements = self.arena.makeElements(pairs.count) else { throw self.arena.exhaustion }
+            for (index, value) in pairs.enumerated() { unsafe elements.start[index] = value }
+            return try self.records.append(Value(.map, of: elements), time: time, key: nil)
+        }
         guard let keys else { return try self.records.append(record, time: time, key: nil) }
         let values = try keys.map { try $0.decoding.value(in: columns, from: $0.column, row: row, &self.arena) }
         // A sink interprets nil as a missing key, so wrap a nil key in a list.

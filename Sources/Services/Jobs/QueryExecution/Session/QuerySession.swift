@@ -54,10 +54,14 @@ package final class QuerySession {
     }
 
     /// Prints the schema of the files that match a path or pattern.
-    package func describe(path: String, output: ResultOutput) -> QueryOutcome {
+    package func describe(path: String, options: [String: String] = [:], output: ResultOutput) -> QueryOutcome {
         let source = SourceFile(name: path, bytes: [])
         return self.perform(source, output: output, QueryCancellation()) { run, _ throws(QueryError) in
-            try run.describe(try run.table(TableReference(paths: [path])).fields)
+            var reference = TableReference(paths: [path], options: options.mapValues { TableOption(.text($0)) })
+            reference.connector = reference.options.removeValue(forKey: "connector")?.text?.lowercased()
+            reference.format = reference.options.removeValue(forKey: "format")?.text?.lowercased()
+            if let schema = try run.schema(of: reference, isWritten: false) { return try run.describe(schema.fields) }
+            try run.describe(try run.table(reference).fields)
         }
         .outcome
     }

@@ -196,7 +196,7 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
         (metrics.firingCount, metrics.lateCount, metrics.rejectedCount) = (
             own.firingCount, own.lateCount, self.rejectedCount
         )
-        (metrics.unknownRetractionCount, metrics.expiredKeyCount) = (own.unknownRetractionCount, own.expiredKeyCount)
+        metrics.counts = own.counts
         (metrics.keyCount, metrics.diskBytes) = (own.keyCount, own.diskBytes)
         if !self.edges.contains(where: \.leadsToWindow) { metrics.firingCount += own.sessionCount }
         metrics.receivedCount = self.receivedCount &+ own.mergedCount

@@ -1,3 +1,4 @@
+internal import Counters
 internal import Engine
 internal import Storage
 
@@ -154,15 +155,14 @@ struct ExternalStage: StageOperator {
     var metrics: StageMetrics {
         let own = self.operation.metrics
         var findings = OperatorFindings()
-        findings.unknownRetractionCount = Int64(own.unknownRetractionCount)
-        findings.expiredKeyCount = Int64(own.expiredKeyCount)
+        findings.counts = own.counts
         findings.steps = self.output.flow
         return StageMetrics(
             firings: own.firingCount,
             late: own.lateCount,
             rejected: own.rejectedCount + self.output.rejectedCount,
             received: own.receivedCount,
-            expired: own.expiredKeyCount,
+            expired: own.counts[.expiredKeys],
             steps: own.steps + self.output.counts,
             bytes: (own.memoryBytes, own.diskBytes),
             keyCount: own.keyCount,

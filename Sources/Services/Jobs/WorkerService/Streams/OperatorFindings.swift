@@ -1,3 +1,4 @@
+package import Counters
 package import Engine
 internal import WireFormat
 
@@ -14,18 +15,14 @@ package struct OperatorFindings: Hashable, Sendable {
 
     /// An event time that appears to be in a unit other than milliseconds.
     package var oddTime: Int64?
-    /// The number of retractions that an external stage dropped because their row was not stored, and the number of
-    /// expired keys.
-    package var unknownRetractionCount: Int64 = 0
-    package var expiredKeyCount: Int64 = 0
+    package var counts = QueryCounts()
 
     package init() {}
 
     mutating func add(_ other: OperatorFindings) {
         self.takenCount &+= other.takenCount
         self.nilKeyCount &+= other.nilKeyCount
-        self.unknownRetractionCount &+= other.unknownRetractionCount
-        self.expiredKeyCount &+= other.expiredKeyCount
+        self.counts.add(other.counts)
         self.steps.add(other.steps)
         self.oddTime = self.oddTime ?? other.oddTime
     }

@@ -1,3 +1,4 @@
+internal import Counters
 internal import Engine
 internal import Synchronization
 internal import WireFormat
@@ -106,11 +107,15 @@ extension CounterReport {
             findings.value.write(to: &writer)
         }
         // Appending these counters is compatible, because they occur only in streams that earlier versions cannot run.
-        guard self.findings.values.contains(where: \.hasStateCounts) else { return }
         for (_, findings) in self.findings.sorted(by: { $0.key < $1.key }) {
-            writer.write(findings.unknownRetractionCount)
-            writer.write(findings.expiredKeyCount)
+            for counter in self.sentCounters { writer.write(Int64(findings.counts[counter])) }
         }
+    }
+
+    /// The counters up to the last one in use, but at least the two that every version expects.
+    private var sentCounters: ArraySlice<QueryCounter> {
+        let last = QueryCounter.allCases.last { counter in self.findings.values.contains { $0.counts[counter] != 0 } }
+        return QueryCounter.allCases.prefix(last.map { max($0.rawValue + 1, 2) } ?? 0)
     }
 
     init(from reader: inout MessageReader) throws(MessageError) {
@@ -154,18 +159,14 @@ extension CounterReport {
         guard !findings.isEmpty else { throw .invalid("the list of operator diagnostics", offset: reader.position) }
         self.findings = Dictionary(findings) { $1 }
         guard reader.count > 0 else { return }
+        let counters = QueryCounter.allCases.prefix(reader.count / (8 * self.findings.count))
         for place in self.findings.keys.sorted() {
-            self.findings[place]?.unknownRetractionCount = try reader.read()
-            self.findings[place]?.expiredKeyCount = try reader.read()
+            for counter in counters { self.findings[place]?.counts[counter] = Int(try reader.read(Int64.self)) }
         }
-        guard self.findings.values.contains(where: \.hasStateCounts) else {
+        guard !counters.isEmpty, counters == self.sentCounters else {
             throw .invalid("the state counters", offset: reader.position)
         }
     }
-}
-
-extension OperatorFindings {
-    fileprivate var hasStateCounts: Bool { self.unknownRetractionCount != 0 || self.expiredKeyCount != 0 }
 }
 
 extension SourceMetrics {
