@@ -158,6 +158,7 @@ let cLibraries: [Target] = [
 
 let base: [Target] = [
     target("Base/Calendars"),
+    target("Base/Counters"),
     target("Base/Units"),
     target("Base/CoreTypes", ["Calendars"]),
     target("Base/WireFormat", ["CoreTypes"]),
@@ -181,7 +182,7 @@ let engine: [Target] = [
         "Engine",
         [
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "ConnectorKit", "RegularExpressions", "CKernels",
-            "Calendars",
+            "Calendars", "Counters",
         ]
     )
 ]
@@ -199,7 +200,10 @@ let query: [Target] = [
     target("Query/SQLBinder", ["Columns", "Expressions", "QueryPlan", "SQLSyntax", "StreamQuery"], isCold: true),
     target("Query/StreamPlanning", ["Columns", "Expressions", "QueryPlan", "StreamQuery"], isCold: true),
     target("Query/QueryEngine", ["Columns", "Expressions", "QueryPlan"]),
-    target("Query/StreamOperators", ["Columns", "Expressions", "QueryEngine", "QueryPlan", "RowState", "StreamQuery"]),
+    target(
+        "Query/StreamOperators",
+        ["Columns", "Expressions", "QueryEngine", "QueryPlan", "RowState", "StreamQuery", "Counters"]
+    ),
     target(
         "Query/StreamFormats",
         [
@@ -286,7 +290,7 @@ let services: [Target] = [
             "PathCalls", "Telemetry", http1, deque,
         ] + nio
     ),
-    target("Services/Jobs/JobsCore", ["CoreTypes", "WireFormat", "JobPlan", "ClusterCore"]),
+    target("Services/Jobs/JobsCore", ["CoreTypes", "WireFormat", "JobPlan", "ClusterCore", "Counters"]),
     target(
         "Services/Jobs/Storage",
         [
@@ -298,14 +302,14 @@ let services: [Target] = [
         "Services/Jobs/WorkerService",
         [
             "CoreTypes", "WireFormat", "JobPlan", "JobsCore", "Compression", "Engine", "ConnectorKit", "Environment",
-            "Platform", "Storage", "SecureChannels", "Telemetry",
+            "Platform", "Storage", "SecureChannels", "Telemetry", "Counters",
         ] + nio
     ),
     target(
         "Services/Jobs/JobExecution",
         [
             "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "Platform",
-            "Storage", "SecureChannels", "Telemetry", "WorkerService",
+            "Storage", "SecureChannels", "Telemetry", "WorkerService", "Counters",
         ]
     ),
     target(
@@ -332,7 +336,7 @@ let services: [Target] = [
         [
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment",
             "ClusterCore", "ClusterService", "ClusterMessages", "Credentials", "Platform", "Storage", "SecureChannels",
-            "WorkerService", "JobExecution", "Telemetry", "PathCalls",
+            "WorkerService", "JobExecution", "Telemetry", "PathCalls", "Counters",
         ],
         isCold: true
     ),
@@ -416,7 +420,7 @@ let programs: [Target] = [
             "SecureChannels", "Storage", "WorkerService", "JobExecution", "ProgramRuntime", "JobManagement",
             "ClusterService", "ControlAPI", "Telemetry", "ActorsCore", "ActorSimulation", "DataCore", "WireFormat",
             "NodeRuntime", "APIClient", "ServingCore", "HTTPCore", "HTTPCalls", "QueryExecution", "SQLShell",
-            "StreamingSQL", arguments,
+            "StreamingSQL", "Counters", arguments,
             yaml,
         ],
         isCold: true

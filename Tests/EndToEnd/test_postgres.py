@@ -237,9 +237,9 @@ class Sinks(Base):
         self.assertEqual(rows("t"), ["1||long", "4|4|moved"])
 
     def test_an_updating_dataflow_needs_a_table_with_its_key(self):
-        pg.sql("CREATE TABLE t (k int PRIMARY KEY, total int); CREATE TABLE other (k int, total int)")
+        pg.sql("CREATE TABLE t (k int PRIMARY KEY, total int); CREATE TABLE other (k int, total int PRIMARY KEY)")
         text = """(define-dataflow sums (source f (distributed-files "in.jsonl" :follow true))
-            (flow sums f (group-by :k (aggregate :total (sum :v)))) (sink sums (postgres-table "t")))"""
+            (flow sums f (group-by :k (aggregate :total (sum :v)))) (sink sums (postgres-table "t" :changes true)))"""
         self.add({"k": 1, "v": 5})
         self.start(text, *STATE)
         self.expect("t", ["1|5"])

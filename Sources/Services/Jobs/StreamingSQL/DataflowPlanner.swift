@@ -117,7 +117,7 @@ final class DataflowPlanner {
             if case .sink(_, let mode) = stage.operation {
                 let call = query.sinks.dropFirst(index - stages.count).first?.call
                 (result.mode, result.topic) = (mode, call?.hasMessages == true ? call?.layoutName : nil)
-                result.keepsDeletedRecords = call?.traits.contains(.jsonRecords) == true
+                result.writesChanges = mode != .append && call?.takesChanges == true
                 self.results[self.query.stages.count] = result
             }
             plan.stages.append(self.add(stage, of: query))
@@ -230,6 +230,10 @@ final class DataflowPlanner {
                 at: range
             )
         }
+        if sink.call.traits.contains(.jsonRecords), !sink.call.takesChanges {
+            let message = "\(sink.input) updates because of \(updates.cause), so its sink must also delete rows"
+            throw QueryError("updating-result", message, help: "add :changes true to \(sink.call.name)", at: range)
+        }
         guard case .sink(let side, .changes(let keys?)) = changes.operation else {
             throw QueryError(
                 "unproved-key",
@@ -244,4 +248,9 @@ final class DataflowPlanner {
         stage.label = "upsert" + changes.label.dropFirst("write changes".count)
         return stage
     }
+}
+
+extension ConnectorCall {
+    /// Whether the sink applies records that describe changes.
+    fileprivate var takesChanges: Bool { self.options.contains { $0.name == "changes" && $0.value == .boolean(true) } }
 }

@@ -116,9 +116,10 @@ private struct RecordMapper {
     }
 
     private mutating func convert(_ line: Bytes) throws(PostgresError) {
-        guard TextCursor.isJSON(line) else { throw Self.notMap }
+        guard TextCursor.isJSON(line), let members = Members(line) else {
+            throw PostgresError("the record is not a map")
+        }
         for index in self.row.indices { self.row[index] = nil }
-        guard let members = Members(line) else { return try self.apply(update: line) }
         guard !self.appliesChanges else { return try self.apply(change: members) }
         var rest = members
         guard let key = rest.next(), key.name.isString("key"), let value = rest.next(), value.name.isString("value"),
@@ -142,14 +143,9 @@ private struct RecordMapper {
         try self.write(.upsert)
     }
 
-    private static let notMap = PostgresError("the record is not a map")
-
-    /// Applies a change of a dataflow's updating result, which is the list `[is-added key-values record]`.
-    private mutating func apply(update line: Bytes) throws(PostgresError) {
-        guard var parts = JSONElements(line), let isAdded = parts.next(),
-            var values = parts.next().flatMap(JSONElements.init),
-            let record = Members(parts.next())
-        else { throw Self.notMap }
+    /// Applies a change of a dataflow's updating result, whose key is a list of values.
+    private mutating func apply(_ record: Members, key values: JSONElements, isDeletion: Bool) throws(PostgresError) {
+        var values = values
         for (name, value) in record {
             // The step top nests its input in the field :record.
             if name.isString("record"), self.column(named: name) == nil {
@@ -168,10 +164,10 @@ private struct RecordMapper {
         guard isSameKey, count == key.count else {
             throw PostgresError(
                 "the result updates, so the key of the table must consist of the fields by which it is grouped",
-                help: "run ALTER TABLE \(self.table.relation) ADD PRIMARY KEY (…), or set :key"
+                help: "change its PRIMARY KEY, or set :key"
             )
         }
-        guard isAdded[0] == UInt8(ascii: "f") else { return try self.write(.upsert) }
+        guard isDeletion else { return try self.write(.upsert) }
         for index in self.row.indices where !key.contains(index) { self.row[index] = nil }
         try self.write(.delete)
     }
@@ -186,6 +182,11 @@ private struct RecordMapper {
         guard isDeletion || operation.isString("update") || operation.isString("insert") || operation.isString("read")
         else {
             throw PostgresError("the field :op must be \"read\", \"insert\", \"update\", \"delete\" or \"truncate\"")
+        }
+        if let key = change["key"].flatMap(JSONElements.init),
+            let record = Members(change[isDeletion ? "before" : "after"])
+        {
+            return try self.apply(record, key: key, isDeletion: isDeletion)
         }
         self.placeKey(Members(change["key"]))
         self.placeKey(Members(change["before"]))

@@ -20,8 +20,8 @@ package struct RecordResult: Sendable {
     /// The topic that receives the upserts, whose message keys do not show the type of a key.
     package var topic: String?
 
-    /// Whether an upsert is the list `[is-added key-values record]`, for a table that finds its key in the record.
-    package var keepsDeletedRecords = false
+    /// Whether each upsert or deletion becomes a record such as `{:op "delete" :before ROW}`.
+    package var writesChanges = false
 
     init(_ form: RecordInput, limits: MachineLimits) {
         self.form = form
@@ -109,9 +109,16 @@ package final class RecordResultWriter {
         if case .pair = self.form { record = try self.arena.collection(.list, of: [record, right]) }
         guard let keys else { return try self.records.append(record, time: time, key: nil) }
         let values = try keys.map { try $0.decoding.value(in: columns, from: $0.column, row: row, &self.arena) }
-        if self.result.keepsDeletedRecords {
-            let change: [Value] = [Value(isAdded), try self.arena.collection(.list, of: values), record]
-            return try self.records.append(self.arena.collection(.list, of: change), time: time, key: nil)
+        if self.result.writesChanges {
+            let pairs = [
+                try self.arena.text(.keyword, "op"), try self.arena.text(.string, isAdded ? "insert" : "delete"),
+                try self.arena.text(.keyword, isAdded ? "after" : "before"), record,
+                // The sink compares these values with the key of its table.
+                try self.arena.text(.keyword, "key"), try self.arena.collection(.list, of: values),
+            ]
+            guard let elements = self.arena.makeElements(pairs.count) else { throw self.arena.exhaustion }
+            for (index, value) in pairs.enumerated() { unsafe elements.start[index] = value }
+            return try self.records.append(Value(.map, of: elements), time: time, key: nil)
         }
         // A sink interprets nil as a missing key, so wrap a nil key in a list.
         let key = values.count == 1 && !values[0].has(.nil) ? values[0] : try self.arena.collection(.list, of: values)
