@@ -203,7 +203,7 @@ let query: [Target] = [
         "Query/StreamFormats",
         [
             "Calendars", "Columns", "ConnectorKit", "CoreTypes", "Engine", "SQLBinder", "StreamQuery", "TableFormats",
-            "TableKit",
+            "TableKit", "Environment", "Expressions", "Platform",
         ]
     ),
     target("Query/Parquet", ["Columns", "Compression"]),

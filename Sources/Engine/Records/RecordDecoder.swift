@@ -44,7 +44,7 @@ struct RecordDecoder: ~Copyable {
     private var csvFailure: CSVError?
 
     /// The pending error for an oversized line, if the block contains only the start of such a line.
-    private var oversized: (excerptCount: Int, error: OversizedLineError)?
+    private var oversized: OversizedLineError?
 
     /// Whether a line may hold several JSON values.
     ///
@@ -138,7 +138,7 @@ struct RecordDecoder: ~Copyable {
     mutating func begin(_ block: SourceBlock, of split: Split) {
         self.seenLine = nil
         unsafe self.base = UnsafePointer(block.base.assumingMemoryBound(to: UInt8.self))
-        self.oversized = block.exceededLimit.map { (block.count, OversizedLineError(limitBytes: $0)) }
+        self.oversized = block.exceededLimit.map { OversizedLineError(limitBytes: $0, Bytes(block)) }
         self.count = self.oversized == nil ? block.count : 0
         self.position = 0
         if case .csv = self.format {
@@ -217,7 +217,8 @@ struct RecordDecoder: ~Copyable {
     /// For blocks of ordinary lines, the check runs only once per block.
     @inline(never)
     private mutating func endBlock() throws -> Bool {
-        guard let (count, error) = self.oversized.take() else { return false }
+        guard let error = self.oversized.take() else { return false }
+        let count = error.recordBytes
         (self.count, self.position, self.recordOffset) = (count, count, self.blockPosition)
         self.rawBytes = unsafe Bytes(start: self.base, count: count)
         throw error
@@ -349,7 +350,11 @@ struct RecordDecoder: ~Copyable {
         self.hasFields = false
         let start = unsafe message.baseAddress?.assumingMemoryBound(to: UInt8.self) ?? self.base
         self.rawBytes = unsafe Bytes(start: start, count: message.count)
-        guard exceededLimit == 0 else { throw OversizedLineError(limitBytes: Int(exceededLimit)) }
+        guard exceededLimit == 0 else {
+            let error = OversizedLineError(limitBytes: Int(exceededLimit), self.rawBytes)
+            self.rawBytes = self.rawBytes.slice(0, error.recordBytes)
+            throw error
+        }
         switch self.format {
         case .text, .bytes, .stored:
             self.record = Value(.string, text: self.rawBytes)

@@ -4,8 +4,10 @@ internal import GeneratorConnector
 internal import HTTPConnector
 internal import KafkaConnector
 internal import StdoutConnector
+internal import StreamFormats
 internal import Synchronization
 internal import TableFormats
+internal import TableKit
 
 /// The catalogue of all connectors in this build.
 ///
@@ -32,11 +34,13 @@ package struct ConnectorCatalog: ListingResolver {
     /// `defaults` supplies the settings that programs omit, under names such as `kafka.brokers`.
     package init(defaults: [String: String], isForSubmittedProgram: Bool = false) {
         let context = ConnectorContext(defaults: defaults, isForSubmittedProgram: isForSubmittedProgram)
+        let formats: [any MessageFormat] = []
         let own: [any ConnectorFactory] = [
             FilesConnector(adding: FormatCatalog.typedFormats),
             GeneratorConnector(),
             HTTPConnector(isForSubmittedProgram: context.isRestricted),
-            KafkaConnector(defaults: defaults),
+            KafkaConnector(defaults: defaults, formats: formats),
+            FormatProvider(formats),
             StdoutConnector(),
         ]
         self.init(own + Self.added.withLock { $0 })
@@ -74,7 +78,9 @@ package struct ConnectorCatalog: ListingResolver {
     /// - Throws: An error if no connector has that name, the connector is only a sink, or a setting is invalid.
     package func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> any Source {
         for factory in try self.factories(of: call, as: "source") {
-            if let source = try TypedRecords.source(call, of: factory) { return source }
+            if let source = try TypedRecords.source(call, of: factory) {
+                return try MessageRecords(call, self).adapted(source)
+            }
         }
         throw call.error("it is a sink, and cannot be read")
     }
@@ -84,6 +90,7 @@ package struct ConnectorCatalog: ListingResolver {
     /// - Throws: An error if no connector has that name, the connector is only a source, or a setting is invalid.
     package func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> any Sink {
         for factory in try self.factories(of: call, as: "sink") {
+            if let sink = try MessageRecords(call, self).batchSink(of: factory) { return sink }
             if let sink = try TypedRecords.sink(call, of: factory) { return sink }
         }
         throw call.error("it is a source, and cannot be written")
@@ -94,7 +101,9 @@ package struct ConnectorCatalog: ListingResolver {
     /// - Throws: The errors of ``makeSink(_:)``, or an error if the sink does not support streams.
     package func makeStreamSink(_ call: ConnectorSettings) throws(ConnectorError) -> any StreamSink {
         for factory in try self.factories(of: call, as: "sink") {
-            if let sink = try TypedRecords.streamSink(call, of: factory) { return sink }
+            if let sink = try TypedRecords.streamSink(call, of: factory) {
+                return try MessageRecords(call, self).adapted(stream: sink)
+            }
         }
         throw call.error("this sink does not support streams")
     }

@@ -14,11 +14,15 @@ package protocol TableResolver {
 
     /// The file formats, each of which has a table function such as `read_csv`.
     var fileFormats: [String] { get }
+
+    /// The connectors of topics, each of which has a table function such as `read_kafka`.
+    var topicConnectors: [String] { get }
 }
 
 extension TableResolver {
     package func schema(of reference: TableReference, isWritten: Bool) throws(QueryError) -> RowSchema? { nil }
     package var fileFormats: [String] { [] }
+    package var topicConnectors: [String] { [] }
 }
 
 /// Files or a connector that a statement reads or writes.
@@ -37,6 +41,9 @@ package struct TableReference: Hashable, Sendable {
 
     /// All columns, from `CREATE TABLE`, `COPY … FROM` or the `columns` option, or nil if they are inferred.
     package var fields: [Field]?
+
+    /// Whether the statement leaves the columns to the connector or its format.
+    package var hasInferredFields = false
 
     /// The explicit column types from the `types` option, which override the inferred types.
     package var fieldTypes: [Field]

@@ -9,52 +9,25 @@ internal import TableKit
 ///
 /// Isolation: one thread.
 package final class ChangeEncoder {
-    /// The encoded rows of a batch.
-    private struct Records {
-        let text: Columns.Bytes
-        var starts = [0]
-
-        init(_ text: Columns.Bytes, lengths: [Int]) {
-            self.text = text
-            for length in lengths { self.starts.append(self.starts[self.starts.count - 1] &+ length) }
-        }
-
-        /// The encoded record for a row, without the trailing newline.
-        subscript(row: Int) -> Columns.Bytes { self.text[self.starts[row]..<self.starts[row &+ 1] &- 1] }
-    }
-
     private let destination: StreamDestination
-    private let form: OutputForm
-    /// The columns that identify a row, which form the key of its message.
-    private let keys: [Int]
-    /// Whether each record starts with a column that marks the row as added or retracted.
-    private let marksChanges: Bool
-    private let values: TextRecordEncoder
-    private let keyEncoder: TextRecordEncoder
+    private let records: RecordEncoding
     private let native: (any RowEncoder)?
-    private var scratch: [UInt8] = []
 
     /// The maximum weight (multiplicity) of a row, which is the number of records written for it.
     private static let repetitionLimit: Int64 = 1 << 24
 
     init(_ destination: StreamDestination, mode: SinkMode, form: OutputForm) throws(QueryError) {
-        var (fields, keys, marksChanges) = (destination.fields, destination.primaryKey, false)
+        var (layout, form, marksChanges) = (destination.layout, form, false)
         switch (destination.encoding, mode) {
-        case (.debezium, .changes(let unique)) where keys.isEmpty: keys = unique ?? Array(fields.indices)
-        case (.rows, .changes), (.rows, .upsert): marksChanges = destination.accepts == .anything
-        case (.mapEntries, _): fields = fields.map(MapEntries.stored)
+        case (.records, .changes(let unique)) where layout.envelope != nil && layout.keyColumns.isEmpty:
+            if !layout.metadata.values.contains(.key) { layout.keyColumns = unique ?? layout.valueColumns }
+        case (.records, .changes), (.records, .upsert): marksChanges = destination.accepts == .anything
+        case (.mapEntries, _): (layout.fields, form) = (layout.fields.map(MapEntries.stored), .messages)
         default: break
         }
         self.destination = destination
+        self.records = try RecordEncoding(layout, form: form, marksChanges: marksChanges)
         self.native = if case .native(let sink) = destination.encoding { try sink.makeEncoder() } else { nil }
-        self.form = form
-        self.keys = keys
-        self.marksChanges = marksChanges
-        let values = destination.valueColumns.map {
-            destination.spacedColumns.contains($0) ? Field(fields[$0].name, .text) : fields[$0]
-        }
-        self.values = try destination.makeRecordEncoder((marksChanges ? [Field("op", .text)] : []) + values, true)
-        self.keyEncoder = try destination.makeRecordEncoder(keys.map { fields[$0] }, false)
     }
 
     /// Appends the records of a batch to a block.
@@ -75,35 +48,30 @@ package final class ChangeEncoder {
     }
 
     private func encodeRows(_ batch: ChangeBatch, to block: OutputBlock) throws(QueryError) {
-        var rows = batch.rows
-        switch self.destination.encoding {
-        case .nothing: return
-        case .mapEntries: rows.columns = try MapEntries.stored(rows.columns, self.destination.fields)
-        case .rows, .debezium, .parts, .native: break
-        }
+        if case .nothing = self.destination.encoding { return }
         try self.checkNulls(in: batch)
-        if let native = self.native { return try native.encode(batch, to: block) }
-        if case .parts = self.destination.encoding {
-            let stored = rows.selecting(columns: self.destination.valueColumns)
-            return try Self.appendBatches(ChangeBatch(stored, weights: batch.weights), to: block)
-        }
-        let keyRows = rows.selecting(columns: self.keys)
-        for column in self.destination.spacedColumns {
-            rows.columns[column] = TextConversion.format(rows.columns[column], .timestamp)
-        }
-        rows = rows.selecting(columns: self.destination.valueColumns)
-        if self.marksChanges {
-            let signs = (0..<batch.count).map { (batch.weights?.int64s[$0] ?? 1) > 0 ? 0 : 1 }
-            rows.columns.insert(Column(.bytes, [.text("+"), .text("-")]).gathered(Selection(signs)), at: 0)
-        }
-        try self.values.encode(rows) { text, lengths throws(QueryError) in
-            if case .rows = self.destination.encoding, self.form == .lines, batch.weights == nil {
-                return unsafe block.append(values: text.buffer, counts: lengths, timestamp: .min)
-            }
-            let values = Records(text, lengths: lengths)
-            guard !self.keys.isEmpty else { return try self.append(batch, values, keys: nil, to: block) }
-            try self.keyEncoder.encode(keyRows) { text, lengths throws(QueryError) in
-                try self.append(batch, values, keys: Records(text, lengths: lengths), to: block)
+        switch self.destination.encoding {
+        case .nothing, .native: try self.native?.encode(batch, to: block)
+        case .records: try self.records.encode(batch, to: block)
+        case .parts:
+            let stored = batch.rows.selecting(columns: self.destination.layout.valueColumns)
+            try Self.appendBatches(ChangeBatch(stored, weights: batch.weights), to: block)
+        case .mapEntries:
+            var batch = batch
+            var entries = MapEntries(keyCount: self.destination.primaryKey.count)
+            let objects = OutputBlock()
+            batch.rows.columns = try MapEntries.stored(batch.rows.columns, self.destination.fields)
+            try self.records.encode(batch, to: objects)
+            let text = Buffer(copying: unsafe objects.withBytes(from: 0) { unsafe Array($0) })
+            defer { extendLifetime(text) }
+            var start = 0
+            for index in 0..<objects.count {
+                let counts = unsafe objects.withRecord(index) { key, value, _ in unsafe (key?.count ?? 0, value?.count)
+                }
+                let middle = start + counts.0
+                let value = counts.1.map { text.bytes[middle..<middle + $0] }
+                try entries.append(key: text.bytes[start..<middle], value: value, to: block)
+                start = middle + (counts.1 ?? 0)
             }
         }
     }
@@ -128,7 +96,7 @@ package final class ChangeEncoder {
         if rows.count > 0 { TypedParts.append(batch.rows.gathered(rows), to: block) }
     }
 
-    private static func checkRepetitions(_ weight: Int64) throws(QueryError) {
+    static func checkRepetitions(_ weight: Int64) throws(QueryError) {
         guard weight.magnitude > Self.repetitionLimit else { return }
         let message = "cannot write a row that is repeated \(weight.magnitude) times in a single change"
         throw QueryError("too-many-rows", message, help: "group the result, and write the count of each row")
@@ -145,73 +113,6 @@ package final class ChangeEncoder {
                 help: help
             )
         }
-    }
-
-    private func append(
-        _ batch: ChangeBatch,
-        _ values: Records,
-        keys: Records?,
-        to block: OutputBlock
-    ) throws(QueryError) {
-        var raw: Column?
-        if case .rows(hasRawKey: true) = self.destination.encoding, let key = self.keys.first {
-            raw = TextConversion.format(batch.rows.columns[key], self.destination.fields[key].type)
-        }
-        defer { extendLifetime(raw) }
-        var entries = MapEntries(keyCount: self.keys.count)
-        let weights = batch.weights?.int64s
-        var row = 0
-        while row < batch.count {
-            let (weight, key) = (weights?[row] ?? 1, raw?.texts.bytes(at: row) ?? keys?[row])
-            try Self.checkRepetitions(weight)
-            switch self.destination.encoding {
-            case .rows:
-                let value = weight > 0 || self.marksChanges ? values[row] : nil
-                for _ in 0..<weight.magnitude { self.append(key: key, value: value, to: block) }
-            case .debezium:
-                let next = row + 1
-                let isUpdate =
-                    weight == -1 && next < batch.count && weights?[next] == 1
-                    && key.map { keys?[next].equals($0) } == true
-                let (before, after) = (
-                    weight < 0 ? values[row] : nil, isUpdate ? values[next] : weight > 0 ? values[row] : nil
-                )
-                for _ in 0..<weight.magnitude { self.appendEnvelope(key: key, before: before, after: after, to: block) }
-                if isUpdate { row = next }
-            case .mapEntries: try entries.append(key: key ?? .empty, value: weight > 0 ? values[row] : nil, to: block)
-            case .nothing, .parts, .native: break
-            }
-            row += 1
-        }
-    }
-
-    private func append(key: Columns.Bytes?, value: Columns.Bytes?, to block: OutputBlock) {
-        guard self.form == .lines else {
-            return unsafe block.append(key: key?.buffer, value: value?.buffer, timestamp: nil)
-        }
-        // Every encoded record is followed by its newline.
-        let line = unsafe value.map { unsafe UnsafeRawBufferPointer(start: $0.base, count: $0.count &+ 1) }
-        unsafe block.append(key: nil, value: line, timestamp: nil)
-    }
-
-    private func appendEnvelope(
-        key: Columns.Bytes?,
-        before: Columns.Bytes?,
-        after: Columns.Bytes?,
-        to block: OutputBlock
-    ) {
-        var text = self.scratch
-        self.scratch = []
-        text.removeAll(keepingCapacity: true)
-        for (name, row) in [("{\"before\":", before), (",\"after\":", after)] {
-            text += name.utf8
-            if let row { unsafe text += row.buffer } else { text += "null".utf8 }
-        }
-        text += (before == nil ? ",\"op\":\"c\"}\n" : after == nil ? ",\"op\":\"d\"}\n" : ",\"op\":\"u\"}\n").utf8
-        unsafe text.withUnsafeBytes {
-            unsafe self.append(key: key, value: Columns.Bytes($0)[0..<$0.count - 1], to: block)
-        }
-        self.scratch = text
     }
 }
 

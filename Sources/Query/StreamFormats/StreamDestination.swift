@@ -21,11 +21,10 @@ package struct StreamDestination: Sendable {
 
     /// The format in which changes are written.
     enum Encoding: Sendable {
-        /// One record for each row.
+        /// One record for each change.
         ///
-        /// A deletion is written as a tombstone if there is a key, and is otherwise marked in an `op` column.
-        case rows(hasRawKey: Bool)
-        case debezium
+        /// Without an envelope, a deletion is a tombstone if there is a key, and is otherwise marked in a column `op`.
+        case records
         case mapEntries
         case nothing
         /// Batches of rows for the part files of a typed format.
@@ -43,13 +42,8 @@ package struct StreamDestination: Sendable {
     let encoding: Encoding
     let fields: [Field]
     let primaryKey: [Int]
-    /// The positions of the columns in the value of a message.
-    let valueColumns: [Int]
-    /// The positions of the timestamps that are written with a space between the date and the time.
-    let spacedColumns: [Int]
+    let layout: MessageLayout
     let partitioning: Partitioning?
-    /// Creates an encoder for the given fields, which uses the table's format or, by default, JSON.
-    let makeRecordEncoder: @Sendable (_ fields: [Field], _ isOfValues: Bool) throws(QueryError) -> TextRecordEncoder
 
     /// Creates the sink for one run.
     ///
@@ -90,19 +84,21 @@ extension StreamFormats {
         var options = try self.options(of: reference)
         try Self.checkWritable(reference, options, primaryKey: primaryKey)
         let format = options.format ?? "json"
-        let isTyped = FormatCatalog.isTyped(format)
+        let isTyped = FormatCatalog.isTyped(format) && !options.hasMessages
         let formatOptions = options.traits.hasTypedRows ? [:] : try options.takeOptions(ofFormat: format)
-        let makeEncoder: @Sendable ([Field], Bool) throws(QueryError) -> TextRecordEncoder = {
-            [formats] fields, isOfValues throws(QueryError) in
-            let (name, given) = isOfValues && !isTyped ? (format, formatOptions) : ("json", [:])
-            return try formats.recordEncoders(format: name, fields: fields, options: given)()
-        }
-        _ = try makeEncoder(fields, true)
-        var encoding = options.isDebezium ? StreamDestination.Encoding.debezium : .rows(hasRawKey: options.hasRawKey)
+        let text = TextFormat(catalog: self.formats, given: isTyped ? [:] : formatOptions)
+        let summary = options.paths.first ?? options.connector.name
+        var layout = try self.layout(fields, format: isTyped ? "json" : format, text: text, options, summary: summary)
+        let metadata = try Self.metadata(of: reference, hasMessages: options.hasMessages)
+        try layout.assign(primaryKey: primaryKey, metadata: metadata, options.messages)
+        layout.spacedColumns = try Self.spacedColumns(of: fields, options)
+        try layout.checkWritable()
+        var encoding = StreamDestination.Encoding.records
         var accepts: StreamDestination.Acceptance =
             options.traits.hasUpserts && !primaryKey.isEmpty ? .upserts(primaryKey) : .appends
         let partitioning = try self.partitioning(options, fields: fields)
-        let stored = partitioning?.stored ?? fields.indices.filter { !options.omitsKey || !primaryKey.contains($0) }
+        let stored = partitioning?.stored ?? layout.valueColumns
+        layout.valueColumns = stored
         var added = partitioning.map { ["sql:folders": SettingValue.list($0.folderKeys.map { .string($0) })] } ?? [:]
         switch options.traits.resource {
         case .files where isTyped:
@@ -113,7 +109,7 @@ extension StreamFormats {
         case .nothing: (accepts, encoding) = (.anything, .nothing)
         case .messages, .other: break
         }
-        if case .debezium = encoding { accepts = .changes(primaryKey.isEmpty ? nil : primaryKey) }
+        if case .records = encoding, options.isDebezium { accepts = .changes(primaryKey.isEmpty ? nil : primaryKey) }
         let taken = options.traits.resource == .files ? ["partition_by"] + TableReference.updateOptions : []
         let settings = options.call(as: .streamSink, without: taken, adding: added)
         encoding = try self.checkSink(settings, options, RowSchema(fields: fields, primaryKey: primaryKey)) ?? encoding
@@ -121,14 +117,13 @@ extension StreamFormats {
             sinkSettings: settings,
             connector: options.connector,
             accepts: accepts,
-            content: isTyped || options.traits.hasTypedRows ? .bytes : format == "json" ? .json : .csv,
+            content: isTyped || options.traits.hasTypedRows || !(layout.values is TextCodec)
+                ? .bytes : format == "json" ? .json : .csv,
             encoding: encoding,
             fields: fields,
             primaryKey: primaryKey,
-            valueColumns: stored,
-            spacedColumns: try Self.spacedColumns(of: fields, options),
-            partitioning: partitioning,
-            makeRecordEncoder: makeEncoder
+            layout: layout,
+            partitioning: partitioning
         )
     }
 
@@ -171,8 +166,9 @@ extension StreamFormats {
         _ options: StreamOptions,
         primaryKey: [Int]
     ) throws(QueryError) {
-        try options.checkRawKey(columnCount: primaryKey.count)
-        if let format = options.format, FormatCatalog.isTyped(format), options.traits.resource != .files {
+        if let format = options.format, FormatCatalog.isTyped(format), options.traits.resource != .files,
+            !options.hasAddedFormat
+        {
             let help = "use format = 'json' or 'csv'"
             throw QueryError("unsupported", "a stream can write \(format.capitalisedName) only to files", help: help)
         }
@@ -180,7 +176,7 @@ extension StreamFormats {
             let help = "remove it; a stream adds to its own output when it resumes from its checkpoint"
             throw QueryError("unsupported", "the option \(name) applies only to batch queries", help: help)
         }
-        guard reference.metadata.isEmpty else {
+        guard reference.metadata.isEmpty || options.hasMessages else {
             let help = "declare a second table without the metadata columns, and write to that table"
             throw QueryError("unsupported", "cannot write a table that has metadata columns", help: help)
         }

@@ -29,6 +29,7 @@ package struct StreamFormats: Sendable {
     /// Returns whether a table can be written only by a streaming query.
     package func needsStreamToWrite(_ reference: TableReference) throws(QueryError) -> Bool {
         let options = try self.options(of: reference)
+        guard !options.hasMessages else { return false }
         return options.isDebezium
             || (options.connector.supports(.streamSink) && !options.connector.supports(.batchSink)
                 && options.traits.resource != .entries)
@@ -59,7 +60,9 @@ package struct StreamFormats: Sendable {
     ///
     /// Only the process that manages a job calls this method, and it sends the results to its workers.
     package func schema(of reference: TableReference, isWritten: Bool) throws(QueryError) -> RowSchema? {
-        guard let connector = self.formats.connector(of: reference).typed else { return nil }
+        guard let connector = self.formats.connector(of: reference).typed else {
+            return isWritten ? nil : try self.topicSchema(of: reference)
+        }
         let call = try self.options(of: reference).checkedCall(as: isWritten ? .streamSink : .batchSource)
         let declared = reference.fields.map { RowSchema(fields: $0, primaryKey: reference.primaryKey) }
         var schema = try connector.schema(of: call, declared: declared, isWritten: isWritten)
@@ -82,22 +85,21 @@ package struct StreamFormats: Sendable {
             )
         }
         guard try self.isStreamOnly(reference) else {
-            try Self.checkMetadata(of: reference, hasMessages: false)
+            _ = try Self.metadata(of: reference, hasMessages: false)
             return try self.boundedTable(reference, &options, stored: try open(self.batchReference(reference)))
         }
         guard let fields = reference.fields else {
-            let message = "cannot read '\(options.paths.first ?? "")' as a stream: its columns are not declared"
+            let message = "cannot read '\(options.paths.first ?? "")': its columns are not declared"
             throw QueryError("missing-option", message, help: "list them in CREATE TABLE")
         }
-        try Self.checkMetadata(
-            of: reference,
-            hasMessages: options.traits.resource == .messages || options.isOfOtherMessages
-        )
         guard !options.traits.hasTypedRows else { return try self.changeTable(reference, options, fields: fields) }
         // The records so far are also a batch table if the connector can list them.
         let isListed = options.isOfOtherMessages && options.connector.supports(.batchSource) && !options.isDebezium
         let stored = isListed && reference.metadata.isEmpty ? try? open(self.batchReference(reference)) : nil
-        return try self.recordTable(reference, &options, fields: fields, stored: stored)
+        let table = try self.recordTable(reference, &options, fields: fields, stored: stored)
+        // Creating a decoder validates the options of the format.
+        _ = try table.makeDecoder(fields: [])
+        return table
     }
 
     private func recordTable(
@@ -106,9 +108,8 @@ package struct StreamFormats: Sendable {
         fields: [Field],
         stored: (any Table)?
     ) throws(QueryError) -> StreamInputTable {
-        let isBounded = !options.isUnbounded
         let format = options.format ?? Self.format(ofPath: options.follows ? options.paths.first : nil)
-        guard !FormatCatalog.isTyped(format) else {
+        guard !FormatCatalog.isTyped(format) || options.hasAddedFormat else {
             let message = "cannot read '\(options.paths.first ?? "")' as an unbounded \(format.capitalisedName) stream"
             throw QueryError(
                 "unsupported",
@@ -121,33 +122,36 @@ package struct StreamFormats: Sendable {
             formatOptions["header"]?.text.flatMap { StreamOptions.flags[$0.lowercased()] } ?? options.follows
         let settings = Self.sourceSettings(options, format: format, formatOptions, hasHeader: hasHeader)
         let source: any Source
-        do {
-            source = try self.connectors.makeSource(settings)
-        } catch {
-            throw QueryError(error)
-        }
-        var streaming = StreamProperties(
-            name: reference.tableName ?? source.summary,
-            isBounded: isBounded
-        )
+        do { source = try self.connectors.makeSource(settings) } catch { throw QueryError(error) }
+        var streaming = StreamProperties(name: reference.tableName ?? source.summary, isBounded: !options.isUnbounded)
         (streaming.primaryKey, streaming.watermark) = (reference.primaryKey, reference.watermark)
         if !reference.primaryKey.isEmpty, options.isDebezium || options.traits.hasUpserts {
             streaming.changes = .upserts
         } else if options.isDebezium {
             streaming.changes = .retractions
         }
-        var layout = try RecordLayout(reference, fields: fields, options: options) {
-            fields,
-            isOfValues throws(QueryError) in
-            try self.formats.recordTable(
-                format: isOfValues ? format : "json",
-                fields: fields,
-                options: isOfValues ? formatOptions : formatOptions.filter { $0.key.contains("format") },
-                summary: source.summary
-            )
+        var text = TextFormat(catalog: self.formats, given: formatOptions, hasHeader: hasHeader)
+        if reference.hasInferredFields, !options.isDebezium {
+            let declared = reference.fieldTypes.map { $0.name.lowercased() }
+            text.inferredNames = Set(fields.map(\.name).filter { !declared.contains($0.lowercased()) })
         }
-        layout.hasHeader = hasHeader && format != "json"
-        return StreamInputTable(source.summary, fields, streaming, settings, options, layout: layout, stored: stored)
+        var layout = try self.layout(fields, format: format, text: text, options, summary: source.summary)
+        let key = streaming.changes == .upserts ? reference.primaryKey : []
+        let metadata = try Self.metadata(of: reference, hasMessages: options.hasMessages || options.isOfOtherMessages)
+        try layout.assign(primaryKey: key, metadata: metadata, options.messages)
+        // A primary key in a JSON value takes precedence, even if the table says that values omit it.
+        if !key.isEmpty, format == "json" { layout.valueColumns = fields.indices.filter { metadata[$0] == nil } }
+        let log = source as? any LogSource
+        return StreamInputTable(
+            source.summary,
+            fields,
+            streaming,
+            settings,
+            options,
+            layout: layout,
+            stored: stored,
+            log: log
+        )
     }
 
     /// Opens the changes of a table that has typed rows.
@@ -161,16 +165,13 @@ package struct StreamFormats: Sendable {
         var streaming = StreamProperties(name: reference.tableName ?? summary, isBounded: false)
         (streaming.primaryKey, streaming.watermark) = (reference.primaryKey, reference.watermark)
         if options.traits.hasUpserts { streaming.changes = reference.primaryKey.isEmpty ? .retractions : .upserts }
-        let values = try self.formats.recordTable(format: "json", fields: fields, options: [:], summary: summary)
-        return StreamInputTable(
-            summary,
-            fields,
-            streaming,
-            settings,
-            options,
-            layout: RecordLayout(values: values),
-            stored: nil
-        )
+        _ = try Self.metadata(of: reference, hasMessages: false)
+        let format = options.connector.typed?.nativeFormat(settings) ?? TextFormat(catalog: self.formats)
+        var context = MessageContext(formatName: format.names.first ?? "", settings: settings, summary: summary)
+        context.warn = self.formats.warn
+        var layout = MessageLayout(fields, values: try format.makeCodec(context))
+        if streaming.changes == .upserts { layout.primaryKey = reference.primaryKey }
+        return StreamInputTable(summary, fields, streaming, settings, options, layout: layout, stored: nil)
     }
 
     private func boundedTable(
@@ -190,7 +191,13 @@ package struct StreamFormats: Sendable {
             if !options.traits.hasTypedRows { _ = try? options.takeOptions(ofFormat: format) }
             settings = options.call(as: .streamSource, adding: options.formatSetting(format))
         }
-        let layout = RecordLayout(values: stored)
+        let codec = TextCodec(
+            format: TextFormat(catalog: self.formats),
+            name: "",
+            summary: stored.summary,
+            stored: stored
+        )
+        let layout = MessageLayout(stored.fields, values: codec)
         return StreamInputTable(
             stored.summary,
             stored.fields,
@@ -216,7 +223,7 @@ package struct StreamFormats: Sendable {
     ) -> ConnectorSettings {
         guard options.traits.resource == .files else {
             return options.call(
-                as: .streamSource,
+                as: options.hasMessages ? .batchSource : .streamSource,
                 adding: options.isOfOtherMessages ? options.formatSetting(format) : [:]
             )
         }
@@ -230,22 +237,6 @@ package struct StreamFormats: Sendable {
             added["quote"] = .boolean(formatOptions["quote"]?.text != "")
         }
         return options.call(as: .streamSource, adding: added)
-    }
-
-    private static func checkMetadata(of reference: TableReference, hasMessages: Bool) throws(QueryError) {
-        for (index, key) in reference.metadata.sorted(by: { $0.key < $1.key }) {
-            guard let field = reference.fields?[index] else { continue }
-            guard hasMessages, let metadata = MessageMetadata(rawValue: key.lowercased()) else {
-                let known = MessageMetadata.allCases.map { "'\($0.rawValue)'" }.joined(separator: ", ")
-                let message =
-                    "the column '\(field.name)' refers to the metadata '\(key)', which the table does not have"
-                throw QueryError("unknown-metadata", message, help: "only Kafka tables have metadata: \(known)")
-            }
-            guard metadata.types.contains(field.type) else {
-                let message = "the column '\(field.name)' cannot hold the metadata '\(key)'"
-                throw QueryError("type-mismatch", message, help: "declare it as \(metadata.types[0])")
-            }
-        }
     }
 }
 

@@ -20,7 +20,9 @@ package final class StreamInputTable: StreamTable {
     package let advancesWhenIdle: Bool
     /// The same input as a table for batch queries, or nil if only a stream can read it.
     package let stored: (any Table)?
-    let layout: RecordLayout
+    let layout: MessageLayout
+    /// The ranges of a topic that batch queries read, or nil for any other table.
+    private let listing: LogTable.Listing?
 
     /// The maximum size of one record in bytes.
     static let recordBytesLimit = 16 << 20
@@ -31,8 +33,9 @@ package final class StreamInputTable: StreamTable {
         _ streaming: StreamProperties,
         _ settings: ConnectorSettings,
         _ options: StreamOptions,
-        layout: RecordLayout,
-        stored: (any Table)?
+        layout: MessageLayout,
+        stored: (any Table)?,
+        log: (any LogSource)? = nil
     ) {
         self.summary = summary
         self.fields = fields
@@ -44,6 +47,7 @@ package final class StreamInputTable: StreamTable {
         self.advancesWhenIdle = options.advancesWhenIdle
         self.layout = layout
         self.stored = stored
+        self.listing = log.map { LogTable.Listing(layout.waiting($0)) }
     }
 
     package var isStandardInput: Bool { self.sourceSettings.name == StandardConnector.input }
@@ -57,8 +61,8 @@ package final class StreamInputTable: StreamTable {
 
     /// Returns the names of those of the given fields that can be read only from a record's value.
     package func expectedNames(of fields: [Int]) -> [String] {
-        let keys = self.layout.keys == nil ? [] : self.streaming.primaryKey
-        return fields.filter { self.layout.places[$0] != nil && !keys.contains($0) }.map { self.fields[$0].name }
+        fields.filter { self.layout.valueColumns.contains($0) && !self.layout.keyColumns.contains($0) }
+            .map { self.fields[$0].name }
     }
 
     /// Returns the placeholders that the given fields may contain, or nil if the table's format has none.
@@ -80,7 +84,8 @@ package final class StreamInputTable: StreamTable {
         guard let table = self.batchInput else {
             let schema = RowSchema(fields: self.fields, primaryKey: self.streaming.primaryKey)
             if let source = try self.connector.typed?.makeSource(call, reading: fields, of: schema) { return source }
-            return try connectors.makeSource(call)
+            let source = try connectors.makeSource(call)
+            return (source as? any LogSource).map { self.layout.waiting($0) } ?? source
         }
         let source: TableBatchSource
         do { source = try TableBatchSource(table, fields: fields) } catch { throw ConnectorError(error) }
@@ -102,6 +107,9 @@ package final class StreamInputTable: StreamTable {
         return TextRecordDecoder(stored, fields: [], checksAllFields: false) == nil ? stored : nil
     }
 
+    /// The present contents of a topic as a table for batch queries, or nil for any other table.
+    package var snapshot: (any Table)? { self.listing.map { LogTable(self, $0) } }
+
     package var statistics: TableStatistics { self.stored?.statistics ?? TableStatistics(rowCount: 1_000_000) }
 
     package func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit] {
@@ -113,77 +121,10 @@ package final class StreamInputTable: StreamTable {
     }
 
     private func batchTable() throws(QueryError) -> any Table {
-        if let stored = self.stored { return stored }
+        if let stored = self.stored ?? self.snapshot { return stored }
         let reason = self.streaming.isBounded ? "it contains updates and deletions" : "it is unbounded"
         let message = "a batch query cannot read '\(self.streaming.name)': \(reason)"
         throw QueryError("unsupported", message, help: "run the query with --mode stream")
-    }
-}
-
-/// A Kafka message property that can be exposed as a `METADATA` column.
-enum MessageMetadata: String, CaseIterable, Sendable {
-    case timestamp
-    case offset
-    case key
-
-    /// The column types that are allowed for this property.
-    var types: [SQLType] {
-        switch self {
-        case .timestamp: [.timestamptz, .timestamp]
-        case .offset: [.bigint]
-        case .key: [.text, .bytea]
-        }
-    }
-}
-
-/// A mapping from a table's fields to the parts of a message from which they are read.
-struct RecordLayout: Sendable {
-    /// A table with the fields that are stored in the value of a message.
-    let values: any Table
-    /// The index of each field in ``values``, or nil for a metadata field.
-    let places: [Int?]
-    var metadata: [Int: MessageMetadata] = [:]
-    /// A table with the fields of the primary key, if the records are upserts.
-    var keys: (any Table)?
-    /// A table with the Debezium envelope's fields, if the records use that format.
-    var envelope: (any Table)?
-    var hasRawKey = false
-    /// The declared unit of Debezium time values in nanoseconds, if any.
-    var timeUnit: Int64?
-    /// Whether each CSV message starts with a header line.
-    var hasHeader = false
-
-    init(values: any Table) {
-        self.values = values
-        self.places = Array(values.fields.indices)
-    }
-
-    init(
-        _ reference: TableReference,
-        fields: [Field],
-        options: StreamOptions,
-        makeTable: (_ fields: [Field], _ isOfValues: Bool) throws(QueryError) -> any Table
-    ) throws(QueryError) {
-        let stored = fields.indices.filter { reference.metadata[$0] == nil }
-        self.values = try makeTable(stored.map { fields[$0] }, true)
-        self.places = fields.indices.map { stored.firstIndex(of: $0) }
-        self.metadata = reference.metadata.compactMapValues { MessageMetadata(rawValue: $0.lowercased()) }
-        (self.hasRawKey, self.timeUnit) = (options.hasRawKey, options.timeUnit)
-        if options.isDebezium { self.envelope = try makeTable(DebeziumEnvelopes.fields, false) }
-        guard !reference.primaryKey.isEmpty, options.isDebezium || options.traits.hasUpserts else { return }
-        guard !reference.primaryKey.contains(where: { reference.metadata[$0] != nil }) else {
-            throw QueryError("unsupported", "a metadata column cannot be part of a primary key")
-        }
-        try options.checkRawKey(columnCount: reference.primaryKey.count)
-        self.keys = try makeTable(reference.primaryKey.map { fields[$0] }, false)
-    }
-}
-
-extension StreamOptions {
-    func checkRawKey(columnCount: Int) throws(QueryError) {
-        guard self.hasRawKey, columnCount > 1 else { return }
-        let message = "key_format = 'raw' requires a primary key of one column"
-        throw QueryError("option-value", message, help: "use key_format = 'json'")
     }
 }
 

@@ -26,15 +26,13 @@ struct StreamOptions {
     var rest: [String: TableOption] { self.table.rest }
     /// The name of the format, or nil if it must be detected.
     ///
-    /// The name is `json` for the Debezium format.
+    /// It does not include the name of Debezium's envelope.
     var format: String? { self.table.format }
-    private(set) var isDebezium = false
-    /// Whether a message key is the plain text of one column, rather than a JSON object.
-    private(set) var hasRawKey = false
-    /// Whether the key columns are only in the key of a message, and not in its value.
-    private(set) var omitsKey = false
-    /// The declared unit of Debezium time values in nanoseconds, if any.
-    private(set) var timeUnit: Int64?
+    var messages = MessageSettings()
+    var isDebezium: Bool { self.messages.envelope != nil }
+    var hasMessages: Bool { self.traits.resource == .messages }
+    /// Whether the format is one that the catalogue adds to topics.
+    private(set) var hasAddedFormat = false
     /// Whether a JSON sink writes a space between the date and the time.
     private(set) var writesSQLTimestamps = false
     private(set) var follows = false
@@ -57,7 +55,7 @@ struct StreamOptions {
     private static let synonyms = [
         "value.json.timestamp-format.standard": Self.timestampStandard,
         "debezium-json.timestamp-format.standard": Self.timestampStandard,
-        "value.format": "format", "key.format": "key_format",
+        "value.format": "format", "key.format": "key_format", "key.fields": "key_fields",
         "scan.watermark.idle-timeout": "idle_after", "csv.field-delimiter": "delim",
         "csv.null-literal": "nullstr", "json.ignore-parse-errors": "ignore_errors",
         "csv.ignore-parse-errors": "ignore_errors", "debezium-json.ignore-parse-errors": "ignore_errors",
@@ -103,17 +101,11 @@ struct StreamOptions {
         if let name = self.traits.argumentOption, let argument = try self.table.takeText(name) {
             self.table.arguments.append(argument)
         }
-        if self.format == "debezium-json" || self.format == "debezium_json" {
-            (self.table.format, self.isDebezium) = ("json", true)
-        }
-        self.hasRawKey = try self.table.take("key_format", among: ["json": false, "raw": true]) ?? false
-        if self.isDebezium {
-            self.timeUnit = try self.table.take("time_unit", among: ["ms": 1_000_000, "us": 1_000, "ns": 1])
-        }
+        let formats = self.hasMessages ? factories.messageFormats : nil
+        try self.messages.take(from: &self.table, formats: formats)
+        self.hasAddedFormat = formats?.flatMap(\.names).contains(self.format ?? "") == true
         self.writesSQLTimestamps =
             try self.table.take(Self.timestampStandard, among: ["sql": true, "iso-8601": false]) ?? false
-        self.omitsKey = try self.table.take("value.fields-include", among: ["all": false, "except_key": true]) ?? false
-        try self.checkOmittedKey()
         try self.takeIdleness()
         try self.takePolicy()
         guard self.traits.resource == .files else {
@@ -144,17 +136,6 @@ struct StreamOptions {
         return (source as? any StreamSource)?.isBounded == false
     }
 
-    private func checkOmittedKey() throws(QueryError) {
-        let hasKey = self.table.hasPrimaryKey
-        if self.omitsKey,
-            !hasKey || self.traits.resource != .messages || self.isDebezium || self.format ?? "json" != "json"
-        {
-            let message =
-                "'value.fields-include' = 'EXCEPT_KEY' requires a Kafka table with a primary key and JSON values"
-            throw QueryError("option-value", message)
-        }
-    }
-
     /// Throws if the connector, the format or an option is unknown, or if the connector's argument is missing.
     private func checkNames(among factories: [any ConnectorFactory]) throws(QueryError) {
         guard let declaration = self.connector.declarations.first else {
@@ -167,7 +148,10 @@ struct StreamOptions {
         guard self.traits.argumentOption != nil || self.traits.hasTypedRows else { return }
         let declared = self.connector.declarations.flatMap(\.optionNames).map { $0.replacing("-", with: "_") }
         let own = (self.connector.factory as? any OptionTranslator)?.tableOptions ?? declared
-        let known = Set(own + Self.commonNames + [self.traits.argumentOption].compactMap(\.self)).sorted()
+        let added = (self.hasMessages ? factories.messageFormats : []).flatMap(\.options).map {
+            $0.name.replacing("-", with: "_")
+        }
+        let known = Set(own + added + Self.commonNames + [self.traits.argumentOption].compactMap(\.self)).sorted()
         let formatNames = try self.formatOptionNames()
         for (name, option) in self.rest.sorted(by: { $0.key < $1.key }) where !formatNames.contains(name) {
             guard !known.contains(String(name.prefix { $0 != "." }).replacing("-", with: "_")) else { continue }
@@ -189,12 +173,12 @@ struct StreamOptions {
             let message = "the connector '\(self.connector.name)' has no option 'format'"
             throw QueryError("unknown-option", message, help: "remove it")
         }
-        let format = self.format ?? "json"
-        guard let names = try? FormatCatalog.optionNames(ofFormat: format) else {
-            let help = "the formats of a topic are 'json', 'csv' and 'debezium-json'"
-            throw QueryError("unknown-format", "there is no format named '\(format)'", help: help)
-        }
-        return names
+        return try self.optionNames(ofFormat: self.format ?? "json")
+    }
+
+    /// Returns the options of a file format, which a topic accepts only for the formats of text.
+    private func optionNames(ofFormat format: String) throws(QueryError) -> Set<String> {
+        self.hasMessages && !TextFormat.names.contains(format) ? [] : try FormatCatalog.optionNames(ofFormat: format)
     }
 
     private mutating func takeIdleness() throws(QueryError) {
@@ -236,7 +220,7 @@ struct StreamOptions {
 
     /// Removes and returns the options that belong to the given format.
     mutating func takeOptions(ofFormat format: String) throws(QueryError) -> [String: TableOption] {
-        let names = try FormatCatalog.optionNames(ofFormat: format)
+        let names = try self.optionNames(ofFormat: format)
         defer { self.table.rest = self.rest.filter { !names.contains($0.key) } }
         return self.rest.filter { names.contains($0.key) }
     }

@@ -130,5 +130,9 @@ package struct FormatProvider: ConnectorFactory {
 
 extension ConnectorResolver {
     /// The formats of all ``FormatProvider``s in the catalogue.
-    package var messageFormats: [any MessageFormat] { self.listed.flatMap { ($0 as? FormatProvider)?.formats ?? [] } }
+    package var messageFormats: [any MessageFormat] { self.listed.messageFormats }
+}
+
+extension [any ConnectorFactory] {
+    package var messageFormats: [any MessageFormat] { self.flatMap { ($0 as? FormatProvider)?.formats ?? [] } }
 }

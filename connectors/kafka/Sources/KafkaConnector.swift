@@ -1,12 +1,12 @@
 public import ConnectorKit
 internal import CoreTypes
+package import TableKit
 
 /// The connector for Kafka topics.
 ///
 /// `kafka-topic` reads and writes them, and `kafka-stream` is an alias for it.
 public struct KafkaConnector: ConnectorFactory {
-    public let declarations = ["kafka-stream", "kafka-topic"].flatMap { [Self.source($0), Self.sink($0)] }
-        .map(Self.addingTraits)
+    public let declarations: [ConnectorDeclaration]
 
     private let defaults: KafkaDefaults
 
@@ -14,23 +14,45 @@ public struct KafkaConnector: ConnectorFactory {
     ///
     /// `defaults` holds the settings that apply if the program omits them: `kafka.brokers`, and librdkafka properties
     /// with the prefix `kafka.`. Names without that prefix are ignored.
-    public init(defaults: [String: String]) {
+    public init(defaults: [String: String]) { self.init(defaults: defaults, formats: []) }
+
+    /// Creates the connector with the formats that the catalogue adds.
+    package init(defaults: [String: String], formats: [any MessageFormat]) {
+        let added = Set(formats.flatMap(\.names)).subtracting(OptionDeclaration.formats).sorted()
+        let names = OptionDeclaration.formats + ["raw"] + added
+        let keyFormat = OptionDeclaration("key-format", .word(["raw", "json"] + added))
+        let options = KafkaConfiguration.options + formats.declaredOptions + (formats.isEmpty ? [] : [keyFormat])
+        let values = formats.isEmpty ? [] : OptionDeclaration.typedValues
+        let read = OptionDeclaration.readFormat(names, ofMessages: true) + options + values
+        let written = options + [OptionDeclaration("format", .format(names))]
         self.defaults = KafkaDefaults(defaults)
+        self.declarations = ["kafka-stream", "kafka-topic"].flatMap { name in
+            [ConnectorRole.streamSource, .batchSource].map { Self.source(name, as: $0, options: read) }
+                + [ConnectorRole.streamSink, .batchSink].map { Self.sink(name, as: $0, options: written) }
+        }.map(Self.addingTraits)
     }
 
     /// Whether a closed client still has threads, which may use libraries that `exit` would shut down.
     package static var hasBackgroundThreads: Bool { LeaderMonitor.isRunning || ClientShutdown.isRunning }
 
-    private static func source(_ name: String) -> ConnectorDeclaration {
+    private static func source(
+        _ name: String,
+        as role: ConnectorRole,
+        options: [OptionDeclaration]
+    ) -> ConnectorDeclaration {
         ConnectorDeclaration(
             name,
-            as: [.streamSource],
+            as: [role],
             arguments: ArgumentsDeclaration(
                 "the name of a topic",
                 count: 1...TopicSelection.nameLimit,
                 check: TopicSelection.problem
             ),
-            options: OptionDeclaration.readFormat(ofMessages: true) + KafkaConfiguration.options + [
+            options: options + [
+                OptionDeclaration(
+                    "until",
+                    role == .batchSource ? StartPosition.endRule : .refused(StartPosition.endRefusal)
+                ),
                 StartPosition.option, OptionDeclaration("group", .text("the name of a consumer group")),
                 OptionDeclaration("pattern", .boolean),
             ],
@@ -39,17 +61,25 @@ public struct KafkaConnector: ConnectorFactory {
         )
     }
 
-    private static func sink(_ name: String) -> ConnectorDeclaration {
-        ConnectorDeclaration(
+    private static func sink(
+        _ name: String,
+        as role: ConnectorRole,
+        options: [OptionDeclaration]
+    ) -> ConnectorDeclaration {
+        let streamed =
+            OptionDeclaration.writtenStreamFormat.filter { $0.name != "format" } + [
+                OptionDeclaration("keep-key", .boolean),
+                OptionDeclaration("keep-headers", .either([.boolean, .texts("the name of a header")])),
+            ]
+        let own = role == .streamSink ? streamed : [OptionDeclaration("timestamp", .text("a field such as :time"))]
+        return ConnectorDeclaration(
             name,
-            as: [.streamSink],
+            as: [role],
             arguments: ArgumentsDeclaration("the name of a topic", count: 1...1) { text, _ in
                 TopicSelection.problem(withName: text)
             },
-            options: OptionDeclaration.writtenStreamFormat + KafkaConfiguration.options + [
+            options: options + own + [
                 OptionDeclaration("exactly-once", .boolean),
-                OptionDeclaration("keep-key", .boolean),
-                OptionDeclaration("keep-headers", .either([.boolean, .texts("the name of a header")])),
                 OptionDeclaration(
                     "headers",
                     .map(example: "{\"type\" \"payment\" \"tenant\" :tenant}", check: Self.headerProblem)
@@ -72,18 +102,22 @@ public struct KafkaConnector: ConnectorFactory {
     }
 
     public func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> (any Source)? {
-        guard try self.accepts(call, as: .streamSource) else { return nil }
+        guard try self.accepts(call, as: .batchSource) else { return nil }
         let configuration = try KafkaConfiguration(call, defaults: self.defaults)
         let isPattern = call.boolean("pattern") ?? false
-        return KafkaSource(
+        var source = KafkaSource(
             topics: isPattern ? try TopicSelection(patterns: call.texts) : try TopicSelection(names: call.texts, call),
             start: try StartPosition(call, group: configuration.group),
             configuration: configuration
         )
+        source.scan = try StartPosition.scan(call)
+        source.hasEnd = call.options["until"] ?? .nil != .nil
+        return source
     }
 
     public func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any Sink)? {
-        guard try self.accepts(call, as: .streamSink), let topic = call.texts.first else { return nil }
+        let role: ConnectorRole = call.options["timestamp"] == nil ? .streamSink : .batchSink
+        guard try self.accepts(call, as: role), let topic = call.texts.first else { return nil }
         return KafkaSink(
             topic: topic,
             wantsExactlyOnce: call.boolean("exactly-once"),

@@ -255,7 +255,7 @@ import Testing
         #expect(throws: ConnectorError.self) { try connector.makeSink(from) }
     }
 
-    @Test func `a batch job can neither read nor write a topic`() throws {
+    @Test func `a batch job needs the adapters of the catalogue`() throws {
         let source = try Self.source(Self.brokers)
         let sink = try KafkaSink.make("clicks", brokers: "b:1")
 
@@ -264,8 +264,8 @@ import Testing
         }
         let written = #expect(throws: ConnectorError.self) { try sink.prepare() }
 
-        #expect(read?.message.contains("define-streaming-job") == true)
-        #expect(written?.message.contains("define-streaming-job") == true)
+        #expect(read?.message.contains("from the catalogue") == true)
+        #expect(written?.message.contains("from the catalogue") == true)
     }
 
     @Test func `a sink exposes the program's exactly-once option`() throws {

@@ -11,12 +11,23 @@ extension DataflowDefinition {
     package init(form: JobForm, values: [String: Constant], range: SourceRange) throws(JobDefinitionError) {
         guard let dataflow = form.dataflow else { preconditionFailure("the form must be a define-dataflow") }
         var reader = JobOptionReader(form: form, values: values, range: range)
-        let sources = dataflow.sources.compactMap { source in reader.reading(source.part) { $0.source(source.name) } }
+        var sources = dataflow.sources.compactMap { source in reader.reading(source.part) { $0.source(source.name) } }
         let flows = dataflow.flows.compactMap { reader.flow($0) }
-        let sinks = dataflow.sinks.compactMap { sink in reader.reading(sink.part) { $0.sink(of: sink.name) } }
+        var sinks = dataflow.sinks.compactMap { sink in reader.reading(sink.part) { $0.sink(of: sink.name) } }
         let settings = reader.streamSettings(input: nil, output: nil, hasSlide: true)
         let isEndless = sources.flatMap { StreamSourceCall.parts(of: $0.call) }.contains {
             $0.call.traits.contains(.unbounded)
+        }
+        if !dataflow.isStream, !isEndless {
+            sources = sources.map { source in
+                var (call, settings) = (source.call, source.settings)
+                (call, settings.format) = reader.batchSource(call, settings.format)
+                return Source(name: source.name, call: call, settings: settings, range: source.range)
+            }
+            sinks = sinks.map { sink in
+                let (call, format) = reader.batchSink(sink.call, sink.format)
+                return Sink(input: sink.input, call: call, format: format, range: sink.range)
+            }
         }
         let definition = DataflowDefinition(
             name: form.name,

@@ -156,7 +156,7 @@ extension JobOptionReader {
         switch value.optionText {
         case "text": return .text
         case "json": return .json
-        case "bytes": return .bytes
+        case "bytes", "raw": return .bytes
         case "csv": return .csv(self.dialect(of: call))
         // The connector validates any other format, and converts between it and JSON records.
         case .some where call.option("format") == value: return .json

@@ -31,7 +31,10 @@ struct JobOptionReader {
         settings.partitions = self.partitions()
         settings.onError = self.errorPolicy()
         settings.memoryBytes = self.memory()
-        if let input { settings.format = self.format(of: input, fallback: self.values["format"]) }
+        if let input {
+            let standard: RecordFormat = input.hasMessages ? .json : .text
+            settings.format = self.format(of: input, fallback: self.values["format"], standard: standard)
+        }
         if let output {
             settings.sinkFormat = self.sinkFormat(of: output)
                 .naming(EmittedNames(in: (reduce ?? map)?.lambda, after: reduce == nil ? nil : map?.lambda))
@@ -46,7 +49,9 @@ struct JobOptionReader {
                 )
             }
         }
-        guard let input, let output, let map else { return nil }
+        guard var input, var output, let map else { return nil }
+        (input, settings.format) = self.batchSource(input, settings.format)
+        (output, settings.sinkFormat) = self.batchSink(output, settings.sinkFormat)
         return JobDefinition(
             name: self.form.name,
             kind: self.form.kind,

@@ -183,7 +183,9 @@ extension Binder {
     ) throws(QueryError) -> Relation {
         try self.countTable(at: name.range)
         let added = self.context.resolver.fileFormats.first { name.key == "read_\($0)" }
-        guard let format = Self.readers[name.key] ?? added else {
+        let connector = self.context.resolver.topicConnectors.first { name.key == "read_\($0)" }
+        let format = Self.readers[name.key] ?? added
+        guard format != nil || connector != nil else {
             throw .unknown(
                 "function",
                 name,
@@ -199,7 +201,13 @@ extension Binder {
                 at: name.range
             )
         }
-        let reference = try self.reference(paths: self.paths(arguments[0], at: name.range), format: format, options)
+        var reference = try self.reference(paths: self.paths(arguments[0], at: name.range), format: format, options)
+        if let connector {
+            (reference.connector, reference.hasInferredFields) = (connector, reference.fields == nil)
+            reference.options["until"] = reference.options["until"] ?? TableOption(.text("latest"))
+            let table = TableDefinition(name: name.key, fields: reference.fields ?? [], external: reference)
+            reference = try self.completed(table, at: name).external ?? reference
+        }
         return self.relation(try self.scan(reference, at: syntax.range), named: name.key)
     }
 

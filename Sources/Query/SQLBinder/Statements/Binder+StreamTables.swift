@@ -16,6 +16,9 @@ extension Binder {
             throw .unsupportedSyntax(feature, "add WITH (connector = '…'), or use a view", at: special.range)
         }
         (reference.tableName, reference.primaryKey) = (table.name, table.primaryKey)
+        reference.hasInferredFields =
+            reference.connector != nil
+            && syntax.columns.isEmpty && syntax.options?.contains { $0.name.key == "columns" } != true
         for (index, column) in syntax.columns.enumerated() {
             reference.metadata[index] = column.metadata
             if column.isVirtual { table.virtualFields.insert(index) }

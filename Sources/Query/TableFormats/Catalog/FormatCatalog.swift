@@ -28,7 +28,7 @@ package struct FormatCatalog: TableResolver, Sendable {
     ]
 
     package let connectors: any ConnectorResolver
-    let warn: @Sendable (String) -> Void
+    package let warn: @Sendable (String) -> Void
     private let readsPipes: Bool
 
     /// The size of the splits into which text files are divided.

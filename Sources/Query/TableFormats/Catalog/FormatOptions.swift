@@ -66,6 +66,9 @@ struct FormatOptions: Sendable {
     /// The format name as given by the user or by the file extension, such as `tsv`.
     var formatName = ""
 
+    /// The given columns whose types come from a sample of messages.
+    var inferredNames: Set<String> = []
+
     /// Validates options.
     ///
     /// - Parameters:

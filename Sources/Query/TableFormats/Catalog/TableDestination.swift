@@ -21,6 +21,13 @@ package struct TableDestination: Sendable {
     package let partitioning: Partitioning?
 }
 
+extension TableDestination {
+    /// Creates a destination whose sink understands the bytes of the given encoders.
+    package init(_ sink: any Sink, makeEncoder: @escaping @Sendable () throws(QueryError) -> any TableEncoder) {
+        self.init(sink: sink, isSingleOutput: false, content: .bytes, makeEncoder: makeEncoder, partitioning: nil)
+    }
+}
+
 extension FormatCatalog {
     /// The options for writing files of any format.
     static let destinationOptions = [

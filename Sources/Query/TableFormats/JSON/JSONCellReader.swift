@@ -230,6 +230,10 @@ final class JSONCellReader: CellReader {
 
     private func report(unknown name: String, row: Int) throws(QueryError) {
         let problem = "the field '\(name)' did not occur in the sample, so the table has no column for it"
+        guard self.input.isFiles else {
+            let warning = "\(self.input.summary): \(problem); declare the columns"
+            return self.input.warnings.report(warning, about: "unknown field")
+        }
         let help = "set sample_size => -1 to sample all records, or list the fields to read in the option 'columns'"
         let place = { self.input.location(of: self.offset(ofRow: row), in: self.resource) }
         guard self.request.skipsErrors else {

@@ -33,6 +33,9 @@ struct JSONFormat: TableFormat {
         let cellOptions = try options.cellOptions(isLoose: false)
         var schema = TextSchema(declaring: declared.fields ?? [], isDeclared: declared.fields != nil)
         if input.isFiles { try Self.sample(input, into: &schema, options: options, declared: declared) }
+        for index in schema.columns.indices where options.inferredNames.contains(schema.columns[index].key) {
+            schema.columns[index].isInferred = true
+        }
         schema.write(to: &description)
         return Self.table(input, schema: schema, options: cellOptions)
     }
@@ -48,11 +51,15 @@ struct JSONFormat: TableFormat {
 
     private static func table(_ input: TableInput, schema: TextSchema, options: CellOptions) -> TextTable {
         TextTable(input, schema: schema, options: options) { request in
-            JSONCellReader(input, columns: schema.columns, isDeclared: schema.isDeclared, request: request)
+            var request = request
+            if schema.isDeclared, schema.columns.contains(where: \.isInferred) {
+                request.reportsUnknownFields = request.columns.count == schema.columns.count
+            }
+            return JSONCellReader(input, columns: schema.columns, isDeclared: schema.isDeclared, request: request)
         }
     }
 
-    private static func sample(
+    static func sample(
         _ input: TableInput,
         into schema: inout TextSchema,
         options: FormatOptions,

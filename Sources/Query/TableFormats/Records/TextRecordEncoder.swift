@@ -5,7 +5,7 @@ internal import WireFormat
 /// An encoder that turns each row into one JSON or CSV record.
 ///
 /// Isolation: one thread.
-package final class TextRecordEncoder {
+package final class TextRecordEncoder: MessageEncoder {
     private let encoder: any TableEncoder
     private let isCSV: Bool
 
@@ -14,13 +14,13 @@ package final class TextRecordEncoder {
         self.isCSV = isCSV
     }
 
-    /// Encodes a non-empty batch, and calls `body` with the records and their lengths, including newlines.
-    package func encode(
-        _ batch: ColumnBatch,
-        _ body: (Bytes, _ lengths: [Int]) throws(QueryError) -> Void
-    ) throws(QueryError) {
-        try self.encoder.encode(batch) { text throws(QueryError) in
-            try body(text, self.isCSV ? Self.lengths(ofCSV: text) : Self.lengths(ofLines: text))
+    package func encode(_ changes: ChangeBatch, _ body: (EncodedMessages) throws(QueryError) -> Void) throws(QueryError)
+    {
+        try self.encoder.encode(changes.rows) { text throws(QueryError) in
+            let lengths = self.isCSV ? Self.lengths(ofCSV: text) : Self.lengths(ofLines: text)
+            var messages = EncodedMessages(text, lengths: lengths)
+            messages.areLines = true
+            try body(messages)
         }
     }
 
@@ -57,6 +57,7 @@ extension FormatCatalog {
         format name: String,
         fields: [Field],
         options: [String: TableOption],
+        inferredNames: Set<String> = [],
         summary: String
     ) throws(QueryError) -> any Table {
         let format = try Self.format(named: name)
@@ -66,9 +67,9 @@ extension FormatCatalog {
             ignoring: format.writeOptions,
             for: "reading \(format.names[0])"
         )
-        checked.formatName = name
+        (checked.formatName, checked.inferredNames) = (name, inferredNames)
         let input = TableInput(
-            EmptySource(summary: summary),
+            MessageSample(summary: summary),
             framing: .stream,
             options: checked,
             splitBytes: self.splitBytes,
@@ -103,16 +104,5 @@ extension FormatCatalog {
         checked.formatName = name
         let encoders = try format.encoders(for: fields, options: checked, warnings: TableWarnings(self.warn))
         return { () throws(QueryError) in TextRecordEncoder(try encoders(), isCSV: isCSV) }
-    }
-}
-
-/// A source without splits.
-private struct EmptySource: Source {
-    let summary: String
-
-    func enumerateSplits(framing: Framing, targetBytes: Int64) -> [Split] { [] }
-
-    func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
-        throw ConnectorError(.internal, retry: .never, "\(self.summary) has no split \(split.resource)")
     }
 }

@@ -22,6 +22,16 @@ extension MessageFormat {
     package var selectingOption: String? { nil }
 }
 
+extension [any MessageFormat] {
+    /// The options of all formats, each also with the prefix `key-`.
+    package var declaredOptions: [OptionDeclaration] {
+        var names: Set<String> = []
+        return self.flatMap(\.options).filter { names.insert($0.name).inserted }.flatMap {
+            [OptionDeclaration($0.name, $0.rule), OptionDeclaration("key-\($0.name)", $0.rule)]
+        }
+    }
+}
+
 /// The part of a table's messages that a codec reads or writes.
 package struct MessageContext: Sendable {
     package enum Part: String, Sendable {

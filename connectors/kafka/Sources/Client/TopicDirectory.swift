@@ -31,17 +31,17 @@ struct TopicDirectory: ~Copyable {
     init(
         _ configuration: KafkaConfiguration,
         createsTopics: Bool = false,
+        seesUncommitted: Bool = false,
         timeout: Duration = timeout,
         notify: @escaping @Sendable (String) -> Void = { _ in }
     ) throws(ConnectorError) {
+        var observer = ConsumerProperties.observer(group: configuration.group)
+        if seesUncommitted { observer["isolation.level"] = "read_uncommitted" }
         // Use the producer properties, so that conflicting settings are detected here.
         let properties =
             createsTopics
             ? configuration.properties(preset: ProducerProperties.preset, required: ProducerProperties.writer)
-            : configuration.properties(
-                preset: ConsumerProperties.preset,
-                required: ConsumerProperties.observer(group: configuration.group)
-            )
+            : configuration.properties(preset: ConsumerProperties.preset, required: observer)
         self.client = try KafkaClient(createsTopics ? .producer : .observer, configuration, properties: properties)
         self.configuration = configuration
         self.limit = TimeLimit(timeout)

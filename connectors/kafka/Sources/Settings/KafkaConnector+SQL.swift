@@ -18,7 +18,7 @@ extension KafkaConnector: OptionTranslator {
     package var tableOptions: [String] {
         [
             "topic_pattern", "pattern", "brokers", "group", "from", "exactly_once", "headers", "format", "key_format",
-            "properties",
+            "properties", "until", "key_fields",
         ]
     }
 
@@ -44,10 +44,25 @@ extension TableOptions {
         let topics = try self.takeText("topic") ?? ""
         self.arguments += topics.split(separator: ";").map(String.init)
         try self.translateStart()
+        try self.translateEnd()
         let guarantees = ["exactly-once": "true", "at-least-once": "false", "none": "false"]
         if let isExact = try self.take("sink.delivery-guarantee", among: guarantees) {
             self.rest["exactly_once"] = TableOption(.text(isExact))
         }
+    }
+
+    /// Combines Flink's options for the end position into the option `until`.
+    private mutating func translateEnd() throws(QueryError) {
+        let time = try self.takeText("scan.bounded.timestamp-millis")
+        let modes = ["unbounded": "", "latest-offset": "latest", "timestamp": time ?? "timestamp"]
+        if let end = try self.take("scan.bounded.mode", among: modes), !end.isEmpty {
+            guard end != "timestamp" else {
+                let message = "'scan.bounded.mode' = 'timestamp' requires the option 'scan.bounded.timestamp-millis'"
+                throw QueryError("missing-option", message)
+            }
+            self.rest["until"] = TableOption(.text(end))
+        }
+        if self.rest["until"] != nil { self.isUnbounded = false }
     }
 
     /// Combines Flink's options for the start position into the option `from`.

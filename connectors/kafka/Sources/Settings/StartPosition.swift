@@ -1,4 +1,6 @@
+internal import Columns
 internal import ConnectorKit
+internal import TableKit
 
 /// The position at which a job starts reading a topic for the first time.
 enum StartPosition: Hashable, Sendable {
@@ -13,11 +15,42 @@ enum StartPosition: Hashable, Sendable {
 
     static let option = OptionDeclaration(
         "from",
-        .either([
-            .word(["earliest", "latest", "committed", "committed-or-latest"]),
-            .integer(0...Int64.max, noun: "a timestamp in milliseconds since 1970"),
-        ])
+        .either(
+            [
+                .word(["earliest", "latest", "committed", "committed-or-latest"])
+            ] + Self.timeRules
+        )
     )
+
+    static let endRule = SettingRule.either([.word(["latest"])] + Self.timeRules)
+    static let endRefusal = "only a batch job can read a topic up to an end; remove the option"
+
+    private static let timeRules: [SettingRule] = [
+        .integer(0...Int64.max, noun: "a timestamp in milliseconds since 1970"),
+        .meaningful("a time such as \"2026-03-05 14:00\"") {
+            Self.time(of: .string($0)) == nil ? "is not a time" : nil
+        },
+    ]
+
+    /// Returns the milliseconds of an option that is a time, which is in UTC unless it has an offset.
+    private static func time(of value: SettingValue?) -> Int64? {
+        if case .integer(let time)? = value { return time }
+        guard case .string(let text)? = value, text.first?.isNumber == true,
+            let parsed = try? TextConversion.parse(Column(.bytes, [.text(text)]), as: .timestamptz, isLenient: true),
+            case .int64(let microseconds) = parsed[0]
+        else { return nil }
+        return max((microseconds + 999) / 1_000, 0)
+    }
+
+    /// Returns the settings with which a batch job reads the topics of a call.
+    static func scan(_ call: ConnectorSettings) throws(ConnectorError) -> LogScan {
+        let (start, end) = (Self.time(of: call.options["from"]), Self.time(of: call.options["until"]))
+        guard start ?? 0 <= end ?? .max else { throw call.error("option :until must not be earlier than the start") }
+        var scan = LogScan()
+        if start != nil || end != nil { scan.times = (start ?? 0)..<(end ?? .max) }
+        scan.isText = call.text("format") == "text"
+        return scan
+    }
 
     /// The validation rule that requires a consumer group when reading starts from committed offsets.
     static let groupNeed = SettingNeed(
@@ -38,10 +71,8 @@ enum StartPosition: Hashable, Sendable {
         case .string("committed"), .string("committed-or-latest"):
             guard group != nil else { throw call.error(":from 'committed requires a consumer group; set :group") }
             self = call.text("from") == "committed" ? .committed : .committedOrLatest
-        case .integer(let time):
-            self = .time(time)
-        default:
-            self = .earliest
+        case let other:
+            self = Self.time(of: other).map(Self.time) ?? .earliest
         }
     }
 }

@@ -32,7 +32,7 @@ public struct KafkaSink: Sink, ExactlyOnceSink {
     }
 
     public func prepare() throws(ConnectorError) {
-        throw self.unbounded
+        throw self.refusal
     }
 
     public func makeWriter(
@@ -40,19 +40,17 @@ public struct KafkaSink: Sink, ExactlyOnceSink {
         attempt: Int,
         contentType: SinkContent
     ) throws(ConnectorError) -> any SinkWriter {
-        throw self.unbounded
+        throw self.refusal
     }
 
     public func commit(_ parts: [SinkPart]) throws(ConnectorError) {
-        throw self.unbounded
+        throw self.refusal
     }
 
     public func abort() {}
 
-    private var unbounded: ConnectorError {
-        let message =
-            "cannot write to \(self.summary) from a batch job: batch output is committed atomically, which a topic "
-            + "does not support; use (distributed-path …), or define-streaming-job"
+    private var refusal: ConnectorError {
+        let message = "cannot write to \(self.summary) directly: a batch job must get its sink from the catalogue"
         return ConnectorError(.user, retry: .never, message)
     }
 }

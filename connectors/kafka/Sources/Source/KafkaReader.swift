@@ -1,12 +1,13 @@
 internal import CRdkafka
 internal import ConnectorKit
 internal import CoreTypes
+internal import TableKit
 
 /// A stream reader that uses one Kafka consumer with explicitly assigned partitions and joins no consumer group.
 ///
 /// Messages point into librdkafka's memory and are not copied.
 @safe
-final class KafkaReader: RemoteStreamReader {
+final class KafkaReader: LogReader {
     /// The topic handle and partition number that identify a partition in librdkafka messages.
     private struct Place: Hashable {
         /// The address of the library's topic object, which is stable while any of its partitions is being read.
@@ -140,6 +141,7 @@ final class KafkaReader: RemoteStreamReader {
 
     func poll(into block: MessageBlock) throws(ConnectorError) {
         block.removeAll()
+        block.reader = self
         self.releaseMessages()
         guard let queue = unsafe self.client?.queue else { return }
         var rounds = 0
@@ -193,6 +195,10 @@ final class KafkaReader: RemoteStreamReader {
     }
 
     func endPosition(of split: Int) -> Int64? { self.unreadCount(of: split).map { self.splits[split].next + $0 } }
+
+    func partition(of split: Int) -> (topic: String, number: Int) {
+        (self.splits[split].partition.topic, Int(self.splits[split].partition.partition))
+    }
 
     func gap(of split: Int) -> Int64 { self.splits[split].gap }
 

@@ -1,4 +1,5 @@
 public import ConnectorKit
+package import TableKit
 
 /// A source that reads topics.
 ///
@@ -7,6 +8,10 @@ public struct KafkaSource: Source, StreamSource {
     let topics: TopicSelection
     let start: StartPosition
     let configuration: KafkaConfiguration
+    package var scan = LogScan()
+
+    /// Whether the option `until` is set, which only batch jobs support.
+    var hasEnd = false
 
     /// The reference records used to detect recreated topics, which this process's readers share with ``LogWitness``.
     private let landmarks = LogLandmarks()
@@ -31,7 +36,10 @@ public struct KafkaSource: Source, StreamSource {
     public var summary: String { "Kafka \(self.topics)" }
 
     public func discoverSplits() throws(ConnectorError) -> [StreamSplit] {
-        try self.discoverSplits(from: self.start)
+        guard !self.hasEnd else {
+            throw ConnectorError(.user, retry: .never, "cannot use :until in a stream: \(StartPosition.endRefusal)")
+        }
+        return try self.discoverSplits(from: self.start)
     }
 
     /// Returns the splits with their earliest positions.
@@ -45,22 +53,42 @@ public struct KafkaSource: Source, StreamSource {
     public func makeStreamReader(
         wake: @escaping @Sendable () -> Void
     ) throws(ConnectorError) -> any StreamReader {
+        try self.makeLogReader(wake: wake)
+    }
+
+    package func makeLogReader(wake: @escaping @Sendable () -> Void) throws(ConnectorError) -> any LogReader {
         try KafkaReader(self.configuration, landmarks: self.landmarks, monitor: self.monitor, wake: wake)
     }
 
     public func makeWitness() -> (any StreamWitness)? { LogWitness(self.configuration, self.landmarks) }
 
     public func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {
-        throw self.unbounded
+        throw self.refusal
     }
 
     public func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
-        throw self.unbounded
+        throw self.refusal
     }
 
-    private var unbounded: ConnectorError {
-        let message = "cannot read \(self.summary) in a batch job: a topic is unbounded; use define-streaming-job"
+    private var refusal: ConnectorError {
+        let message = "cannot read \(self.summary) directly: a batch job must get its source from the catalogue"
         return ConnectorError(.user, retry: .never, message)
+    }
+
+    package func ranges(isWhole: Bool, noting note: (String) -> Void) throws(ConnectorError) -> [LogRange] {
+        let splits = try self.discoverSplits(from: isWhole ? .earliest : self.start)
+        let partitions = try splits.map(TopicPartition.init(split:))
+        // The high watermarks are requested first, so that only an open transaction can keep an end below them.
+        let highs =
+            isWhole ? [] : try TopicDirectory(self.configuration, seesUncommitted: true).endPositions(of: partitions)
+        let ends = try TopicDirectory(self.configuration).endPositions(of: partitions)
+        if let index = highs.indices.first(where: { ends[$0] < highs[$0] }) {
+            note("\(splits[index].name) is read only up to offset \(ends[index]), where an open transaction starts")
+        }
+        if !isWhole, self.start == .latest {
+            note("\(self.summary) is read from its end, so the job reads no messages")
+        }
+        return zip(splits, ends).filter { $0.position < $1 }.map { LogRange($0.name, $0.position..<$1) }
     }
 
     // MARK: - Discovery
@@ -127,7 +155,7 @@ public struct KafkaSource: Source, StreamSource {
     }
 }
 
-extension KafkaSource: WarningSource {
+extension KafkaSource: LogSource {
     package func logWarnings(to log: @escaping @Sendable (String) -> Void) {
         self.configuration.groupWarning.send(to: log)
     }

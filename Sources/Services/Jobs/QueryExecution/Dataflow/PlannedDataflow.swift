@@ -91,7 +91,7 @@ package struct PlannedDataflow {
         var paths: [[Substring]] = []
         for root in roots {
             let call = root.call
-            if case .stored = root.format {
+            if case .stored = root.format, !call.hasMessages {
                 let help = "write the output to files, and then load them with define-mapreduce"
                 throw QueryError(
                     "unsupported",

@@ -132,7 +132,9 @@ struct WriteTarget {
             }
             if overwrites { reference.options["overwrite"] = TableOption(.text("true")) }
         }
-        let found = try formats.destination(reference, fields: fields)
+        let declared = self.table.flatMap { $0.fields.count == fields.count ? $0.fields : nil } ?? fields
+        let topic = try streams.topicDestination(self.reference, fields: declared, primaryKey: self.primaryKey)
+        let found = if let topic { topic } else { try formats.destination(reference, fields: fields) }
         let destination = QueryDestination.sink(found.sink, content: found.content) {
             [table] context throws(QueryError) in
             let encoder =

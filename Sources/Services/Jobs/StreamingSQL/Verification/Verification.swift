@@ -62,6 +62,10 @@ struct Verification {
         guard var reference = output.reference, let destination = self.destination(of: output),
             case let traits = destination.connector.traits, traits.resource != .console, traits.resource != .nothing
         else { throw .undecided("the rows are printed or discarded, so they cannot be read back") }
+        guard reference.metadata.isEmpty else {
+            throw .undecided("the sink writes metadata columns, which a topic does not store exactly")
+        }
+        reference.hasInferredFields = false
         (reference.fields, reference.watermark, reference.primaryKey) = (output.fields, nil, [])
         reference.tableName = output.name
         reference.options = reference.options.filter { !Self.unreadOptions.contains($0.key) }

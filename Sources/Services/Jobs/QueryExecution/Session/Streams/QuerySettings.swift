@@ -2,6 +2,7 @@ internal import ConnectorKit
 internal import Columns
 internal import Expressions
 internal import StreamQuery
+internal import QueryPlan
 internal import SQLBinder
 internal import StreamFormats
 internal import TableFormats
@@ -75,7 +76,10 @@ struct QuerySettings: Hashable, Sendable {
         _ formats: StreamFormats,
         opening open: (TableReference) throws(QueryError) -> any Table
     ) throws(QueryError) -> any Table {
-        guard try !formats.isStreamOnly(reference) else { return try formats.table(reference, opening: open) }
+        guard try !formats.isStreamOnly(reference) else {
+            let table = try formats.table(reference, opening: open)
+            return table.streaming.isBounded ? table.snapshot ?? table : table
+        }
         let stored = try open(reference.tableName == nil ? reference : formats.batchReference(reference))
         guard self.mode == .stream || (self.mode == .auto && reference.watermark != nil) else { return stored }
         // A table that cannot be read as a stream can still be joined with a stream.
@@ -98,11 +102,33 @@ struct QuerySettings: Hashable, Sendable {
 extension JobDraft {
     /// Whether the job is a stream.
     var isStream: Bool {
-        guard !self.members.isEmpty, self.settings.mode != .batch else { return false }
+        guard !self.members.isEmpty, self.settings.mode != .batch, !self.isPreview else { return false }
         return self.isEndless
             || (self.settings.mode == .stream && self.inputs.contains { $0.table is StreamInputTable })
     }
 
-    /// Whether the job reads an unbounded source.
-    var isEndless: Bool { self.inputs.contains { ($0.table as? StreamInputTable)?.streaming.isBounded == false } }
+    /// Whether the job is a stream that reads an unbounded source.
+    var isEndless: Bool { self.settings.mode != .batch && self.inputs.contains(where: \.isUnbounded) }
+
+    /// Whether the job only shows the first rows of a topic that has no declared columns, and therefore ends.
+    private var isPreview: Bool {
+        guard self.settings.mode == .auto, self.members.count == 1, self.members[0].target == nil,
+            self.inputs.count == 1, self.inputs[0].reference.hasInferredFields,
+            (self.inputs[0].table as? StreamInputTable)?.snapshot != nil
+        else { return false }
+        var (plan, isLimited) = (self.members[0].query.plan, false)
+        while true {
+            switch plan.operation {
+            case .scan: return isLimited
+            case .limit(_?, _): isLimited = true
+            case .project, .extend, .filter: break
+            default: return false
+            }
+            plan = plan.inputs[0]
+        }
+    }
+}
+
+extension JobDraft.Input {
+    fileprivate var isUnbounded: Bool { (self.table as? StreamInputTable)?.streaming.isBounded == false }
 }

@@ -1,6 +1,6 @@
 internal import Calendars
 internal import Columns
-internal import StreamQuery
+internal import TableKit
 
 /// A rewriter that replaces Debezium's encodings of times, decimals, bytes and JSON with text that JSON tables accept.
 ///
@@ -37,10 +37,11 @@ final class DebeziumValues {
     private var decoded = TextWriter()
 
     /// Creates a rewriter for the given fields, or returns nil if Debezium encodes none of them.
-    init?(_ table: StreamInputTable, fields: [Int]) {
-        self.declaredUnit = table.layout.timeUnit
+    init?(_ request: DecodeRequest, timeUnit: Int64?) {
+        self.declaredUnit = timeUnit
+        let fields = request.checksAllFields ? Array(request.fields.indices) : request.columns
         self.columns = fields.compactMap { index in
-            let (field, isKey) = (table.fields[index], table.streaming.primaryKey.contains(index))
+            let (field, isKey) = (request.fields[index], request.primaryKey.contains(index))
             guard field.type.isNumeric || field.type.isNested || Self.encodedTypes.contains(field.type) else {
                 return nil
             }

@@ -1,0 +1,93 @@
+internal import Columns
+internal import ConnectorKit
+internal import TableKit
+
+/// The records of a log for FluentAI batch jobs.
+extension DecodedLog: DecodingSource {
+    var streamed: any Source { self }
+    func reading(_ fields: [String], required: [String]) -> any Source { self }
+    func record(at position: Int64, in resource: String) -> (row: Int64, text: [UInt8])? { nil }
+
+    func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {
+        try self.enumerateSplits(framing: framing, targetBytes: targetBytes) { _ in }
+    }
+
+    func enumerateSplits(
+        framing: Framing,
+        targetBytes: Int64,
+        noting note: (String) -> Void
+    ) throws(ConnectorError) -> [Split] {
+        LogRange.splits(of: try self.ranges(isWhole: false, noting: note))
+    }
+
+    func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
+        try LogRecords(self, split, framing: framing)
+    }
+}
+
+/// A reader that delivers each message as a block of one line, whose position is the offset of the message.
+private final class LogRecords: SourceReader {
+    private var cursor: LogCursor?
+    private let isText: Bool
+    private let isCSV: Bool
+
+    /// Whether the CSV reader still expects the start of the resource, from which it takes no records.
+    private var needsHead: Bool
+    private var next = 0
+    private var line = TextWriter()
+
+    init(_ source: any LogSource, _ split: Split, framing: Framing) throws(ConnectorError) {
+        self.cursor = try LogCursor(source, [LogRange(split.resource, split.start..<(split.end ?? .max))])
+        self.isText = source.scan.isText
+        self.isCSV = framing == .stream
+        self.needsHead = framing == .stream && split.start > 0
+    }
+
+    func poll(into block: SourceBlock) throws(ConnectorError) -> SourcePoll {
+        block.reset()
+        while let cursor = self.cursor {
+            guard self.next < cursor.block.count else {
+                self.next = 0
+                if try !cursor.advance() { self.close() }
+                continue
+            }
+            let message = cursor.block[self.next]
+            guard let value = unsafe message.value else {
+                self.next += 1
+                continue
+            }
+            block.grow(to: value.count + 1, preserving: 0)
+            unsafe UnsafeMutableRawBufferPointer(start: block.base, count: value.count).copyMemory(from: value)
+            (block.count, block.consumedBytes) = (value.count, LogRange.messageBytes)
+            block.position = self.needsHead ? 0 : message.position
+            self.next += exchange(&self.needsHead, with: false) ? 0 : 1
+            if message.exceededLimit == 0 {
+                self.makeLine(block)
+            } else {
+                block.exceededLimit = Int(message.exceededLimit)
+            }
+            return .block
+        }
+        return .end
+    }
+
+    private func makeLine(_ block: SourceBlock) {
+        if self.isText {
+            self.line.count = 0
+            self.line.append(jsonString: unsafe Bytes(block.base, count: block.count))
+            block.grow(to: self.line.count + 1, preserving: 0)
+            unsafe block.base.copyMemory(from: self.line.bytes.base, byteCount: self.line.count)
+            block.count = self.line.count
+        }
+        let (bytes, newline) = (unsafe Cells<UInt8>(block.base, count: block.count + 1), UInt8(ascii: "\n"))
+        // JSON allows a carriage return wherever it allows a newline.
+        for index in 0..<(self.isCSV ? 0 : block.count) {
+            bytes[index] = bytes[index] == newline ? UInt8(ascii: "\r") : bytes[index]
+        }
+        guard block.count == 0 || bytes[block.count - 1] != newline else { return }
+        bytes[block.count] = newline
+        block.count += 1
+    }
+
+    func close() { self.cursor = nil }
+}
