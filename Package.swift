@@ -652,7 +652,13 @@ let testTargets: [Target] = [
         ] + nio
     ),
     tests("ConnectorKitTests", ["ConnectorKit", "CoreTypes"]),
-    tests("ConnectorCatalogTests", ["ConnectorCatalog", "ConnectorKit", "CoreTypes"]),
+    tests(
+        "ConnectorCatalogTests",
+        [
+            "Columns", "ConnectorCatalog", "ConnectorKit", "CoreTypes", "KafkaConnector", "SQLBinder", "StreamFormats",
+            "StreamQuery", "TableFormats", "TableKit",
+        ]
+    ),
     tests("JobTests", ["ConnectorCatalog", "ConnectorKit", "CoreTypes", "FluentSyntax", "ProgramRuntime"]),
     testKit("KafkaTestKit", ["CRdkafka"]),
     testKit("HTTPTestKit", ["SecureChannels", http1] + nio),

@@ -24,7 +24,7 @@ import Testing
             (define-stream-processor copies
               :source (union (generate :kind 'noise :records -1) :b (kafka-topic "b" :pattern "yes"))
               :sink (kafka-topic "copies" :key :user))
-            (define-mapreduce endless :input (kafka-topic "t") :output (stdout) :map (lambda (r) (emit r 1)))
+            (define-stream-processor ending :source (kafka-topic "t" :until 5) :sink (stdout))
             """,
             to: "job.fl"
         )
@@ -55,10 +55,9 @@ import Testing
                 "job.fl:12:50: error[option-value]: :records of generate must be an integer from 0",
                 "job.fl:12:83: error[option-type]: :pattern of kafka-topic must be true or false",
                 "job.fl:13:31: error[unknown-option]: kafka-topic does not accept :key",
-                "job.fl:14:34: error[option-type]: kafka-topic is only for streams: a batch job cannot read it",
-                "define-stream-processor; in a batch job, the valid connectors are (distributed-files …), (generate …)",
-                "  (define-mapreduce endless :input (kafka-topic \"t\") :output (stdout) :map (lambda (r) (emit r 1)))\n"
-                    + "                                   ^^^^^^^^^^^^^^^^^\n",
+                "job.fl:14:58: error[unknown-option]: kafka-topic does not accept :until",
+                "  (define-stream-processor ending :source (kafka-topic \"t\" :until 5) :sink (stdout))\n"
+                    + String(repeating: " ", count: 59) + "^^^^^^\n",
             ]
         )
     }

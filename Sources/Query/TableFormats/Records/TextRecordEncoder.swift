@@ -1,5 +1,6 @@
 package import Columns
 internal import ConnectorKit
+package import TableKit
 internal import WireFormat
 
 /// An encoder that turns each row into one JSON or CSV record.

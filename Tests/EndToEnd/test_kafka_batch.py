@@ -1,0 +1,147 @@
+"""Batch jobs over topics, inferred columns, and the keys, headers and timestamps of messages."""
+import json
+import os
+import subprocess
+
+import broker
+import harness
+from test_sql_stream_tables import ONCE, WithTopics, lines
+
+START = 1_700_000_000_000
+
+
+class WithCommands(WithTopics):
+    def command(self, *arguments, code=0):
+        done = subprocess.run([harness.WEIR, *arguments, "-D", f"kafka.brokers={self.address}"], cwd=self.directory, text=True,
+                              capture_output=True, timeout=90, env={**os.environ, "WEIR_SERVER": self.address})
+        self.assertEqual(done.returncode, code, done.stderr)
+        self.errors = " ".join(done.stderr.split())
+        return done.stdout
+
+    def sql(self, text, *options, code=0):
+        printed = self.command("sql", "--format", "json", text, *options, code=code)
+        return [list(json.loads(line).values()) for line in printed.splitlines()]
+
+    def lisp(self, text, *options, code=0):
+        return sorted(self.command("run", self.write("job.fl", text), *options, code=code).splitlines())
+
+    def messages(self, name, form="%k|%s"):
+        command = ["kcat", "-C", "-b", self.address, "-t", name, "-e", "-q", "-Z", "-f", form + "~"]
+        return sorted(subprocess.check_output(command, text=True).split("~")[:-1])
+
+
+class BatchQueries(WithCommands):
+    def test_a_read_ends_at_transaction_markers_and_empty_partitions(self):
+        options = self.topic("sales", lines(*({"cents": n} for n in range(5000))), "-p", "1", "-X", "transactional.id=sales")
+        query = f"CREATE TABLE t (cents INT) WITH ({options}); SELECT count(*), sum(cents), now() IS NOT NULL FROM t"
+        for extra in ([], ["--workers", "2"]):
+            self.assertEqual(self.sql(query, "--mode", "batch", *extra), [[5000, 12497500, True]])
+        self.assertEqual(self.sql(f"CREATE TABLE t (a INT) WITH ({self.topic('void')}, until = 'latest'); SELECT count(*) FROM t"), [[0]])
+
+    def test_columns_are_inferred_and_a_limit_ends(self):
+        options = self.topic("trips", lines(*({"id": n, "to": {"city": "Oslo"}, "day": "2024-03-05"} for n in range(30))), "-p", "0")
+        first = [[n, {"city": "Oslo"}, "2024-03-05"] for n in range(3)]
+        self.assertEqual(self.sql("FROM read_kafka('trips') LIMIT 3"), first)
+        self.assertEqual(self.sql(f"CREATE TABLE t WITH ({options}); FROM t LIMIT 3"), first)
+        self.assertEqual(self.sql("SELECT sum(id), max(day + 1) FROM read_kafka('trips')", "--workers", "2"), [[435, "2024-03-06"]])
+        job = self.write("job.sql", f"CREATE TABLE t WITH ({options}); COPY (SELECT t.to.city FROM t WHERE id = 7) TO '-'")
+        self.assertEqual(self.command("run", job, *ONCE), '{"city":"Oslo"}\n')
+
+    def test_a_message_outside_the_sample_is_not_changed_silently(self):
+        self.topic("drift", lines(*[{"n": 1}] * 10300, {"n": 1.5}, {"n": 1, "late": 1}, *[{"n": 1}] * 10300), "-p", "0")
+        self.sql("SELECT sum(n) FROM read_kafka('drift')", code=1)
+        self.assertIn("offset 10300 of 'drift/0'", self.errors)
+        self.assertIn("the field 'late' did not occur in the sample", self.errors)
+
+    def test_a_range_of_times_is_exact_if_timestamps_are_out_of_order(self):
+        broker.create_topic(self.address, "timed", 1)
+        table = "CREATE TABLE t (n INT, at TIMESTAMPTZ METADATA FROM 'timestamp') WITH (connector = 'kafka', topic = 'timed');"
+        self.sql(table + f"INSERT INTO t SELECT n, to_timestamp({START // 1000} + n) FROM (VALUES (0), (2), (1), (9), (3), (5), (4)) v(n)")
+        found = self.sql(f"FROM read_kafka('timed', from => {START + 2000}, until => '2023-11-14 22:13:25')")
+        self.assertEqual(found, [[2], [3], [4]])
+
+    def test_changes_are_applied(self):
+        options = self.topic("stock", 'a|{"n":1}\nb|{"n":2}\na|{"n":3}\nb|\nc|\n', "-K|")
+        table = f"CREATE TABLE t (k TEXT PRIMARY KEY, n INT) WITH ({options}, key_format = 'raw', until = 'latest');"
+        self.assertEqual(self.sql(table + "FROM t; SELECT count(*) FROM t"), [["a", 3], [1]])
+        changes = [(1, "c", {"id": 1, "n": 1, "s": "long"}), (1, "u", {"id": 1, "n": 2, "s": "__debezium_unavailable_value"}),
+                   (2, "r", {"id": 2}), (2, "d", None)]
+        text = "".join(f'{{"id":{key}}}|' + lines({"before": None, "after": row, "op": op}) for key, op, row in changes) + '{"id":2}|\n'
+        table = f"CREATE TABLE t (id INT PRIMARY KEY, n INT, s TEXT) WITH ({self.topic('log', text, '-K|')}, format = 'debezium-json');"
+        self.assertEqual(self.sql(table + "FROM t", "--mode", "batch"), [[1, 2, "long"]])
+
+    def test_output_is_atomic(self):
+        table = f"CREATE TABLE t (n BIGINT) WITH ({self.topic('whole')});"
+        self.sql(table + "INSERT INTO t SELECT (CASE WHEN n = 9000 THEN 'x' ELSE '1' END)::INT FROM range(9001) r(n)", code=1)
+        self.sql("COPY (SELECT repeat('x', n) FROM (VALUES (1), (2000000)) v(n)) TO 'whole' (connector 'kafka')", code=1)
+        self.sql(table + "INSERT INTO t FROM range(40000)", "--workers", "2")
+        self.assertEqual(self.messages("whole", "%s"), sorted(f'{{"n":{n}}}' for n in range(40000)))
+
+    def test_raw_messages_keep_newlines_and_bytes(self):
+        table = f"CREATE TABLE t (b BYTES) WITH ({self.topic('blobs')}, format = 'raw', exactly_once = false, until = 'latest');"
+        found = self.sql(table + r"INSERT INTO t VALUES ('\x610aff'), (''), (NULL); SELECT hex(b) FROM t ORDER BY 1")
+        self.assertEqual(found, [[""], ["610AFF"]])
+        self.assertEqual(self.messages("blobs", "%S"), ["-1", "0", "3"])
+        found = self.sql("FROM read_kafka('blobs', format => 'raw', columns => {'s': 'TEXT'}, on_error => 'skip')")
+        self.assertEqual(found, [[""]])
+
+
+class MessageParts(WithCommands):
+    def test_a_stream_sets_keys_headers_and_timestamps(self):
+        source = self.topic("paid", lines({"who": "a", "n": 1}, {"who": "a", "n": 2}, {"who": None, "n": 3}))
+        table = f"""CREATE TABLE o (who TEXT, n INT, at TIMESTAMPTZ METADATA FROM 'timestamp', h MAP<TEXT, TEXT> METADATA FROM 'headers',
+            trace TEXT METADATA FROM 'header.Trace', topic TEXT METADATA VIRTUAL)
+            WITH ({self.topic('keyed')}, 'key.format' = 'raw', 'key.fields' = 'who', 'value.fields-include' = 'EXCEPT_KEY');"""
+        job = f"""CREATE TABLE t (who TEXT, n INT) WITH ({source}); {table}
+            INSERT INTO o SELECT who, n, to_timestamp({START // 1000} + n), MAP {{'w': who}}, who || n FROM t"""
+        self.command("run", self.write("job.sql", job), *ONCE, "--state", "state")
+        self.assertEqual(self.messages("keyed", "%k %s %T %h"), [
+            f'NULL {{"n":3}} {START + 3000} w=NULL', f'a {{"n":1}} {START + 1000} w=a,Trace=a1', f'a {{"n":2}} {START + 2000} w=a,Trace=a2'])
+        found = self.sql(table + "SELECT who, h, trace, topic FROM o WHERE n > 1 ORDER BY n", "--mode", "batch")
+        self.assertEqual(found, [["a", {"Trace": "a2", "w": "a"}, "a2", "keyed"], [None, {"w": None}, None, "keyed"]])
+
+    def test_a_repeated_header_has_its_last_value(self):
+        options = self.topic("twice", "{}\n", "-H", "a=1", "-H", "a=2", "-p", "1")
+        table = f"CREATE TABLE t (headers MAP<TEXT, TEXT> METADATA, p INT METADATA FROM 'partition') WITH ({options}, until = 'latest');"
+        self.assertEqual(self.sql(table + "FROM t"), [[{"a": "2"}, 1]])
+
+    def test_mistakes_are_refused(self):
+        options = self.topic("unused")
+        for columns, extra, statement, advice in [
+            ("(a INT, b INT)", "format = 'raw'", "FROM t", "requires one column"),
+            ("(abc INT)", "key_fields = 'abd'", "FROM t", "did you mean 'abc'?"),
+            ("(a INT PRIMARY KEY, b INT)", "key_fields = 'b'", "FROM t", "must match any primary key"),
+            ("(a INT, o BIGINT METADATA FROM 'offset')", "format = 'json'", "INSERT INTO t VALUES (1, 2)", "VIRTUAL"),
+            ("(a INT)", "until = 'soon'", "FROM t", "a time such as"),
+            ("", "format = 'json'", "FROM t", "it has no messages"),
+        ]:
+            with self.subTest(extra):
+                self.command("check", self.write("job.sql", f"CREATE TABLE t {columns} WITH ({options}, {extra}); {statement}"), code=2)
+                self.assertIn(advice, self.errors)
+
+
+class BatchPrograms(WithCommands):
+    def test_a_job_reads_and_writes_topics(self):
+        self.topic("clicks", '{\n"page": "a"\n};{"page": "b"};{"page": "a"};', "-D;")
+        self.topic("pages")
+        self.lisp(f"""(define-mapreduce pages :input (kafka-topic "clicks")
+            :output (kafka-topic "pages" :headers {{"n" :n "kind" "count"}} :timestamp :at)
+            :map (lambda (click) (emit (get click :page) 1))
+            :reduce (lambda (page ones) (emit page {{:n (sum ones) :at {START}}})))""", "--workers", "2")
+        self.assertEqual(self.messages("pages", "%k %s %T %h"),
+                         [f'{page} {{"n":{n},"at":{START}}} {START} kind=count,n={n}' for page, n in [("a", 2), ("b", 1)]])
+
+    def test_each_message_is_one_record(self):
+        self.topic("notes", '1,"a\nb";2,c;', "-D;", "-p", "0")
+        job = """(define-mapreduce m :input (kafka-topic "notes" :format '{}) :output (stdout) :map (lambda (r) (emit (length r) 1)))"""
+        self.assertEqual(self.lisp(job.format("raw")), ["3\t1", "7\t1"])
+        self.assertEqual(self.lisp(job.format("csv")), ["2\t1", "2\t1"])
+        self.lisp(job.format("json"), code=1)
+        self.assertIn("notes/0", self.errors)
+
+    def test_a_dataflow_with_an_end_is_a_batch_job(self):
+        self.topic("bids", lines({"key": "x", "n": 1}, {"key": "y", "n": 2}))
+        self.topic("high")
+        self.lisp("""(define-dataflow high (source bids (kafka-topic "bids" :until 'latest))
+            (flow large bids (filter (lambda (bid) (> (get bid :n) 1)))) (sink large (kafka-topic "high")))""")
+        self.assertEqual(self.messages("high"), ['y|{"key":"y","n":2}'])
