@@ -208,7 +208,7 @@ let query: [Target] = [
         "Query/StreamFormats",
         [
             "Calendars", "Columns", "ConnectorKit", "CoreTypes", "Engine", "SQLBinder", "StreamQuery", "TableFormats",
-            "TableKit",
+            "TableKit", "Environment", "Expressions", "Platform",
         ]
     ),
     target("Query/Parquet", ["Columns", "Compression"]),
@@ -664,7 +664,13 @@ let testTargets: [Target] = [
         ] + nio
     ),
     tests("ConnectorKitTests", ["ConnectorKit", "CoreTypes"]),
-    tests("ConnectorCatalogTests", ["ConnectorCatalog", "ConnectorKit", "CoreTypes"]),
+    tests(
+        "ConnectorCatalogTests",
+        [
+            "Columns", "ConnectorCatalog", "ConnectorKit", "CoreTypes", "KafkaConnector", "SQLBinder", "StreamFormats",
+            "StreamQuery", "TableFormats", "TableKit",
+        ]
+    ),
     tests("JobTests", ["ConnectorCatalog", "ConnectorKit", "CoreTypes", "FluentSyntax", "ProgramRuntime"]),
     testKit("KafkaTestKit", ["CRdkafka"]),
     testKit("HTTPTestKit", ["SecureChannels", http1] + nio),
