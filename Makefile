@@ -140,6 +140,17 @@ bench-nexmark: build sql-tools ## Check the Nexmark streams against DuckDB and m
 bench-postgres: build test-broker ## Compare reading, appending and upserting PostgreSQL rows with psql
 	scripts/bench-postgres $(WEIR)
 
+.PHONY: bench-postgres-changes chaos-postgres demo-postgres
+bench-postgres-changes: build test-broker ## Compare reading PostgreSQL's changes with pg_recvlogical, and check the memory bound
+	scripts/bench-postgres-changes $(WEIR) --filter '$(FILTER)'
+
+chaos-postgres: build test-broker ## Kill nodes and PostgreSQL KILLS=200 times under a join of two tables and an Avro topic
+	scripts/chaos-postgres $(WEIR) --kills $(KILLS)
+
+demo-postgres: build ## Start PostgreSQL, pgbench and a job, and show the job's table of totals changing
+	@scripts/setup --postgres
+	@scripts/demo-postgres $(WEIR)
+
 demo-stream: build test-broker ## Run the clickstream job between two Kafka topics, and show events produced, windows written and lag
 	scripts/demo-stream $(WEIR)
 
@@ -232,6 +243,8 @@ verify-part-9:
 
 verify-part-10:
 	scripts/chaos-store $(WEIR)
+	scripts/chaos-postgres $(WEIR) --seed 1
+	scripts/bench-postgres-changes $(WEIR) --filter memory
 
 verify-part-11: sql-tools
 	$(SQL_PYTHON) scripts/check-sql $(WEIR) --suites $(SUITES) --only generated

@@ -415,7 +415,8 @@ let programs: [Target] = [
     target(
         "Program/CommandLineTool",
         [
-            "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ClusterCore", "RaftKV", "Engine", "ConnectorKit",
+            "PostgresConnector", "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ClusterCore", "RaftKV", "Engine",
+            "ConnectorKit",
             "ConnectorCatalog", "Credentials", "Environment", "Linearizability", "PathCalls", "Platform",
             "SecureChannels", "Storage", "WorkerService", "JobExecution", "ProgramRuntime", "JobManagement",
             "ClusterService", "ControlAPI", "Telemetry", "ActorsCore", "ActorSimulation", "DataCore", "WireFormat",
@@ -447,7 +448,7 @@ let connectors: [Target] =
     + connector(
         "postgres",
         "PostgresConnector",
-        ["CPostgres", "Columns", "PathCalls", "TableKit", "WireFormat"],
+        ["CPostgres", "Columns", "Environment", "PathCalls", "Platform", "TableKit", "WireFormat"],
         testKit: ["SeedKit"]
     )
     + connector("generator", "GeneratorConnector")
@@ -715,6 +716,7 @@ let fuzzTargets: [Target] =
             "Debezium",
             ["Columns", "ConnectorKit", "CoreTypes", "SQLBinder", "StreamFormats", "StreamQuery", "TableFormats"]
         ),
+        fuzz("PostgresChanges", ["Columns", "ConnectorKit", "PostgresConnector", "TableKit"]),
         fuzz("SQLJob", ["QueryExecution"]),
         fuzz("RowState", ["RowState"]),
         fuzz("PostgresText", ["Columns", "ConnectorKit", "PostgresConnector"]),

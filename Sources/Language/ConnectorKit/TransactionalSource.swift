@@ -12,7 +12,7 @@ package protocol TransactionalSource: StreamSource {
     /// Checks that the members can be read, and returns the split of each, without changing the external system.
     ///
     /// `known` holds each member's splits in the restored checkpoint. `owner` identifies the job across restarts, and is
-    /// nil if the job takes no checkpoints. The call is repeated if its error allows a retry.
+    /// nil if the job takes no checkpoints.
     func discoverSplits(
         of members: [any TransactionalSource],
         known: [[StreamSplit]],

@@ -43,6 +43,7 @@ package struct ConnectorCatalog: ListingResolver {
             KafkaConnector(defaults: defaults, formats: formats),
             FormatProvider(formats),
             PostgresConnector(context),
+            PostgresChangesConnector(context),
             StdoutConnector(),
         ]
         self.init(own + Self.added.withLock { $0 })

@@ -67,7 +67,9 @@ package final class StreamInputTable: StreamTable {
 
     /// Returns the placeholders that the given fields may contain, or nil if the table's format has none.
     package func unchangedValues(in fields: [Int]) -> UnchangedValues? {
-        self.layout.envelope == nil ? nil : UnchangedValues(fields.map { self.fields[$0] }, of: self.streaming.name)
+        let marker = self.layout.values.unchangedMarker
+        guard self.layout.envelope != nil || marker != nil else { return nil }
+        return UnchangedValues(fields.map { self.fields[$0] }, of: self.streaming.name, marker: marker)
     }
 
     /// Creates the decoder of one subtask, or throws if the table's format cannot be read as a stream.

@@ -91,7 +91,9 @@ final class ChangeReceiver {
         try PostgresConnection(self.capture.server, isForReplication: isForReplication, whileWaiting: self.waiting())
     }
 
-    /// Returns a check that explains a long wait. Only a wait without a known reason has a timeout.
+    /// Returns a check that explains a long wait.
+    ///
+    /// Only a wait without a known reason has a timeout.
     func waiting(for reason: String? = nil) -> PostgresConnection.WaitCheck {
         { [unowned self] waited throws(PostgresError) in
             if self.channel.isClosed { throw .interrupted }

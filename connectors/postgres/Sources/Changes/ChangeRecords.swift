@@ -9,7 +9,9 @@ struct ChangeRecords {
     private var text: TextRows?
     private var writer = TextWriter()
 
-    /// Appends one message for each change. The messages are valid until the next call.
+    /// Appends one message for each change.
+    ///
+    /// The messages are valid until the next call.
     mutating func append(
         entriesOf buffer: Buffer,
         _ layout: ChangeLayout,
@@ -88,7 +90,9 @@ struct ChangeRecords {
         return start..<self.writer.count
     }
 
-    /// Converts values to JSON. A value that its type in Weir cannot hold, such as `infinity`, remains a string.
+    /// Converts values to JSON.
+    ///
+    /// A value that its type in Weir cannot hold, such as `infinity`, remains a string.
     private static func json(_ text: Column, of column: PostgresColumn) -> Column {
         if column.type.sqlType.isInteger { return text }
         let scalar = column.type.builtin == .numeric ? .text : column.type.scalarType

@@ -3,7 +3,9 @@ internal import ConnectorKit
 internal import TableKit
 
 extension MessageBlock {
-    /// Appends the entries of a page for ``ChangeRows``. The caller must keep the buffer and the layout alive.
+    /// Appends the entries of a page for ``ChangeRows``.
+    ///
+    /// The caller must keep the buffer and the layout alive.
     func append(entriesOf buffer: Buffer, _ layout: ChangeLayout, position: Int64) {
         let handle = unsafe Unmanaged.passUnretained(layout).toOpaque()
         ChangePage.forEachEntry(in: buffer) { time, change in
@@ -16,9 +18,13 @@ extension MessageBlock {
 }
 
 /// The format in which a ``ChangeReader`` passes rows to SQL.
-struct ChangeCodec: MessageCodec {
+struct ChangeFormat: MessageFormat, MessageCodec {
+    var names: [String] { ["postgres-changes"] }
+    var options: [OptionDeclaration] { [] }
     var carriesChanges: Bool { true }
     var unchangedMarker: [UInt8]? { ChangeLayout.unchanged.bytes.array }
+
+    func makeCodec(_ context: MessageContext) -> any MessageCodec { self }
 
     func makeDecoder(_ request: DecodeRequest) -> any MessageDecoder {
         ChangeRows(request.columns.map { request.fields[$0].type })
@@ -74,7 +80,7 @@ final class ChangeRows: MessageDecoder {
             weights[index &- range.lowerBound] =
                 switch unsafe ChangeKind(rawValue: value[0]) {
                 case .old, .delete, .deleteKey: -1
-                case .truncate: ChangeBatch.truncationWeight
+                case .truncate: Int64.min
                 default: 1
                 }
         }

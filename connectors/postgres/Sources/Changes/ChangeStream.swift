@@ -3,7 +3,9 @@ internal import Glibc
 internal import Platform
 internal import Synchronization
 
-/// One connection's reading of a slot. Times are milliseconds of a monotonic clock.
+/// One connection's reading of a slot.
+///
+/// Times are milliseconds of a monotonic clock.
 struct ChangeStream {
     static let silenceLimits: ClosedRange<Int64> = 20_000...640_000
 

@@ -3,7 +3,7 @@ package import ConnectorKit
 package import TableKit
 
 /// The connector that reads a consistent snapshot of PostgreSQL tables, followed by their changes.
-package struct PostgresChangesConnector: TableConnector, NativeFormatConnector {
+package struct PostgresChangesConnector: TableConnector {
     /// The length of a slot's name that leaves space for the prefix of its publication.
     private static let slotLengthLimit = 58
 
@@ -22,7 +22,7 @@ package struct PostgresChangesConnector: TableConnector, NativeFormatConnector {
             as: [.streamSource],
             arguments: ArgumentsDeclaration("a table", count: 1...1),
             options: PostgresServer.options + [
-                OptionDeclaration("slot", Self.slotRule),
+                Outage.option, OptionDeclaration("slot", Self.slotRule),
                 OptionDeclaration("publication", .text("the name of a publication")),
             ],
             needs: [PostgresServer.urlNeed],
@@ -52,7 +52,7 @@ package struct PostgresChangesConnector: TableConnector, NativeFormatConnector {
         try self.source(call, schema: schema.selecting(fields))
     }
 
-    package func nativeCodec(_ call: ConnectorSettings) -> any MessageCodec { ChangeCodec() }
+    package func nativeFormat(_ call: ConnectorSettings) -> (any MessageFormat)? { ChangeFormat() }
 
     package func schema(
         of call: ConnectorSettings,
@@ -69,12 +69,11 @@ package struct PostgresChangesConnector: TableConnector, NativeFormatConnector {
             )
         }
         do {
-            let connection = try PostgresConnection.forCatalog(of: source.server)
-            _ = try connection.requireReplication(on: source.server)
-            return try CapturedTable(named: source.table, connection).schema(declared: declared)
+            return try Outage(source.server, call).connected { connection throws(PostgresError) in
+                _ = try connection.requireReplication(on: source.server)
+                return try CapturedTable(named: source.table, connection).schema(declared: declared)
+            }
         } catch {
-            // A complete declaration is checked again before anything is read.
-            if error.isTransient, let declared, !declared.primaryKey.isEmpty { return declared }
             throw error.queryError("read \(source.summary)")
         }
     }

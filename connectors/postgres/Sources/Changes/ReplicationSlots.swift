@@ -17,7 +17,9 @@ package struct ReplicationSlots {
     private let connection: PostgresConnection
     private let includesOthers: Bool
 
-    /// Connects to a database. Unless `includesOthers` is set, only the slots that are evidently Weir's are visible.
+    /// Connects to a database.
+    ///
+    /// Unless `includesOthers` is set, only the slots that are evidently Weir's are visible.
     package init(url: String?, defaults: [String: String], includesOthers: Bool) throws(ConnectorError) {
         let call = ConnectorSettings(
             name: "postgres-changes",

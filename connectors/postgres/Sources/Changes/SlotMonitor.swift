@@ -24,7 +24,9 @@ final class SlotMonitor: Sendable {
     private let databases = Mutex<[Database]>([])
     private let log = Mutex<[@Sendable (String) -> Void]>([])
 
-    /// The connection to each database. It is locked during queries, so nothing else may depend on this lock.
+    /// The connection to each database.
+    ///
+    /// It is locked during queries, so nothing else may depend on this lock.
     private let connections = Mutex<[Int: PostgresConnection]>([:])
 
     var retainedBytes: Int64? {
@@ -41,7 +43,9 @@ final class SlotMonitor: Sendable {
         self.databases.withLock { $0 = found }
     }
 
-    /// Queries the databases. An outage is ignored, because the readers report it.
+    /// Queries the databases.
+    ///
+    /// An outage is ignored, because the readers report it.
     func refresh() {
         for (index, known) in self.databases.withLock({ $0 }).enumerated() {
             let result = self.connections.withLock { connections -> (Database, [String])? in

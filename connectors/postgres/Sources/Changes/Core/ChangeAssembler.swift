@@ -53,7 +53,9 @@ struct ChangeAssembler {
         if let page = self.builders[member]?.take() { self.pages.append(page) }
     }
 
-    /// Processes one message. The assembler must be discarded after an error.
+    /// Processes one message.
+    ///
+    /// The assembler must be discarded after an error.
     mutating func step(_ message: Bytes) throws(PostgresError) -> Request? {
         var cursor = MessageCursor(message)
         let (frame, sent, _) = (try cursor.tag(), try cursor.read(Int64.self), try cursor.take(8))
