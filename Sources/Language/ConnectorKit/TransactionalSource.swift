@@ -34,7 +34,7 @@ package protocol TransactionalReader: RemoteStreamReader {
     /// If not, the remaining messages can be polled without waiting for the external system.
     var allowsBarrier: Bool { get }
 
-    /// The position after the last transaction that has been delivered completely.
+    /// The position after the last transaction that has been delivered completely, or 0 until the snapshot has been.
     var position: Int64 { get }
 
     /// Notes that a checkpoint may contain the current position.

@@ -2,6 +2,7 @@ internal import Columns
 internal import ConnectorKit
 internal import CoreTypes
 internal import Environment
+internal import Platform
 internal import Synchronization
 
 /// The slots of one subtask, which start when every table has received its split.

@@ -1,5 +1,6 @@
 package import Columns
 package import ConnectorKit
+internal import CoreTypes
 package import TableKit
 
 /// The connector that reads a consistent snapshot of PostgreSQL tables, followed by their changes.

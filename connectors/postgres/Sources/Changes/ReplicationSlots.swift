@@ -56,7 +56,8 @@ package struct ReplicationSlots {
     package func drop(_ name: String) throws(ConnectorError) {
         let slot = try self.list().first { $0.name == name }
         do throws(PostgresError) {
-            guard try slot != nil || self.connection.hasPublication(TableBookmark.Slot.publication(of: name)) else {
+            let hasPublication = try self.connection.hasPublication(TableBookmark.Slot.publication(of: name))
+            guard slot != nil || hasPublication else {
                 let help = self.includesOthers ? "" : "pass --all to include the slots that Weir does not recognise"
                 throw PostgresError("the database has no such slot\(self.includesOthers ? "" : " of Weir")", help: help)
             }

@@ -1,4 +1,5 @@
 internal import ConnectorKit
+internal import CoreTypes
 internal import Engine
 internal import JobsCore
 internal import Platform

@@ -213,6 +213,8 @@ final class MessageStreamInput: StreamInput {
 
     var isInTransaction: Bool { self.transactionalReader.map { self.block.count > 0 || !$0.allowsBarrier } ?? false }
 
+    var isInSnapshot: Bool { !self.splits.isEmpty && self.transactionalReader?.position == 0 }
+
     func release(before positions: [String: Int64]) {
         guard let position = self.splits.first.flatMap({ positions[$0.name] }) else { return }
         self.transactionalReader?.release(before: position)

@@ -103,7 +103,8 @@ final class SourceFeed {
             self.backfills = []
             if self.stage.clock.isFinished { self.stage.clock.passNewest() }
         }
-        self.stage.clock.isHeld = !self.backfills.isEmpty || (self.now < self.heldUntil && !self.isIdle)
+        self.stage.clock.isHeld =
+            !self.backfills.isEmpty || self.input.isInSnapshot || (self.now < self.heldUntil && !self.isIdle)
         if self.isComplete, self.stage.clock.isFinished { try self.passNewest() }
         try self.stage.advance(isComplete: self.isComplete, isForced: self.isForced || self.isSequenced)
         self.isForced = false

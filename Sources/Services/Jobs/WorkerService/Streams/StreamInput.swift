@@ -55,6 +55,9 @@ protocol StreamInput: AnyObject {
     /// Whether the stage has processed only a part of a source transaction, so that no results may be published.
     var isInTransaction: Bool { get }
 
+    /// Whether the input starts with a snapshot that has not been read yet, whose records may be in any order.
+    var isInSnapshot: Bool { get }
+
     /// Reports the positions of the oldest retained checkpoint, by split name.
     func release(before positions: [String: Int64])
 
@@ -69,6 +72,7 @@ extension StreamInput {
     var quietMilliseconds: Int64 { .max }
     var expectsSplit: Bool { false }
     var isInTransaction: Bool { false }
+    var isInSnapshot: Bool { false }
     func release(before positions: [String: Int64]) {}
 }
 

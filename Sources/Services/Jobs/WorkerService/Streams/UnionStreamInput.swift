@@ -107,6 +107,8 @@ final class UnionStreamInput: StreamInput {
 
     var isInTransaction: Bool { self.inputs.contains { $0.isInTransaction } }
 
+    var isInSnapshot: Bool { self.inputs.contains { $0.isInSnapshot } }
+
     func release(before positions: [String: Int64]) {
         for input in self.inputs { input.release(before: positions) }
     }
