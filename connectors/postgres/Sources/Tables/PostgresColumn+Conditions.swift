@@ -38,7 +38,8 @@ extension PostgresColumn {
     /// Returns a value as a constant, or nil if the server might refuse it or compare it differently.
     private static func literal(_ value: Scalar, _ type: SQLType, isUTF8: Bool) -> String? {
         switch (type, value) {
-        case (.integer, .int64), (.bigint, .int64), (.boolean, .boolean), (.decimal, .int64) where type.storage == .int64,
+        case (.integer, .int64), (.bigint, .int64), (.boolean, .boolean): return TextConversion.text(of: value, type)
+        case (.decimal, .int64) where type.storage == .int64,
             (.decimal, .int128) where type.storage == .int128:
             return TextConversion.text(of: value, type)
         case (.text, .bytes(let bytes)):
