@@ -152,24 +152,24 @@ layers:          ## Check that imports respect the layers
 NIGHT_FUZZ := History Messages
 
 # The commit selects the part that `make verify` runs, so successive commits cover all parts and a rerun repeats one.
-PARTS := 1 2 3 4 5 6 7 8 9 10 11 12
+PARTS := simulation cluster actors data streams savepoints jobs dashboard soak store sql sql-streams connectors
 COMMIT_NUMBER := 0x$(shell git rev-parse --short=7 HEAD 2>/dev/null || echo 0)
-PART ?= $(shell echo $$(($(COMMIT_NUMBER) % $(words $(PARTS)) + 1)))
+PART ?= $(word $(shell echo $$(($(COMMIT_NUMBER) % $(words $(PARTS)) + 1))),$(PARTS))
 
 .PHONY: verify-full verify-binary verify-simulation build-tests $(PARTS:%=verify-part-%)
 .NOTPARALLEL:
 # The checks of the binary mostly wait, so the tests are compiled meanwhile. `-o` keeps two builds from running at once.
 # The simulations run last, because the simulator is built with the tests.
-verify:          ## Run the CI checks: all tests, 20 s of simulation, and one part of the long checks (PART=1 to 12)
+verify:          ## Run the CI checks: all tests, 20 s of simulation, and one part of the long checks (PART=actors)
 	@scripts/setup
 	@scripts/overlap 'test-broker sql-tools lint layers' '-o setup build'
-	@scripts/overlap build-tests '-o build verify-binary $(filter-out verify-part-1,verify-part-$(PART))'
-	@$(MAKE) --no-print-directory -o build -o build-tests -o simulator test verify-simulation \
-		$(filter verify-part-1,verify-part-$(PART))
-	@echo 'verify: passed, with part $(PART) of the long checks'
+	@scripts/overlap build-tests '-o build verify-binary $(filter-out verify-part-simulation,verify-part-$(PART))'
+	@$(MAKE) --no-print-directory -o build -o build-tests -o simulator test test-custom verify-simulation \
+		$(filter verify-part-simulation,verify-part-$(PART))
+	@echo 'verify: passed, with the part $(PART) of the long checks'
 
 verify-full: DEPTH = 3
-verify-full: lint layers test verify-binary test-jobs check-sql check-sql-memory chaos-sql $(PARTS:%=verify-part-%) ## Run all tests and all long checks on the release build
+verify-full: lint layers test test-custom verify-binary test-jobs check-sql check-sql-memory chaos-sql $(PARTS:%=verify-part-%) ## Run all tests and all long checks on the release build
 	scripts/simulate $(SIMULATE) --first $$(date +%s%N) --seconds $(FRESH_SECONDS) --seeds 1000000
 	scripts/test-replacement $(WEIR)
 	@FUZZ_BUILD=debug FUZZ_SKIP='$(NIGHT_FUZZ)' $(MAKE) --no-print-directory fuzz
@@ -189,53 +189,60 @@ verify-binary: build test-broker sql-tools
 # Each part takes about a minute of processor time in the test build.
 $(PARTS:%=verify-part-%): build test-broker
 
-verify-part-1: simulator
+verify-part-simulation: simulator
 	scripts/simulate $(SIMULATE) --first 0 --seeds $$((500 * $(DEPTH)))
 
-verify-part-2:
+verify-part-cluster:
 	scripts/chaos-cluster $(WEIR) --nodes 5 --faults 10 --network auto
 	scripts/eval-cluster $(WEIR)
 
-verify-part-3:
+verify-part-actors:
 	scripts/chaos-actors $(WEIR) --faults 5 --tokens 500 --hops 10 --network auto
 	scripts/guarantees-actors $(WEIR)
 	scripts/demo-shop $(WEIR) --port 0 --kills 3
 
-verify-part-4:
+verify-part-data:
 	scripts/actors-cluster $(WEIR)
 	scripts/chaos-data $(WEIR) --faults 8
 
-verify-part-5:
+verify-part-streams:
 	scripts/chaos-stream $(WEIR) --kills 5 --events 10000 --seed 1
 	scripts/chaos-cluster-stream $(WEIR) --kills 5 --events 6000 --workers 3
 
-verify-part-6:
+verify-part-savepoints:
 	scripts/savepoint-cluster $(WEIR)
 
-verify-part-7:
+verify-part-jobs:
 	scripts/rebalance-cluster $(WEIR) --stay 5
 	scripts/chaos-jobs $(WEIR) --jobs 4 --mib 128
 	scripts/trace-cluster $(WEIR)
 	scripts/check-example
 
-verify-part-8:
+verify-part-dashboard:
 	scripts/files-cluster $(WEIR)
 	@scripts/setup --browser && scripts/test-dashboard $(WEIR)
 	scripts/test-service-pages $(WEIR)
 
-verify-part-9:
+verify-part-soak:
 	scripts/soak $(WEIR) --seconds 60
 
-verify-part-10:
+verify-part-store:
 	scripts/chaos-store $(WEIR)
 
-verify-part-11: sql-tools
+verify-part-sql: sql-tools
 	$(SQL_PYTHON) scripts/check-sql $(WEIR) --suites $(SUITES) --only generated
 
-verify-part-12: sql-tools
+verify-part-sql-streams: sql-tools
 	$(SQL_PYTHON) scripts/bench-nexmark $(WEIR) --only check --events 50000
 	scripts/chaos-sql-stream $(WEIR) --kills 4 --seed 1
 	scripts/chaos-eventual $(WEIR) --faults 3
+
+verify-part-connectors:
+	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k Contract
+
+.PHONY: test-custom
+test-custom: build-tests ## Run the connector contract against a build of Weir with two custom connectors
+	scripts/test-end-to-end $(OUTPUT)/release/customweir -k 'test_connector_contract.Custom'
 
 test-jobs: build ## Run the golden jobs with the release binary (NAME=word-count selects one)
 	scripts/test-jobs $(WEIR) $(NAME)

@@ -655,6 +655,14 @@ let testTargets: [Target] = [
             nioEmbedded,
         ] + nio
     ),
+    .target(
+        name: "LogConnector",
+        dependencies: ["ConnectorKit", "CoreTypes"],
+        path: "Tests/LogConnector",
+        packageAccess: false,
+        swiftSettings: strict + [unoptimised]
+    ),
+    testTool("CustomWeir", ["Columns", "ConnectorKit", "CoreTypes", "LogConnector", "TableKit", "WeirTool"]),
     tests("ConnectorKitTests", ["ConnectorKit", "CoreTypes"]),
     tests("ConnectorCatalogTests", ["ConnectorCatalog", "ConnectorKit", "CoreTypes"]),
     tests("JobTests", ["ConnectorCatalog", "ConnectorKit", "CoreTypes", "FluentSyntax", "ProgramRuntime"]),

@@ -159,7 +159,7 @@ struct StreamOptions {
     private func checkNames(among factories: [any ConnectorFactory]) throws(QueryError) {
         guard let declaration = self.connector.declarations.first else {
             guard !factories.isEmpty else { return }
-            let names = Set(factories.flatMap(\.declarations).map { $0.traits.sqlNames.first ?? $0.name }).sorted()
+            let names = SQLConnector.names(among: factories)
             let nearest = NearestName.of(self.connector.name, among: names).map { "did you mean '\($0)'? " } ?? ""
             let help = nearest + "the connectors are " + names.map { "'\($0)'" }.joined(separator: ", ")
             throw QueryError("connector", "there is no connector '\(self.connector.name)'", help: help)

@@ -42,6 +42,13 @@ package struct SQLConnector: Sendable {
         self.traits = found.first?.traits ?? ConnectorTraits(isFiles ? .files : .other)
     }
 
+    /// Returns the sorted values of the option `connector`, without aliases.
+    package static func names(among factories: [any ConnectorFactory]) -> [String] {
+        let all = factories.flatMap(\.declarations) + [StandardConnector.discarding]
+        let aliases = all.flatMap { $0.traits.sqlNames.dropFirst() }
+        return Set(all.map { $0.traits.sqlNames.first ?? $0.name }).subtracting(aliases).sorted()
+    }
+
     /// The connector, if it exchanges typed rows.
     package var typed: (any TableConnector)? { self.traits.hasTypedRows ? self.factory as? any TableConnector : nil }
 

@@ -8,6 +8,7 @@ package struct JobFootprint: Hashable, Sendable {
         case topics(String)
         case map(String)
         case queue(String)
+        case table(String)
     }
 
     package enum Output: Hashable, Sendable {
@@ -16,6 +17,7 @@ package struct JobFootprint: Hashable, Sendable {
         case topic(String)
         case map(String)
         case queue(String)
+        case table(String)
 
         package var summary: String {
             switch self {
@@ -23,6 +25,7 @@ package struct JobFootprint: Hashable, Sendable {
             case .topic(let name): "the topic \(name)"
             case .map(let name): "the map \(name)"
             case .queue(let name): "the queue \(name)"
+            case .table(let name): "the table \(name)"
             }
         }
 
@@ -55,6 +58,9 @@ extension JobFootprint.Input {
         case (.topic(let read), .topic(let written)), (.map(let read), .map(let written)),
             (.queue(let read), .queue(let written)):
             read == written
+        // Either name may be qualified by its schema.
+        case (.table(let read), .table(let written)):
+            ".\(read)".hasSuffix(".\(written)") || written.hasSuffix(".\(read)")
         case (.topics(let expression), .topic(let name)): name.hasPrefix(Self.literalPrefix(of: expression))
         default: false
         }

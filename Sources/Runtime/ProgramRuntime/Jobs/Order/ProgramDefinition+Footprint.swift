@@ -55,6 +55,8 @@ extension ProgramDefinition {
 extension ConnectorCall {
     private var names: [String] { self.arguments.compactMap(\.optionText) }
 
+    private var isTable: Bool { self.traits.contains(.jsonRecords) && !self.traits.contains(.secretURL) }
+
     private func isSet(_ name: String) -> Bool {
         self.options.contains { $0.name == name && $0.value == .boolean(true) }
     }
@@ -79,6 +81,7 @@ extension ConnectorCall {
         if let files = FilePatterns(self.settings(overwriting: false)) {
             return files.patterns.map { .files(Self.canonical($0), isRecursive: files.isRecursive) }
         }
+        if self.isTable { return self.names.map { .table($0) } }
         if self.hasMessages { return self.names.map { self.isSet("pattern") ? .topics($0) : .topic($0) } }
         switch StoreConnector(rawValue: self.name) {
         case .map: return self.names.prefix(1).map { .map($0) }
@@ -90,6 +93,7 @@ extension ConnectorCall {
     fileprivate var footprintOutput: JobFootprint.Output? {
         if let directory = self.outputDirectory { return .directory(Self.canonical(directory)) }
         guard let name = self.names.first else { return nil }
+        if self.isTable { return .table(name) }
         if self.hasMessages { return .topic(name) }
         switch StoreConnector(rawValue: self.name) {
         case .map: return .map(name)

@@ -16,7 +16,10 @@ package struct SQLSecrets {
         var lists: [Bool] = []
         while let token = scanner.next() {
             defer { previous = token }
-            if token.kind == .string { self.addCredentials(in: token.range) }
+            // Outside options, a string such as '%password=%' is data, unless it is a URL.
+            if token.kind == .string, lists.last == true || self.text(of: token).contains("://") {
+                self.addCredentials(in: token.range)
+            }
             switch token.kind {
             case .open:
                 let keyword = previous.map { self.text(of: $0).lowercased() } ?? ""
