@@ -1,4 +1,5 @@
 internal import Columns
+internal import ConnectorKit
 
 /// A reader that runs COPY for each split on a connection of its own, so that an idle reader holds no lock.
 final class PostgresReader: TableReader {
@@ -55,6 +56,8 @@ final class PostgresReader: TableReader {
         guard try connection.value(check) == "f" else {
             throw PostgresError("the table was truncated, rewritten or replaced after the job started", help: "run the job again")
         }
+        // A query may compute for a long time before its first row, also for the lookup table of a stream.
+        if ConnectorCaller.current == nil { connection.whileWaiting = { _ in } }
         try connection.execute("COPY (\(select)) TO STDOUT")
     }
 
