@@ -113,13 +113,13 @@ class ChangeResults(WithDatabase):
     BANK = "".join(source(f"pgbench_{name}") for name in ("accounts", "tellers", "branches")) + maintaining(BALANCES)
 
     def start_pgbench(self):
-        subprocess.run(self.server.command("pgbench", "-i", "-I", "tp"), check=True, capture_output=True)
+        subprocess.run(self.server.command("pgbench", "-i", "-I", "tp", "postgres"), check=True, capture_output=True)
         self.sql("""INSERT INTO pgbench_accounts SELECT generate_series(1, 3000), 1, 0;
                     INSERT INTO pgbench_tellers SELECT generate_series(1, 10), 1, 0; INSERT INTO pgbench_branches VALUES (1, 0)""")
         # This is pgbench's own transaction for fewer accounts.
         script = subprocess.run(self.server.command("pgbench", "--show-script=tpcb-like"), capture_output=True, text=True).stderr
         path = self.write("transfer.sql", script.replace("100000", "3000"))
-        load = subprocess.Popen(self.server.command("pgbench", "-n", "-c", "2", "-R", "200", "-T", "600", "-f", str(path)),
+        load = subprocess.Popen(self.server.command("pgbench", "-n", "-c", "2", "-R", "200", "-T", "600", "-f", str(path), "postgres"),
                                 stdout=subprocess.DEVNULL)
         self.addCleanup(load.wait)
         self.addCleanup(load.kill)
@@ -274,7 +274,7 @@ class ChangeSlots(WithDatabase):
     def test_the_oldest_retained_checkpoint_resumes_and_an_older_one_is_refused(self):
         self.begin()
         self.stop()
-        old = shutil.copytree(self.manifests()[-1].parent, self.directory / "old")
+        old = shutil.copytree(self.manifests()[-1].parent, self.directory / self.manifests()[-1].parent.name)
         self.start(COPY, "--retained-checkpoints", "6")
         self.pass_current_position()
         self.sql("UPDATE t SET v = 0")

@@ -130,7 +130,7 @@ struct ChangeStream {
     }
 
     private mutating func wait() throws(PostgresError) {
-        usleep(Self.pauseMicroseconds)
+        usleep(Self.pauseMicroseconds)  // tidy:allow waking for each packet costs more than decoding it
         let hasBatch = self.assembler.position > self.published.position
         guard !self.connection.waitForInput(milliseconds: hasBatch ? Int32(Self.batchInterval) : 100) else {
             return self.receivedAt = ChangeChannel.now
