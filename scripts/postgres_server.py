@@ -44,7 +44,8 @@ class Server:
                 # The server refuses to run as root.
                 shutil.chown(self.folder, "postgres")
                 self.options |= {"user": "postgres", "group": "postgres", "extra_groups": []}
-            subprocess.run([PROGRAMS / "initdb", "--no-sync", "--auth", "trust", "--username", "postgres", "data"], check=True, **self.options)
+            subprocess.run([PROGRAMS / "initdb", "--no-sync", "--auth", "trust", "--username", "postgres", "data"], check=True,
+                           **self.options)
             (self.folder / "data/pg_hba.conf").write_text(ACCESS)
             resources.callback(self.kill)
             self.start()

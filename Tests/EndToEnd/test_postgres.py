@@ -95,16 +95,19 @@ def copying(options="", name="t"):
 FOLLOWED = "CREATE TABLE f (k INT, v INT) WITH (path = 'in.jsonl', follow = true);"
 TYPES = {
     "bool": ["t", "f"], "int2": ["-32768", "0"], "int8": ["-9223372036854775808", "1"], "oid": ["4294967295", "0"],
-    "real": ["0.1", "3.4e38"], "float8": ["NaN", "5e-324"], "float8[]": ["{-Infinity,0.1}", "{}"], "numeric(10,2)": ["-0.01", "99999999.99"],
+    "real": ["0.1", "3.4e38"], "float8": ["NaN", "5e-324"], "float8[]": ["{-Infinity,0.1}", "{}"],
+    "numeric(10,2)": ["-0.01", "99999999.99"],
     "numeric(38,10)": ["1234567890123456789012345678.0123456789", "0"], "numeric(50,2)": ["1e47", "NaN"], "numeric(2,-3)": ["99000", "0"],
     "numeric(2,5)": ["0.00099", "0"], "numeric": ["1.000000000000000001", "-5"], "text": ["a\tb\nc\r\\N\\.\b\x01é😀", ""],
     "varchar(9)": ["\\N", "\\U1"], "char(5)": ["ab", ""], "bytea": ["\\x00ff5c", "\\x"], "date": ["0044-03-15 BC", "12345-01-01"],
     "time": ["24:00", "01:02:03.000004"], "timetz": ["01:02+05:30", "00:00Z"], "timestamp": ["0001-01-01 00:00:00.000001 BC", "2024-02-29"],
     "timestamptz": ["1880-01-01 00:00 Europe/Amsterdam", "0044-03-15 12:00Z BC"], "interval": ["-1 year 2 days -03:00:00.5", "-1 day 1 s"],
     "uuid": ["a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"] * 2, "jsonb": ['{"a": [1, "\\\\\\n"]}', '"x"'], "jsonb[]": ['{"{}","[1]"}', "{NULL}"],
-    "mood": ["sad", "happy"], "mood[]": ["{sad}", "{}"], "price": ["1.5", "2"], "price[]": ["{1.5,NULL}", "{}"], "pair": ['(1,"a b")', "(,)"],
+    "mood": ["sad", "happy"], "mood[]": ["{sad}", "{}"], "price": ["1.5", "2"], "price[]": ["{1.5,NULL}", "{}"],
+    "pair": ['(1,"a b")', "(,)"],
     "text[]": ['{"a,b","","NULL",NULL,"\\"\\\\{}"}', "{x}"], "int[][]": ["{{1,2},{NULL,4}}", "{}"], "bytea[]": ['{"\\\\x00"}', "{}"],
-    "timestamptz[]": ['{"2024-01-01 01:00+01"}', "{}"], "inet": ["10.0.0.1", "::1/64"], "int4range": ["[1,5)", "empty"], "money": ["1.5", "-2"],
+    "timestamptz[]": ['{"2024-01-01 01:00+01"}', "{}"], "inet": ["10.0.0.1", "::1/64"], "int4range": ["[1,5)", "empty"],
+    "money": ["1.5", "-2"],
 }
 
 
@@ -119,7 +122,8 @@ class Tables(Base):
     def test_all_types_survive_a_round_trip_under_other_server_settings(self):
         create_types(TYPES)
         self.url += "?options=" + "%20".join(f"-c{name}" for name in [
-            "DateStyle%3DGerman", "TimeZone%3DAsia/Tokyo", "IntervalStyle%3Dsql_standard", "bytea_output%3Descape", "extra_float_digits%3D-9"])
+            "DateStyle%3DGerman", "TimeZone%3DAsia/Tokyo", "IntervalStyle%3Dsql_standard", "bytea_output%3Descape",
+            "extra_float_digits%3D-9"])
         self.run_job(table("s") + table("t") + "INSERT INTO t SELECT * FROM s", "--processes", "2")
         self.assertEqual(pg.sql("TABLE s EXCEPT TABLE t"), [])
         self.assertEqual(self.query(table("s") + """SELECT "price[]"[1] + 1, "int[][]"[2][2], "char(5)" || '.', len("text[]")
@@ -192,7 +196,8 @@ class Tables(Base):
         eventually(lambda: not pg.sql("SELECT 1 FROM pg_stat_activity WHERE state = 'idle in transaction'"), "no snapshot remains")
 
     def test_each_refusal_names_the_statement_that_corrects_it(self):
-        pg.sql(f"CREATE ROLE loader LOGIN PASSWORD $${PASSWORD}$$; CREATE TABLE s AS SELECT 1 AS k, 2 AS v; CREATE TABLE t (k int, v int, n serial)")
+        pg.sql(f"""CREATE ROLE loader LOGIN PASSWORD $${PASSWORD}$$; CREATE TABLE s AS SELECT 1 AS k, 2 AS v;
+            CREATE TABLE t (k int, v int, n serial)""")
         text = table("s") + table("t", "k INT, v INT, PRIMARY KEY (k)") + "INSERT INTO t FROM s"
         self.url = pg.url(user="loader")
         self.assertIn("-D postgres.password@FILE", self.failure(text))
@@ -216,14 +221,16 @@ class Sinks(Base):
             CREATE TABLE keys (a int, b uuid, PRIMARY KEY (b, a)); CREATE TABLE log (n serial PRIMARY KEY, v text);
             CREATE VIEW recent AS SELECT v FROM log""")
         uuid = TYPES["uuid"][0]
-        self.run_job(table("t", "", "table_name = '" + name.replace("'", "''") + "'") + table("keys") + table("log") + table("recent") + f"""
+        self.run_job(table("t", "", "table_name = '" + name.replace("'",
+                     "''") + "'") + table("keys") + table("log") + table("recent") + f"""
             INSERT INTO t VALUES (1, 'a'), (2, 'b'), (1, 'c'); INSERT INTO keys VALUES (1, '{uuid}'), (1, '{uuid.upper()}');
             INSERT INTO log (v) VALUES ('\\.'); INSERT INTO recent VALUES ('\\.')""")
         self.assertEqual([rows(name), rows("keys"), rows("log")], [["1|c|2", "2|b|2"], [f"1|{uuid}"], ["1|\\.", "2|\\."]])
         self.assertEqual(rows("weir_deliveries"), [])
 
     def test_a_batch_job_writes_keys_and_values_through_several_chunks(self):
-        pg.sql("CREATE TABLE s AS SELECT i AS k, repeat('x', 9000) AS v FROM generate_series(1, 500) i; CREATE TABLE t (k int PRIMARY KEY, v text)")
+        pg.sql("""CREATE TABLE s AS SELECT i AS k, repeat('x', 9000) AS v FROM generate_series(1, 500) i;
+            CREATE TABLE t (k int PRIMARY KEY, v text)""")
         self.run_job("""(define-mapreduce copy :input (postgres-table "s") :output (postgres-table "t")
             :map (lambda (key row) (emit (get row :k) (get row :v))))""")
         self.assertEqual(pg.sql("SELECT count(*) FROM s NATURAL JOIN t"), ["500"])
@@ -297,7 +304,8 @@ class Sinks(Base):
             archive.extractall(self.folder)
         pg.sql((self.folder / "database.sql").read_text())
         self.run_job((self.folder / "job.fl").read_text(), *STATE, "--resume")
-        self.assertEqual([rows("t"), rows("log"), len(rows("rejected"))], [["1|a\tb"], ["delete", "insert", "insert", "other", "truncate"], 1])
+        self.assertEqual([rows("t"), rows("log"), len(rows("rejected"))],
+                         [["1|a\tb"], ["delete", "insert", "insert", "other", "truncate"], 1])
 
     def record(self):
         pg.sql("CREATE TABLE t (k int PRIMARY KEY, v text); INSERT INTO t VALUES (9); CREATE TABLE log (op text)")
@@ -345,7 +353,8 @@ class OnNode(Base, harness.WithCluster):
         return nodes.start_cluster(harness.WEIR, cls.directory / "cluster", 1, ["--allow-hosts", f"127.0.0.1:{pg.port}"])
 
     def test_a_node_obeys_its_allow_list_and_guards_its_files(self):
-        for url, reason in [(self.url.replace("127.0.0.1", "localhost"), "--allow-hosts"), (f"host={pg.folder} port={pg.port}", "host name"),
+        for url, reason in [(self.url.replace("127.0.0.1", "localhost"), "--allow-hosts"),
+                            (f"host={pg.folder} port={pg.port}", "host name"),
                             (f"{self.url}?passfile={self.nodes[0].directory}/file", "files of their node")]:
             done = self.weir("submit", self.write("refused.sql", table("s", "", f"url = '{url}'") + "FROM s"), "--wait", check=False)
             self.assertIn(reason, done.stdout + done.stderr)
