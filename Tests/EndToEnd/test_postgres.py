@@ -75,7 +75,7 @@ class Base(unittest.TestCase):
 
     def expect(self, name, expected):
         with contextlib.suppress(AssertionError):
-            eventually(lambda: rows(name) == expected, "the rows arrive", 60)
+            eventually(lambda: rows(name) == expected, "the rows arrive")
         self.assertEqual(rows(name), expected)
 
     @contextlib.contextmanager
@@ -88,8 +88,9 @@ class Base(unittest.TestCase):
             session.communicate(f"{then}; COMMIT;")
 
 
-def copying(options="", name="t"):
-    return f'(define-stream-processor copy :source (distributed-files "in.jsonl") :sink (postgres-table "{name}" {options}))'
+def copying(options=""):
+    return f"""(define-stream-processor copy :source (distributed-files "in.jsonl") :time (lambda (record) 0)
+        :sink (postgres-table "t" {options}))"""
 
 
 FOLLOWED = "CREATE TABLE f (k INT, v INT) WITH (path = 'in.jsonl', follow = true);"
@@ -112,9 +113,10 @@ TYPES = {
 
 
 def create_types(types):
+    columns = ", ".join(f'"{name}" {name}' for name in types)
     values = [", ".join(f"$${TYPES[name][row]}$$" for name in types) for row in (0, 1)]
     pg.sql(f"""CREATE TYPE mood AS ENUM ('sad', 'happy'); CREATE DOMAIN price AS numeric(6,2); CREATE TYPE pair AS (a int, b text);
-        CREATE TABLE s (id int PRIMARY KEY, {", ".join(f'"{name}" {name}' for name in types)}); CREATE TABLE t (LIKE s INCLUDING ALL);
+        CREATE TABLE s (id int PRIMARY KEY, {columns}); CREATE TABLE t (id int PRIMARY KEY, {columns});
         INSERT INTO s VALUES (1, {values[0]}), (2, {values[1]}); INSERT INTO s VALUES (3)""")
 
 
@@ -190,7 +192,7 @@ class Tables(Base):
         for count, text in enumerate([
             FOLLOWED + table("s") + table("t") + "INSERT INTO t SELECT k, v, name FROM f JOIN s USING (k)",
             """(define names (table (postgres-table "s") :key :k)) (define-stream-processor copy
-               :source (distributed-files "in.jsonl" :follow true) :sink (postgres-table "t") (enrich names :on :k))"""], 1):
+               :source (distributed-files "in.jsonl" :follow true) :time :k :sink (postgres-table "t") (enrich names :on :k))"""], 1):
             self.start(text, "--processes", "2")
             self.expect("t", ["1|5|one"] * count)
         eventually(lambda: not pg.sql("SELECT 1 FROM pg_stat_activity WHERE state = 'idle in transaction'"), "no snapshot remains")
@@ -245,7 +247,7 @@ class Sinks(Base):
 
     def test_an_updating_dataflow_needs_a_table_with_its_key(self):
         pg.sql("CREATE TABLE t (k int PRIMARY KEY, total int); CREATE TABLE other (k int, total int PRIMARY KEY)")
-        text = """(define-dataflow sums (source f (distributed-files "in.jsonl" :follow true))
+        text = """(define-dataflow sums (source f (distributed-files "in.jsonl" :follow true) :time :k)
             (flow sums f (group-by :k (aggregate :total (sum :v)))) (sink sums (postgres-table "t" :changes true)))"""
         self.add({"k": 1, "v": 5})
         self.start(text, *STATE)
@@ -355,7 +357,7 @@ class OnNode(Base, harness.WithCluster):
     def test_a_node_obeys_its_allow_list_and_guards_its_files(self):
         for url, reason in [(self.url.replace("127.0.0.1", "localhost"), "--allow-hosts"),
                             (f"host={pg.folder} port={pg.port}", "host name"),
-                            (f"{self.url}?passfile={self.nodes[0].directory}/file", "files of their node")]:
+                            (f"{self.url}?passfile={self.nodes[0].directory}/identity.json", "files of their node")]:
             done = self.weir("submit", self.write("refused.sql", table("s", "", f"url = '{url}'") + "FROM s"), "--wait", check=False)
             self.assertIn(reason, done.stdout + done.stderr)
 
