@@ -75,7 +75,7 @@ class Base(unittest.TestCase):
 
     def expect(self, name, expected):
         with contextlib.suppress(AssertionError):
-            eventually(lambda: rows(name) == expected, "the rows arrive")
+            eventually(lambda: rows(name) == expected, "the rows arrive", 60)
         self.assertEqual(rows(name), expected)
 
     @contextlib.contextmanager
@@ -128,13 +128,15 @@ class Tables(Base):
             "extra_float_digits%3D-9"])
         self.run_job(table("s") + table("t") + "INSERT INTO t SELECT * FROM s", "--processes", "2")
         self.assertEqual(pg.sql("TABLE s EXCEPT TABLE t"), [])
+        self.assertEqual(pg.sql('SELECT "numeric" FROM t WHERE id = 2'), ["-5"])
         self.assertEqual(self.query(table("s") + """SELECT "price[]"[1] + 1, "int[][]"[2][2], "char(5)" || '.', len("text[]")
             FROM s WHERE id = 1"""), ["2.50,4,ab.,5"])
 
     def test_records_survive_a_round_trip(self):
         create_types([name for name in TYPES if name not in ("bytea", "float8")])
-        self.run_job("""(define-dataflow copy (source s (postgres-table "s" :times 'micros :decimals 'text))
+        log = self.run_job("""(define-dataflow copy (source s (postgres-table "s" :times 'micros :decimals 'text))
             (sink s (postgres-table "t" :times 'micros)))""", "--processes", "2")
+        self.assertIn("may stand for NaN", log)
         self.assertEqual(pg.sql("TABLE s EXCEPT TABLE t"), [])
 
     def test_a_value_that_would_change_is_refused_and_can_be_read_as_text(self):

@@ -55,7 +55,9 @@ struct Outage: Sendable {
                     Self.warn("waiting for PostgreSQL at \(self.server): \(error.message)")
                 }
                 let next = ContinuousClock.now + pause
-                while .now < next, !caller.isCancelled() { usleep(Self.pollMicroseconds) }
+                while .now < next, !caller.isCancelled() {
+                    usleep(Self.pollMicroseconds)  // tidy:allow a caller has no signal for its cancellation
+                }
                 if caller.isCancelled() { throw .interrupted }
                 (pause, deadline) = (min(pause * 2, Self.pauseLimit), end)
             }

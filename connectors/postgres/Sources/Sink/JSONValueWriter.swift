@@ -11,6 +11,9 @@ struct JSONValueWriter {
     private var array = TextWriter()
     private var binary = TextWriter()
 
+    /// Whether a float was null, which in JSON also stands for NaN and the infinities.
+    private(set) var hasNullFloat = false
+
     init(_ columns: [PostgresColumn], timeUnitMicroseconds: Int64) {
         self.columns = columns
         self.types = columns.map(\.type.scalarType)
@@ -19,7 +22,10 @@ struct JSONValueWriter {
 
     /// Appends a valid and padded JSON value as a value of COPY.
     mutating func write(_ value: Bytes, of column: Int, to output: inout TextWriter) throws(PostgresError) {
-        guard value[0] != UInt8(ascii: "n") else { return output.append("\\N") }
+        guard value[0] != UInt8(ascii: "n") else {
+            if self.types[column] == .double { self.hasNullFloat = true }
+            return output.append("\\N")
+        }
         var text: Bytes?
         if self.columns[column].type.dimensions == 0 {
             text = self.text(of: value, as: self.types[column])
@@ -32,7 +38,10 @@ struct JSONValueWriter {
         guard let text, !self.scalar.isTooLong, !self.array.isTooLong else {
             let (name, type) = (Quoted.name(self.columns[column].name), self.columns[column].type)
             let help = type.builtin == .bytea ? "write binary data as \\x and hexadecimal digits" : ""
-            throw PostgresError("the value \(value.quoted) does not fit the column \(name) of type \(type.name)", help: help)
+            throw PostgresError(
+                "the value \(value.quoted) does not fit the column \(name) of type \(type.name)",
+                help: help
+            )
         }
         guard output.append(copying: text) else { throw .zeroByte(in: self.columns[column].name) }
     }
@@ -44,6 +53,7 @@ struct JSONValueWriter {
         while let element = elements.next() {
             if self.array.count > start { self.array.append(",") }
             if element[0] == UInt8(ascii: "n") {
+                if type == .double { self.hasNullFloat = true }
                 self.array.append("NULL")
             } else if element[0] == UInt8(ascii: "["), type != .json {
                 guard self.append(array: element, of: type) else { return false }

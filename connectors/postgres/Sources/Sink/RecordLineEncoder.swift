@@ -9,6 +9,9 @@ final class RecordLineEncoder {
     private var mapper: RecordMapper
     private let summary: String
 
+    /// The function that is called after each block once NULL has been written as a float.
+    var onNullFloat: () -> Void = {}
+
     init(_ table: TargetTable, _ call: ConnectorSettings, summary: String, skipsErrors: Bool) {
         self.mapper = RecordMapper(table, call, skipsErrors: skipsErrors)
         self.summary = summary
@@ -32,6 +35,7 @@ final class RecordLineEncoder {
             guard !self.input.isTooLong else { throw PostgresError("a record is larger than 1 GiB") }
             let end = try self.mapper.convert(lines: self.input.bytes)
             self.input.removeFirst(end)
+            if self.mapper.values.hasNullFloat { self.onNullFloat() }
         } catch {
             throw error.connectorError("write to \(self.summary)")
         }
@@ -79,7 +83,7 @@ private struct RecordMapper {
 
     /// The positions of the columns, with the key first.
     private let order: [Int]
-    private var values: JSONValueWriter
+    private(set) var values: JSONValueWriter
 
     /// The JSON text of each column in the current record.
     private var row: [Bytes?]

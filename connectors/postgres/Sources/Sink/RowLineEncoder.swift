@@ -57,10 +57,17 @@ final class RowLineEncoder: RowEncoder, TableEncoder {
         do throws(PostgresError) {
             for row in 0..<rows.count {
                 let weight = weights?[row] ?? 1
-                guard weight > 0 || keyCount > 0 else { throw PostgresError("a row cannot be deleted without a primary key") }
+                guard weight > 0 || keyCount > 0 else {
+                    throw PostgresError("a row cannot be deleted without a primary key")
+                }
                 for _ in 0..<(keyCount == 0 ? weight : 1) {
                     lines.beginRow(weight > 0 ? headers.write : headers.delete)
-                    if let failed = self.append(row, of: sources, count: weight > 0 ? sources.count : keyCount, to: &lines.text) {
+                    if let failed = self.append(
+                        row,
+                        of: sources,
+                        count: weight > 0 ? sources.count : keyCount,
+                        to: &lines.text
+                    ) {
                         try self.reject(rows[row..<row + 1], at: failed, &lines)
                     } else {
                         try lines.endRow()
@@ -73,7 +80,12 @@ final class RowLineEncoder: RowEncoder, TableEncoder {
     }
 
     /// Appends the first values of a row, and returns the position of one that cannot be written, if any.
-    @inline(__always) private func append(_ row: Int, of sources: [Source], count: Int, to text: inout TextWriter) -> Int? {
+    @inline(__always) private func append(
+        _ row: Int,
+        of sources: [Source],
+        count: Int,
+        to text: inout TextWriter
+    ) -> Int? {
         for index in 0..<count {
             let source = sources[index]
             if index > 0 { text.append(byte: 9) }
@@ -92,7 +104,10 @@ final class RowLineEncoder: RowEncoder, TableEncoder {
     private func reject(_ row: ColumnBatch, at position: Int, _ lines: inout LineBuffer) throws(PostgresError) {
         let values = zip(row.columns, self.fields).map { $0.isNull(0) ? nil : TextConversion.text(of: $0[0], $1.type) }
         let name = self.fields[position].name
-        try lines.reject(Self.json(self.fields.map(\.name), values), because: values[position] == nil ? .nullKey(name) : .zeroByte(in: name))
+        try lines.reject(
+            Self.json(self.fields.map(\.name), values),
+            because: values[position] == nil ? .nullKey(name) : .zeroByte(in: name)
+        )
     }
 
     /// Returns a row as a JSON object of strings, for a message or a dead letter.
@@ -103,6 +118,14 @@ final class RowLineEncoder: RowEncoder, TableEncoder {
 
     /// Formats values as the server's input functions expect them.
     static func text(of column: Column, _ type: SQLType) throws(QueryError) -> Column {
+        if type == .decimal(precision: SQLType.precisionLimit, scale: PostgresType.defaultScale) {
+            // A numeric column without a declared scale would keep the trailing zeros.
+            return PostgresColumn.shortening(TextConversion.format(column, type)) { number in
+                var end = number.count
+                while end > 0, number[end - 1] == UInt8(ascii: "0") { end -= 1 }
+                return end > 0 && number[end - 1] == UInt8(ascii: ".") ? end - 1 : end
+            }
+        }
         guard case .list(let element) = type else { return TextConversion.format(column, type) }
         let elements = ListElements(of: column, element)
         let values = try self.text(of: elements.values, element)

@@ -15,17 +15,26 @@ struct TargetTable: Sendable {
     /// Creates the description of all columns of a table, without checking them.
     init(_ relation: PostgresRelation) {
         (self.relation, self.columns) = (relation, relation.columns)
-        self.schema = RowSchema(fields: self.columns.map(\.field), primaryKey: self.columns.positions(of: relation.primaryKey))
+        self.schema = RowSchema(
+            fields: self.columns.map(\.field),
+            primaryKey: self.columns.positions(of: relation.primaryKey)
+        )
     }
 
     init(_ address: TableAddress, declared: RowSchema?, _ connection: PostgresConnection) throws(PostgresError) {
         do { self.relation = try connection.relation(named: address.name) } catch {
             guard error.code == "42P01", error.help.isEmpty else { throw error }
-            throw PostgresError(error.message, help: "run CREATE TABLE \(address.name) (\(declared.map(Self.definition) ?? "…"))")
+            throw PostgresError(
+                error.message,
+                help: "run CREATE TABLE \(address.name) (\(declared.map(Self.definition) ?? "…"))"
+            )
         }
-        guard self.relation.kind != "m" else { throw PostgresError("it is a materialized view", help: "write to a table") }
+        guard self.relation.kind != "m" else {
+            throw PostgresError("it is a materialized view", help: "write to a table")
+        }
         guard try connection.value("SHOW transaction_read_only") == "off" else {
-            let help = "connect to the primary, or run ALTER ROLE \(Quoted.name(connection.user)) SET default_transaction_read_only = off"
+            let help =
+                "connect to the primary, or run ALTER ROLE \(Quoted.name(connection.user)) SET default_transaction_read_only = off"
             throw PostgresError("the session is read-only", help: help)
         }
         let all = self.relation.columns
@@ -38,7 +47,10 @@ struct TargetTable: Sendable {
         self.columns = columns
         guard !columns.isEmpty else { throw PostgresError("it has no columns") }
         for column in columns where column.isGenerated {
-            throw PostgresError("the column \(Quoted.name(column.name)) is generated", help: "remove it from the declaration")
+            throw PostgresError(
+                "the column \(Quoted.name(column.name)) is generated",
+                help: "remove it from the declaration"
+            )
         }
         if let names = address.call.texts("key") {
             self.schema.primaryKey = try names.map(columns.position(named:))
@@ -55,8 +67,10 @@ struct TargetTable: Sendable {
         guard !unique.contains(where: { Set($0) == Set(key) }) else { return }
         let list = key.isEmpty ? "…" : Quoted.names(key)
         throw PostgresError(
-            key.isEmpty ? "changes need a table with a primary key" : "the table has no unique index on the key (\(list))",
-            help: "run ALTER TABLE \(self.relation) ADD \(self.relation.primaryKey.isEmpty ? "PRIMARY KEY" : "UNIQUE") (\(list))"
+            key.isEmpty
+                ? "changes need a table with a primary key" : "the table has no unique index on the key (\(list))",
+            help:
+                "run ALTER TABLE \(self.relation) ADD \(self.relation.primaryKey.isEmpty ? "PRIMARY KEY" : "UNIQUE") (\(list))"
         )
     }
 
@@ -72,7 +86,8 @@ struct TargetTable: Sendable {
         }
         for column in self.relation.columns where !column.isGenerated && !self.columns.contains(column) {
             guard isKeyed || column.isNullable || column.hasDefault || self.relation.kind != "r" else {
-                let triggers = "SELECT 1 FROM pg_catalog.pg_trigger WHERE tgrelid = \(self.relation.oid) AND NOT tgisinternal"
+                let triggers =
+                    "SELECT 1 FROM pg_catalog.pg_trigger WHERE tgrelid = \(self.relation.oid) AND NOT tgisinternal"
                 guard try connection.value(triggers) == nil else { continue }
                 let name = Quoted.name(column.name)
                 let help = "write it too, or run ALTER TABLE \(self.relation) ALTER \(name) SET DEFAULT …"
@@ -84,7 +99,10 @@ struct TargetTable: Sendable {
                   AND NOT has_sequence_privilege(name, 'USAGE, UPDATE')
                 """
             guard column.hasDefault, let sequence = try connection.value(query) else { continue }
-            throw PostgresError("permission is denied to the role \(role)", help: "run GRANT USAGE ON SEQUENCE \(sequence) TO \(role)")
+            throw PostgresError(
+                "permission is denied to the role \(role)",
+                help: "run GRANT USAGE ON SEQUENCE \(sequence) TO \(role)"
+            )
         }
     }
 
@@ -133,6 +151,7 @@ final class SinkTarget: Sendable {
     /// The schema of the written rows, or nil if the job writes the records of FluentAI.
     let schema: RowSchema?
     private let checked = Mutex<TargetTable?>(nil)
+    private let hasWarned = Atomic(false)
 
     init(_ address: TableAddress, schema: RowSchema?) {
         self.address = address
@@ -167,12 +186,29 @@ final class SinkTarget: Sendable {
     }
 
     func makeRowEncoder() -> RowLineEncoder {
-        RowLineEncoder(self.schema ?? RowSchema(fields: []), summary: "\(self.address)", skipsErrors: self.address.skipsErrors)
+        RowLineEncoder(
+            self.schema ?? RowSchema(fields: []),
+            summary: "\(self.address)",
+            skipsErrors: self.address.skipsErrors
+        )
     }
 
     func makeRecordEncoder() throws(ConnectorError) -> RecordLineEncoder {
         do {
-            return RecordLineEncoder(try self.table(), self.address.call, summary: "\(self.address)", skipsErrors: self.address.skipsErrors)
+            let encoder = RecordLineEncoder(
+                try self.table(),
+                self.address.call,
+                summary: "\(self.address)",
+                skipsErrors: self.address.skipsErrors
+            )
+            encoder.onNullFloat = {
+                guard !self.hasWarned.exchange(true, ordering: .relaxed) else { return }
+                Outage.warn(
+                    "a float column of \(self.address) receives NULL, which may stand for NaN or an infinity; "
+                        + "to keep such values, write them as strings or use SQL"
+                )
+            }
+            return encoder
         } catch {
             throw self.error(error)
         }
@@ -196,7 +232,11 @@ struct HelperTable {
 
     static func deadLetters(of address: TableAddress) -> HelperTable? {
         address.call.text("dead-letter-table").map {
-            HelperTable(name: $0, definition: "failed_at timestamptz, target text, record text, error text", privileges: ["INSERT"])
+            HelperTable(
+                name: $0,
+                definition: "failed_at timestamptz, target text, record text, error text",
+                privileges: ["INSERT"]
+            )
         }
     }
 
@@ -213,7 +253,10 @@ struct HelperTable {
             guard !["42P07", "23505", "42710"].contains(error.code) else { return }
             guard error.code == "42501" else { throw error }
             let grant = "GRANT \(self.privileges.joined(separator: ", ")) ON \(name) TO \(Quoted.name(connection.user))"
-            throw PostgresError("the sink needs the table \(name), and may not create it", help: "run \(create); \(grant)")
+            throw PostgresError(
+                "the sink needs the table \(name), and may not create it",
+                help: "run \(create); \(grant)"
+            )
         }
     }
 }

@@ -43,7 +43,8 @@ extension PostgresColumn {
         return values
     }
 
-    private static func shortening(_ text: Column, to length: (Bytes) -> Int) -> Column {
+    /// Returns each value cut to the length that `length` computes for it.
+    static func shortening(_ text: Column, to length: (Bytes) -> Int) -> Column {
         var result = Column(.bytes, count: text.count)
         (result.nulls, result.owners) = (text.nulls, text.owners)
         let (from, to) = (text.texts, result.texts)
@@ -64,7 +65,10 @@ extension PostgresColumn {
     }
 
     private static func error(_ text: Column, _ row: Int, _ type: SQLType, _ reason: String) -> QueryError {
-        var error = QueryError("invalid-cast", "cannot convert \(text.texts.bytes(at: row).quoted) to \(type): \(reason)")
+        var error = QueryError(
+            "invalid-cast",
+            "cannot convert \(text.texts.bytes(at: row).quoted) to \(type): \(reason)"
+        )
         error.row = row
         return error
     }

@@ -32,7 +32,7 @@ struct PostgresType: Hashable, Sendable {
     static let dimensionLimit = 6
 
     /// The scale of a `numeric` column that declares none.
-    private static let defaultScale = 18
+    static let defaultScale = 18
 
     /// The name in SQL syntax, such as `numeric(10,2)[]`.
     let name: String
@@ -67,7 +67,9 @@ struct PostgresType: Hashable, Sendable {
     }
 
     private var decimalType: SQLType {
-        guard self.base.modifier >= 4 else { return .decimal(precision: SQLType.precisionLimit, scale: Self.defaultScale) }
+        guard self.base.modifier >= 4 else {
+            return .decimal(precision: SQLType.precisionLimit, scale: Self.defaultScale)
+        }
         // The scale is a signed number of 11 bits, and may exceed the precision.
         let bits = Int(self.base.modifier) - 4
         let scale = (bits & 0x7FF ^ 0x400) - 0x400
