@@ -226,6 +226,15 @@ class ChangeResults(WithDatabase):
             ("truncate", None, None, None)])
         self.assertEqual({record["table"] for record in self.records()}, {f"public.{name}"})
 
+    def test_no_row_of_the_snapshot_is_late(self):
+        self.sql("CREATE TABLE t (at bigint PRIMARY KEY); INSERT INTO t SELECT 1700000000000 - n * 1000 FROM generate_series(1, 5000) n")
+        self.start("""(define-dataflow job (source t (postgres-changes "t") :time (lambda (change) (get (get change :after) :at)))
+            (flow counts t (window (tumbling-window "1 min") (group-by :table (aggregate :n (count)))))
+            (sink counts (distributed-path "out" :format 'json)))""", "--until-idle", "100ms", "--drain", state=[])
+
+        self.assertEqual(self.job.process.wait(60), 0, self.job.log)
+        self.assertEqual(sum(record["n"] for record in self.records()), 5_000)
+
     def test_an_incompatible_column_stops_the_job_until_it_is_restored(self):
         self.begin()
         self.sql("ALTER TABLE t ADD other text, ALTER v TYPE bigint; UPDATE t SET v = v + 1")
@@ -311,6 +320,19 @@ class ChangeSlots(WithDatabase):
             self.says("is unavailable, and the job is waiting for it")
             self.server.start()
             self.agrees()
+
+    def test_the_status_is_sent_under_backpressure(self):
+        self.sql("CREATE TABLE t (id serial PRIMARY KEY, v text); INSERT INTO t (v) VALUES ('')")
+        program = self.write("job.fl", '(define-dataflow job (source t (postgres-changes "t")) (sink t (stdout)))')
+        command = [harness.WEIR, "run", program, "--quiet", "--parallelism", "1", "-D", f"postgres.url={self.server.url()}", *STATE]
+        job = self.enterContext(subprocess.Popen(command, cwd=self.directory, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL))
+        self.addCleanup(job.kill)
+        job.stdout.readline()
+        now = self.sql("INSERT INTO t (v) VALUES (repeat('x', 200000));" * 300 + "SELECT now()")[0]
+
+        blocked = f"""SELECT 1 FROM pg_stat_replication JOIN pg_stat_activity USING (pid)
+                      WHERE wait_event = 'WalSenderWriteData' AND reply_time > timestamptz '{now}' + '2 s'"""
+        serving.eventually(lambda: self.sql(blocked), "the blocked server receives a status", 60)
 
     def test_an_interrupted_snapshot_starts_again_and_retains_nothing(self):
         self.sql(ITEMS)
