@@ -1,3 +1,5 @@
+private import CBzip2
+private import CLzma
 private import CSnappy
 private import CZlib
 private import CZstd
@@ -12,6 +14,10 @@ package final class BlockCompressor {
         case gzip(level: Int)
         /// One zstd frame without a checksum, with a level from 1 (fastest) to 22.
         case zstd(level: Int)
+        /// One deflate stream without a header, with a level from 1 (fastest) to 9.
+        case deflate(level: Int)
+        case bzip2
+        case xz
     }
 
     private let method: Method
@@ -25,7 +31,9 @@ package final class BlockCompressor {
     package func bound(_ count: Int) -> Int {
         switch self.method {
         case .snappy: snappy_max_compressed_length(count)
-        case .gzip: Int(compressBound(UInt(count))) + 32
+        case .bzip2: count + count / 100 + 601
+        case .xz: lzma_stream_buffer_bound(count)
+        case .gzip, .deflate: Int(compressBound(UInt(count))) + 32
         case .zstd: ZSTD_compressBound(count)
         }
     }
@@ -46,10 +54,35 @@ package final class BlockCompressor {
             let status = unsafe snappy_compress(from, input.count, to, &count)
             guard status == SNAPPY_OK else { throw .tooLarge(reason: "Snappy needs a larger buffer") }
             return count
-        case .gzip(let level):
+        case .bzip2:
+            var count = UInt32(clamping: output.count)
+            let from = unsafe UnsafeMutablePointer(mutating: input.baseAddress?.assumingMemoryBound(to: CChar.self))
+            let to = unsafe output.baseAddress?.assumingMemoryBound(to: CChar.self)
+            let code = unsafe BZ2_bzBuffToBuffCompress(to, &count, from, UInt32(input.count), 3, 0, 0)
+            guard code != BZ_MEM_ERROR else { throw .outOfMemory }
+            guard code == BZ_OK else { throw .tooLarge(reason: "bzip2 needs a larger buffer") }
+            return Int(count)
+        case .xz:
+            var count = 0
+            let from = unsafe input.baseAddress?.assumingMemoryBound(to: UInt8.self)
+            let to = unsafe output.baseAddress?.assumingMemoryBound(to: UInt8.self)
+            let code = unsafe lzma_easy_buffer_encode(
+                1,
+                LZMA_CHECK_CRC32,
+                nil,
+                from,
+                input.count,
+                to,
+                &count,
+                output.count
+            )
+            guard code != LZMA_MEM_ERROR else { throw .outOfMemory }
+            guard code == LZMA_OK else { throw .tooLarge(reason: "xz needs a larger buffer") }
+            return count
+        case .gzip(let level), .deflate(let level):
             let stream = UnsafeMutablePointer<z_stream>.allocate(capacity: 1)
             defer { unsafe stream.deallocate() }
-            return unsafe try Self.compressGzip(stream, level: Int32(clamping: level), input, into: output)
+            return unsafe try self.compressGzip(stream, level: Int32(clamping: level), input, into: output)
         case .zstd(let level):
             guard let context = unsafe self.zstd ?? ZSTD_createCCtx() else { throw .outOfMemory }
             unsafe self.zstd = unsafe context
@@ -60,16 +93,17 @@ package final class BlockCompressor {
         }
     }
 
-    private static func compressGzip(
+    private func compressGzip(
         _ stream: UnsafeMutablePointer<z_stream>,
         level: Int32,
         _ input: UnsafeRawBufferPointer,
         into output: UnsafeMutableRawBufferPointer
     ) throws(CompressionError) -> Int {
         unsafe stream.initialize(to: z_stream())
-        // Adding 16 to the window bits selects the gzip header.
+        // Adding 16 to the window bits selects the gzip header, and negating them selects no header.
+        let bits: Int32 = if case .gzip = self.method { 15 + 16 } else { -15 }
         let size = unsafe Int32(MemoryLayout<z_stream>.size)
-        let code = unsafe deflateInit2_(stream, level, Z_DEFLATED, 15 + 16, 8, Z_DEFAULT_STRATEGY, ZLIB_VERSION, size)
+        let code = unsafe deflateInit2_(stream, level, Z_DEFLATED, bits, 8, Z_DEFAULT_STRATEGY, ZLIB_VERSION, size)
         guard code != Z_MEM_ERROR else { throw .outOfMemory }
         guard code == Z_OK else { throw .unsupported(reason: "gzip does not support level \(level); use 1 to 9") }
         defer { unsafe deflateEnd(stream) }

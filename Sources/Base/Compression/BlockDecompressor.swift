@@ -9,6 +9,10 @@ package enum BlockCodec: Hashable, Sendable {
     case gzip
     case zstd
     case brotli
+    /// One deflate stream without a header (RFC 1951), after which any bytes are ignored.
+    case deflate
+    case bzip2
+    case xz
     /// One LZ4 block without a header.
     case lz4Raw
     /// LZ4 in Hadoop framing, in the LZ4 frame format, or without a header.
@@ -22,6 +26,7 @@ package enum BlockCodec: Hashable, Sendable {
 package final class BlockDecompressor {
     private var zstd: OpaquePointer?
     private var gzip: GzipDecompressor?
+    private var deflate: GzipDecompressor?
 
     package init() {}
 
@@ -40,6 +45,15 @@ package final class BlockDecompressor {
         case .snappy: return unsafe try SnappyDecoder.decompress(input, into: output)
         case .zstd: return unsafe try self.decompressZstd(input, into: output)
         case .brotli: return unsafe try Self.decompressBrotli(input, into: output)
+        case .bzip2: return unsafe try Self.run(Bzip2Decompressor(), input, into: output)
+        case .xz: return unsafe try Self.run(XzDecompressor(), input, into: output)
+        case .deflate:
+            let deflate = if let deflate = self.deflate { deflate } else { try GzipDecompressor(isRaw: true) }
+            self.deflate = deflate
+            let step = unsafe try deflate.step(input, into: output, isAtBoundary: true, offset: 0)
+            if step.isAtBoundary { return step.progress.producedCount }
+            guard step.progress.producedCount < output.count else { throw .tooLarge(reason: "more data remains") }
+            throw .truncated(offset: Int64(input.count))
         case .gzip:
             let gzip = if let gzip = self.gzip { gzip } else { try GzipDecompressor() }
             self.gzip = gzip

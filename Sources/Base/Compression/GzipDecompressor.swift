@@ -7,13 +7,15 @@ private import CZlib
 final class GzipDecompressor: DecompressionMachine {
     private let stream: UnsafeMutablePointer<z_stream>
 
-    init() throws(CompressionError) {
+    /// Creates a decoder, which expects neither a header nor a checksum if `isRaw` is set.
+    init(isRaw: Bool = false) throws(CompressionError) {
         let stream = UnsafeMutablePointer<z_stream>.allocate(capacity: 1)
         unsafe stream.initialize(to: z_stream())
         guard unsafe weir_inflate_init(stream) == Z_OK else {
             unsafe stream.deallocate()
             throw .outOfMemory
         }
+        if isRaw { unsafe inflateReset2(stream, -15) }
         unsafe self.stream = stream
     }
 

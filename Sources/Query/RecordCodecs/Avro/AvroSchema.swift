@@ -1,0 +1,225 @@
+package import Columns
+package import WireFormat
+
+/// An Avro schema, as a graph of types that refer to each other by index.
+///
+/// Source: the Apache Avro specification, version 1.12.
+package struct AvroSchema: Sendable {
+    enum Kind: String, BitwiseCopyable {
+        case null, boolean, int, long, float, double, bytes, string
+        case record, `enum`, array, map, union, fixed
+    }
+
+    /// A field of a record.
+    struct Member {
+        let name: String
+        let aliases: [String]
+        let defaultValue: JSONValue?
+    }
+
+    struct Node {
+        let kind: Kind
+        /// The name and the aliases of a named type, without their namespaces.
+        var names: [String] = []
+        var logical: AvroLogicalType?
+        /// The types of the fields, the branches or the elements.
+        var children: [Int] = []
+        var members: [Member] = []
+        var symbols: [String] = []
+        var defaultSymbol: String?
+        /// The size of every value in bytes, or nil if it varies.
+        var size: Int?
+        /// The number of values that a record always contains, at any depth.
+        var valueCount = 1
+        /// The number of levels of records that a value always has.
+        var depth = 0
+    }
+
+    /// The maximum size of a schema's text, beyond which it is refused.
+    package static let bytesLimit = 8 << 20
+
+    private static let primitives: [Kind] = [.null, .boolean, .int, .long, .float, .double, .bytes, .string]
+    private static let sizes: [Kind: Int] = [.null: 0, .boolean: 1, .float: 4, .double: 8]
+
+    package let document: JSONValue
+    private(set) var nodes: [Node] = []
+    private(set) var root = 0
+    private var named: [String: Int] = [:]
+
+    /// Parses a schema, which may use the named types of `references`; each of these may use the earlier ones.
+    package init(_ document: JSONValue, references: [JSONValue] = []) throws(QueryError) {
+        self.document = document
+        for part in references + [document] { self.root = try self.add(part, namespace: "") }
+    }
+
+    package init(parsing text: [UInt8]) throws(QueryError) { try self.init(JSONValue(parsing: text)) }
+
+    subscript(node: Int) -> Node { self.nodes[node] }
+
+    /// Returns the branches of a union, or any other type as a single branch.
+    func branches(of node: Int) -> [Int] { self[node].kind == .union ? self[node].children : [node] }
+
+    func nonNullBranches(of node: Int) -> [Int] { self.branches(of: node).filter { self[$0].kind != .null } }
+
+    private mutating func append(_ node: Node) throws(QueryError) -> Int {
+        guard self.nodes.count < Conversions.memberLimit else { throw Self.tooLarge }
+        self.nodes.append(node)
+        return self.nodes.count - 1
+    }
+
+    static let tooLarge = QueryError.invalidSchema("the schema has more than \(Conversions.memberLimit) types")
+
+    private mutating func add(_ json: JSONValue, namespace: String) throws(QueryError) -> Int {
+        if let branches = json.arrayElements {
+            var node = Node(kind: .union)
+            for branch in branches { node.children.append(try self.add(branch, namespace: namespace)) }
+            guard node.children.allSatisfy({ self[$0].kind != .union }) else {
+                throw .invalidSchema("a union cannot contain another union")
+            }
+            return try self.append(node)
+        }
+        let type = json.stringValue == nil ? try json.required("type") : json
+        guard let name = type.stringValue else { return try self.add(type, namespace: namespace) }
+        guard let kind = Kind(rawValue: name == "error" ? "record" : name), kind != .union,
+            json.stringValue == nil || Self.primitives.contains(kind)
+        else {
+            if let known = self.named[Self.fullName(name, in: namespace)] ?? self.named[name] { return known }
+            throw .invalidSchema("the type '\(name)' is not defined")
+        }
+        var node = Node(kind: kind, size: Self.sizes[kind])
+        if kind == .array || kind == .map {
+            node.children = [try self.add(json.required(kind == .array ? "items" : "values"), namespace: namespace)]
+        } else if kind == .enum {
+            node.symbols = try json.required("symbols").strings
+            node.defaultSymbol = json[member: "default"]?.stringValue
+        } else if kind == .fixed {
+            guard let size = try json.required("size").integerValue, (0...TextView.lengthLimit).contains(size) else {
+                throw .invalidSchema("the size of a fixed type must be a number of bytes")
+            }
+            node.size = size
+        }
+        node.logical = AvroLogicalType(json, kind: kind, size: node.size)
+        let index = try self.append(node)
+        if [.record, .enum, .fixed].contains(kind) { try self.define(index, json, namespace: namespace) }
+        return index
+    }
+
+    private static func fullName(_ name: String, in namespace: String) -> String {
+        name.contains(".") ? String(name.drop { $0 == "." }) : namespace.isEmpty ? name : "\(namespace).\(name)"
+    }
+
+    private mutating func define(_ index: Int, _ json: JSONValue, namespace: String) throws(QueryError) {
+        let name = Self.fullName(try json.name(), in: json[member: "namespace"]?.stringValue ?? namespace)
+        self.named[name] = index
+        self.nodes[index].names = ([name] + (json[member: "aliases"]?.strings ?? [])).map {
+            String($0.split(separator: ".").last ?? "")
+        }
+        var node = self[index]
+        guard node.kind == .record else { return }
+        guard let fields = try json.required("fields").arrayElements else {
+            throw .invalidSchema("the fields of '\(name)' must be a list")
+        }
+        let inner = name.split(separator: ".").dropLast().joined(separator: ".")
+        var taken: Set<String> = []
+        for field in fields {
+            let (own, aliases) = (try field.name(), field[member: "aliases"]?.strings ?? [])
+            guard taken.insert(own).inserted else { throw .invalidSchema("'\(name)' has two fields named '\(own)'") }
+            node.members.append(Member(name: own, aliases: aliases, defaultValue: field[member: "default"]))
+            node.children.append(try self.add(field.required("type"), namespace: inner))
+        }
+        node.valueCount = node.children.reduce(1) { $0 + self[$1].valueCount }
+        guard node.valueCount <= Conversions.memberLimit else { throw Self.tooLarge }
+        let sizes = node.children.compactMap { self[$0].size }
+        if sizes.count == fields.count { node.size = sizes.reduce(0, +) }
+        node.depth = 1 + (node.children.map { self[$0].depth }.max() ?? 0)
+        guard node.depth <= BinaryCursor.depthLimit else { throw .invalidSchema("'\(name)' is nested too deeply") }
+        if name == "io.debezium.data.VariableScaleDecimal", node.children.map({ self[$0].kind }) == [.int, .bytes] {
+            node.logical = .variableDecimal
+        }
+        self.nodes[index] = node
+    }
+
+    /// Appends the binary encoding of a default value, or returns false if it does not have the given type.
+    func append(
+        _ value: JSONValue,
+        as index: Int,
+        to writer: inout TextWriter,
+        budget: inout Int,
+        depth: Int = 0
+    ) -> Bool {
+        budget -= 1
+        guard depth < BinaryCursor.depthLimit, budget > 0 else { return false }
+        let node = self[index]
+        func append(_ value: JSONValue?, as child: Int) -> Bool {
+            guard let value else { return false }
+            return self.append(value, as: child, to: &writer, budget: &budget, depth: depth + 1)
+        }
+        switch (node.kind, value) {
+        case (.null, .null): break
+        case (.boolean, .boolean(let flag)): writer.append(byte: flag ? 1 : 0)
+        case (.int, .integer(let number)), (.long, .integer(let number)): writer.append(zigzag: number)
+        case (.float, .integer(let number)), (.double, .integer(let number)):
+            return append(.number(Double(number)), as: index)
+        case (.float, .string(let text)), (.double, .string(let text)):
+            return append(Double(text).flatMap { $0.isFinite ? nil : .number($0) }, as: index)
+        case (.float, .number(let number)): writer.append(word: UInt64(Float(number).bitPattern), count: 4)
+        case (.double, .number(let number)): writer.append(word: number.bitPattern, count: 8)
+        case (.string, .string(let text)): writer.append(counted: text.utf8)
+        case (.bytes, .string(let text)), (.fixed, .string(let text)):
+            let bytes = text.unicodeScalars.compactMap { UInt8(exactly: $0.value) }
+            if node.kind == .bytes { writer.append(zigzag: bytes.count) }
+            for byte in bytes { writer.append(byte: byte) }
+            return bytes.count == text.unicodeScalars.count && bytes.count == node.size ?? bytes.count
+        case (.enum, .string(let symbol)):
+            guard let position = node.symbols.firstIndex(of: symbol) else { return false }
+            writer.append(zigzag: position)
+        case (.record, .object):
+            return zip(node.members, node.children).allSatisfy {
+                append(value[member: $0.name] ?? $0.defaultValue, as: $1)
+            }
+        case (.array, .array), (.map, .object):
+            for entry in value.objectMembers ?? value.arrayElements?.map({ JSONValue.Member("", $0) }) ?? [] {
+                writer.append(zigzag: 1)
+                if node.kind == .map { writer.append(counted: entry.name.utf8) }
+                guard append(entry.value, as: node.children[0]) else { return false }
+            }
+            writer.append(zigzag: 0)
+        case (.union, _):
+            let start = writer.count
+            return node.children.enumerated().contains { position, branch in
+                writer.count = start
+                writer.append(zigzag: position)
+                return append(value, as: branch)
+            }
+        default: return false
+        }
+        return true
+    }
+
+    /// Returns the encoded default value of a record's field, or nil if it has no valid one.
+    func encodedDefault(of field: Int, in record: Int) -> Scalar? {
+        let member = self[record].members[field]
+        guard let value = member.defaultValue else { return nil }
+        var (writer, budget) = (TextWriter(), Conversions.memberLimit)
+        guard self.append(value, as: self[record].children[field], to: &writer, budget: &budget) else {
+            return nil
+        }
+        return withExtendedLifetime(writer) { .bytes(writer.bytes.array) }
+    }
+}
+
+extension JSONValue {
+    fileprivate var strings: [String] { self.arrayElements?.map { $0.stringValue ?? $0.text } ?? [] }
+
+    fileprivate func required(_ name: String) throws(QueryError) -> JSONValue {
+        guard let value = self[member: name] else {
+            throw .invalidSchema("\"\(name)\" is missing in \(self.text.prefix(80))")
+        }
+        return value
+    }
+
+    fileprivate func name() throws(QueryError) -> String {
+        guard let name = try self.required("name").stringValue else { throw .invalidSchema("a name must be a string") }
+        return name
+    }
+}
