@@ -201,7 +201,10 @@ let query: [Target] = [
         "Query/StreamFormats",
         ["Calendars", "Columns", "ConnectorKit", "CoreTypes", "Engine", "SQLBinder", "StreamQuery", "TableFormats"]
     ),
-    target("Query/RecordCodecs", ["CKernels", "Calendars", "Columns", "Compression", "Expressions", "PathCalls", "WireFormat"]),
+    target(
+        "Query/RecordCodecs",
+        ["CKernels", "Calendars", "Columns", "Compression", "Expressions", "PathCalls", "WireFormat"]
+    ),
     target("Query/Parquet", ["Columns", "Compression"]),
     target(
         "Query/TableFormats",

@@ -1,4 +1,5 @@
 package import Columns
+internal import WireFormat
 
 /// An encoder of rows as Avro records, which matches the columns with the fields of a schema by name.
 ///
@@ -114,7 +115,9 @@ package struct AvroEncoder {
             "the field '\(name)' cannot be written from \(type)",
             help: "cast the column to the type of one branch"
         )
-        guard type != .json || values.count <= 1 else { throw failure }
+        if type == .json, values.count > 1 {
+            return Part(source: source, name: name, prepare: try self.document(index, name: name))
+        }
         func rank(_ branch: Int) -> Int {
             let own = self.schema[branch].scalarType
             return own == type ? 0 : own == .text ? 2 : 1
@@ -137,6 +140,26 @@ package struct AvroEncoder {
         throw failure
     }
 
+    /// Returns the encoding of JSON as a union or a recursive type, in which each value takes the first branch that fits.
+    private func document(_ index: Int, name: String) throws(QueryError) -> ColumnConversion {
+        let schema = self.schema
+        let inner = descendants(of: index) { schema[$0].children }.map { schema[$0] }
+        guard inner.allSatisfy({ $0.kind == .string || $0.logical == nil && $0.scalarType != .bytea }) else {
+            let problem = "the field '\(name)' cannot be written from JSON, because it contains bytes or logical types"
+            throw .incompatible(problem, help: "cast the column to the type of one branch, or to a STRUCT")
+        }
+        return { column throws(QueryError) in
+            var all = column
+            all.nulls = nil
+            return try all.written(orFail: "a value does not match the field's type") { row, writer in
+                let text = column.isNull(row) ? Bytes("null") : column.texts.bytes(at: row)
+                guard let value = try? JSONValue(parsing: text.array) else { return false }
+                var budget = Conversions.memberLimit + 16 * text.count
+                return schema.append(value, as: index, to: &writer, budget: &budget)
+            }
+        }
+    }
+
     private func container(_ index: Int, from type: SQLType, name: String) throws(QueryError) -> ColumnConversion {
         let (node, types) = (self.schema[index], type.children)
         var budget = Conversions.memberLimit
@@ -146,6 +169,7 @@ package struct AvroEncoder {
                 self.container(index, from: own, name: name)
             )
         }
+        if type == .json { return Conversions.skippingNulls(try self.document(index, name: name)) }
         if node.kind == .record, let members = type.members {
             let parts = try self.record(index, members, prefix: name + ".")
             return Conversions.skippingNulls { column throws(QueryError) in

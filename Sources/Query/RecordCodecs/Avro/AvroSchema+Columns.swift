@@ -69,7 +69,7 @@ extension AvroSchema {
             let element = try self.field(node.children[0], depth: depth + 1, budget: &budget)
             guard node.kind == .map else { return Field(.list(element.type), of: [element]) }
             return Field(.map(key: .text, value: element.type), of: [Field("", .text), element])
-        } else if !node.members.isEmpty, !isRecursive(index, children: { self[$0].children }) {
+        } else if !node.members.isEmpty, !descendants(of: index, children: { self[$0].children }).contains(index) {
             return Field(structureOf: try self.fields(of: index, depth: depth + 1, budget: &budget))
         }
         return result

@@ -157,7 +157,9 @@ package struct AvroSchema: Sendable {
         switch (node.kind, value) {
         case (.null, .null): break
         case (.boolean, .boolean(let flag)): writer.append(byte: flag ? 1 : 0)
-        case (.int, .integer(let number)), (.long, .integer(let number)): writer.append(zigzag: number)
+        case (.int, .integer(let number)), (.long, .integer(let number)):
+            writer.append(zigzag: number)
+            return node.kind == .long || Int32(exactly: number) != nil
         case (.float, .integer(let number)), (.double, .integer(let number)):
             return append(.number(Double(number)), as: index)
         case (.float, .string(let text)), (.double, .string(let text)):
@@ -173,9 +175,10 @@ package struct AvroSchema: Sendable {
         case (.enum, .string(let symbol)):
             guard let position = node.symbols.firstIndex(of: symbol) else { return false }
             writer.append(zigzag: position)
-        case (.record, .object):
+        case (.record, .object(let given)):
+            guard given.allSatisfy({ member in node.members.contains { $0.name == member.name } }) else { return false }
             return zip(node.members, node.children).allSatisfy {
-                append(value[member: $0.name] ?? $0.defaultValue, as: $1)
+                append(value[member: $0.name] ?? $0.defaultValue ?? .null, as: $1)
             }
         case (.array, .array), (.map, .object):
             for entry in value.objectMembers ?? value.arrayElements?.map({ JSONValue.Member("", $0) }) ?? [] {

@@ -196,7 +196,7 @@ package struct ProtobufSchema: Sendable {
             if member.kind == .float { field.narrow = [.widenedFloat] }
             let isMap = self.isMap(member)
             if self.scalarType(of: member) == nil, depth + 3 <= SQLType.depthLimit, !self[member.type].members.isEmpty,
-                !isRecursive(member.type, children: children)
+                !descendants(of: member.type, children: children).contains(member.type)
             {
                 let parts = try self.fields(
                     of: member.type,

@@ -69,9 +69,11 @@ enum Conversions {
             for start in stride(from: 0, to: column.count, by: ColumnBatch.rowLimit) {
                 let part = column[start..<min(column.count, start + ColumnBatch.rowLimit)]
                 let values: [Column]
-                do throws(QueryError) { values = try evaluator.evaluate(ColumnBatch([part], count: part.count)) } catch {
+                do throws(QueryError) { values = try evaluator.evaluate(ColumnBatch([part], count: part.count)) } catch
+                {
                     // A valid number that overflows shows that the column is too narrow.
-                    throw from.isNumeric ? QueryError.incompatible("the field '\(name)' does not fit: \(error.message)") : error
+                    throw from.isNumeric
+                        ? QueryError.incompatible("the field '\(name)' does not fit: \(error.message)") : error
                 }
                 if mayRound, let row = (0..<part.count).first(where: { values[1][$0] != part[$0] }) {
                     let value = TextConversion.text(of: part[row], from)
@@ -274,12 +276,11 @@ struct NameIndex {
     subscript(name: String) -> Int? { self.exact[name] ?? self.folded[name.lowercased()] }
 }
 
-/// Returns whether a type of a schema contains itself, given the types that each type contains directly.
-func isRecursive(_ type: Int, children: (Int) -> [Int]) -> Bool {
+/// Returns the types that a type of a schema contains at any depth, given the types that each type contains directly.
+func descendants(of type: Int, children: (Int) -> [Int]) -> Set<Int> {
     var (seen, pending) = (Set<Int>(), children(type))
     while let next = pending.popLast() {
-        if next == type { return true }
         if seen.insert(next).inserted { pending += children(next) }
     }
-    return false
+    return seen
 }
