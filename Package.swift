@@ -157,6 +157,8 @@ let cLibraries: [Target] = [
 
 let base: [Target] = [
     target("Base/Calendars"),
+    target("Base/Counters"),
+    target("Base/Units"),
     target("Base/CoreTypes", ["Calendars"]),
     target("Base/WireFormat", ["CoreTypes"]),
     target("Base/RegularExpressions", ["CPcre2"]),
@@ -169,9 +171,9 @@ let base: [Target] = [
 ]
 
 let language: [Target] = [
-    target("Language/FluentSyntax", ["CoreTypes"]),
+    target("Language/FluentSyntax", ["CoreTypes", "Units"]),
     target("Language/JobPlan", ["CoreTypes", "WireFormat", "FluentSyntax"]),
-    target("Language/ConnectorKit", ["CoreTypes"]),
+    target("Language/ConnectorKit", ["CoreTypes", "Units"]),
 ]
 
 let engine: [Target] = [
@@ -179,7 +181,7 @@ let engine: [Target] = [
         "Engine",
         [
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "ConnectorKit", "RegularExpressions", "CKernels",
-            "Calendars",
+            "Calendars", "Counters",
         ]
     )
 ]
@@ -190,16 +192,23 @@ let query: [Target] = [
         "Query/Expressions",
         ["CColumnKernels", "CDigests", "Calendars", "Columns", "CoreTypes", "RegularExpressions"]
     ),
+    target("Query/TableKit", ["Columns", "ConnectorKit", "CoreTypes", "Units"]),
     target("Query/SQLSyntax", ["Columns", "CoreTypes"], isCold: true),
     target("Query/QueryPlan", ["Columns", "Expressions"]),
     target("Query/StreamQuery", ["Columns", "Expressions", "QueryPlan"]),
     target("Query/SQLBinder", ["Columns", "Expressions", "QueryPlan", "SQLSyntax", "StreamQuery"], isCold: true),
     target("Query/StreamPlanning", ["Columns", "Expressions", "QueryPlan", "StreamQuery"], isCold: true),
     target("Query/QueryEngine", ["Columns", "Expressions", "QueryPlan"]),
-    target("Query/StreamOperators", ["Columns", "Expressions", "QueryEngine", "QueryPlan", "RowState", "StreamQuery"]),
+    target(
+        "Query/StreamOperators",
+        ["Columns", "Expressions", "QueryEngine", "QueryPlan", "RowState", "StreamQuery", "Counters"]
+    ),
     target(
         "Query/StreamFormats",
-        ["Calendars", "Columns", "ConnectorKit", "CoreTypes", "Engine", "SQLBinder", "StreamQuery", "TableFormats"]
+        [
+            "Calendars", "Columns", "ConnectorKit", "CoreTypes", "Engine", "SQLBinder", "StreamQuery", "TableFormats",
+            "TableKit",
+        ]
     ),
     target(
         "Query/RecordCodecs",
@@ -210,7 +219,7 @@ let query: [Target] = [
         "Query/TableFormats",
         [
             "CKernels", "Columns", "Compression", "ConnectorKit", "CoreTypes", "Engine", "Environment", "Expressions",
-            "JobPlan", "Parquet", "Platform", "QueryEngine", "SQLBinder", "WireFormat",
+            "JobPlan", "Parquet", "Platform", "QueryEngine", "SQLBinder", "TableKit", "WireFormat",
         ]
     ),
 ]
@@ -284,7 +293,7 @@ let services: [Target] = [
             "PathCalls", "Telemetry", http1, deque,
         ] + nio
     ),
-    target("Services/Jobs/JobsCore", ["CoreTypes", "WireFormat", "JobPlan", "ClusterCore"]),
+    target("Services/Jobs/JobsCore", ["CoreTypes", "WireFormat", "JobPlan", "ClusterCore", "Counters"]),
     target(
         "Services/Jobs/Storage",
         [
@@ -296,14 +305,14 @@ let services: [Target] = [
         "Services/Jobs/WorkerService",
         [
             "CoreTypes", "WireFormat", "JobPlan", "JobsCore", "Compression", "Engine", "ConnectorKit", "Environment",
-            "Platform", "Storage", "SecureChannels", "Telemetry",
+            "Platform", "Storage", "SecureChannels", "Telemetry", "Counters",
         ] + nio
     ),
     target(
         "Services/Jobs/JobExecution",
         [
             "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "Platform",
-            "Storage", "SecureChannels", "Telemetry", "WorkerService",
+            "Storage", "SecureChannels", "Telemetry", "WorkerService", "Counters",
         ]
     ),
     target(
@@ -312,7 +321,7 @@ let services: [Target] = [
             "CoreTypes", "JobsCore", "ConnectorKit", "Engine", "WorkerService", "Columns", "Environment", "Expressions",
             "FluentSyntax", "JobExecution", "PathCalls", "Platform", "QueryEngine", "QueryPlan", "SQLBinder",
             "SQLSyntax", "Storage", "TableFormats", "Telemetry", "WireFormat", "JobPlan", "StreamFormats",
-            "StreamQuery",
+            "StreamQuery", "TableKit", "Units",
         ]
     ),
     target(
@@ -321,7 +330,7 @@ let services: [Target] = [
             "Columns", "ConnectorKit", "Engine", "Environment", "Expressions", "FluentSyntax", "JobPlan", "Platform",
             "QueryEngine", "QueryExecution", "QueryPlan", "RowState", "StreamFormats", "StreamOperators",
             "StreamPlanning", "StreamQuery", "WorkerService",
-            "CoreTypes", "SQLBinder", "Storage", "TableFormats",
+            "CoreTypes", "SQLBinder", "Storage", "TableFormats", "TableKit",
         ],
         isCold: true
     ),
@@ -330,7 +339,7 @@ let services: [Target] = [
         [
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment",
             "ClusterCore", "ClusterService", "ClusterMessages", "Credentials", "Platform", "Storage", "SecureChannels",
-            "WorkerService", "JobExecution", "Telemetry", "PathCalls",
+            "WorkerService", "JobExecution", "Telemetry", "PathCalls", "Counters",
         ],
         isCold: true
     ),
@@ -401,7 +410,7 @@ let programs: [Target] = [
         "Program/ConnectorCatalog",
         [
             "ConnectorKit", "FilesConnector", "StdoutConnector", "GeneratorConnector", "KafkaConnector",
-            "HTTPConnector", "TableFormats",
+            "HTTPConnector", "HTTPCalls", "HTTPCore", "StreamFormats", "TableFormats", "TableKit",
         ],
         isCold: true
     ),
@@ -413,7 +422,7 @@ let programs: [Target] = [
             "SecureChannels", "Storage", "WorkerService", "JobExecution", "ProgramRuntime", "JobManagement",
             "ClusterService", "ControlAPI", "Telemetry", "ActorsCore", "ActorSimulation", "DataCore", "WireFormat",
             "NodeRuntime", "APIClient", "ServingCore", "HTTPCore", "HTTPCalls", "QueryExecution", "SQLShell",
-            "StreamingSQL", arguments,
+            "StreamingSQL", "Counters", arguments,
             yaml,
         ],
         isCold: true
@@ -439,7 +448,12 @@ let connectors: [Target] =
     + connector("stdout", "StdoutConnector")
     + connector("generator", "GeneratorConnector")
     + connector("http", "HTTPConnector", ["FluentSyntax", "HTTPCore", "HTTPCalls"], testKit: ["HTTPTestKit"])
-    + connector("kafka", "KafkaConnector", ["CRdkafka", "PathCalls", "RegularExpressions"], testKit: ["KafkaTestKit"])
+    + connector(
+        "kafka",
+        "KafkaConnector",
+        ["Columns", "CRdkafka", "PathCalls", "RegularExpressions", "TableKit"],
+        testKit: ["KafkaTestKit"]
+    )
 
 let testTargets: [Target] = [
     testKit("SeedKit", []),
