@@ -130,6 +130,13 @@ chaos-sql: build sql-tools ## Run the TPC-H queries in SUITES on three nodes, an
 chaos-sql-stream: build test-broker ## Kill workers and nodes KILLS=200 times under a SQL stream that maintains a topic and a map
 	scripts/chaos-sql-stream $(WEIR) --kills $(KILLS)
 
+.PHONY: check-avro bench-avro
+check-avro: build sql-tools ## Compare the Avro reader and writer with fastavro on random schemas
+	$(SQL_PYTHON) scripts/check-avro $(WEIR)
+
+bench-avro: build sql-tools ## Benchmark a query over Avro files against fastavro and against JSON
+	$(SQL_PYTHON) scripts/bench-avro $(WEIR)
+
 bench-sql: build sql-tools ## Benchmark the TPC-H queries in SUITES against DuckDB (FILTER=parquet selects rows)
 	$(SQL_PYTHON) scripts/bench-sql $(WEIR) --suites $(SUITES) $(if $(FILTER),--filter '$(FILTER)')
 
@@ -169,7 +176,7 @@ verify:          ## Run the CI checks: all tests, 20 s of simulation, and one pa
 	@echo 'verify: passed, with part $(PART) of the long checks'
 
 verify-full: DEPTH = 3
-verify-full: lint layers test verify-binary test-jobs check-sql check-sql-memory chaos-sql $(PARTS:%=verify-part-%) ## Run all tests and all long checks on the release build
+verify-full: lint layers test verify-binary test-jobs check-sql check-avro check-sql-memory chaos-sql $(PARTS:%=verify-part-%) ## Run all tests and all long checks on the release build
 	scripts/simulate $(SIMULATE) --first $$(date +%s%N) --seconds $(FRESH_SECONDS) --seeds 1000000
 	scripts/test-replacement $(WEIR)
 	@FUZZ_BUILD=debug FUZZ_SKIP='$(NIGHT_FUZZ)' $(MAKE) --no-print-directory fuzz

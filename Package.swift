@@ -219,7 +219,7 @@ let query: [Target] = [
         "Query/TableFormats",
         [
             "CKernels", "Columns", "Compression", "ConnectorKit", "CoreTypes", "Engine", "Environment", "Expressions",
-            "JobPlan", "Parquet", "Platform", "QueryEngine", "SQLBinder", "TableKit", "WireFormat",
+            "JobPlan", "Parquet", "RecordCodecs", "Platform", "QueryEngine", "SQLBinder", "TableKit", "WireFormat",
         ]
     ),
 ]
@@ -251,6 +251,10 @@ let services: [Target] = [
         "Services/Outbound/HTTPCalls",
         ["FluentSyntax", "Engine", "SecureChannels", "HTTPCore", http1] + nio,
         isCold: true
+    ),
+    target(
+        "Services/Outbound/SchemaRegistry",
+        ["Columns", "ConnectorKit", "HTTPCalls", "HTTPCore", "RecordCodecs", "TableKit", "WireFormat"]
     ),
     target("Services/RaftKV", ["CoreTypes", "WireFormat", "ClusterCore"]),
     target("Services/Data/DataCore", ["CoreTypes", "WireFormat", "ClusterCore", heap, deque]),
@@ -699,6 +703,8 @@ let fuzzTargets: [Target] =
         fuzz("SQL", ["Columns", "QueryPlan", "SQLBinder", "SQLSyntax"]),
         fuzz("ColumnBatch", ["Columns"]),
         fuzz("Nested", ["Columns"]),
+        fuzz("Avro", ["Columns", "RecordCodecs"]),
+        fuzz("Protobuf", ["Columns", "RecordCodecs"]),
         fuzz("Parquet", ["Columns", "Parquet"]),
         fuzz("TextTables", ["Columns", "ConnectorKit", "CoreTypes", "SQLBinder", "TableFormats"]),
         fuzz(

@@ -103,7 +103,7 @@ enum ForeignFormat: CaseIterable {
         case .rar: "unpack it with `unrar x \(name)`"
         case .parquet: "read it with `:format 'parquet`"
         case .orc: "convert it to JSON with `orc-contents \(name)`"
-        case .avro: "convert it to JSON with `avro-tools tojson \(name)`"
+        case .avro: "read it with `:format 'avro`"
         case .arrow: "convert it to CSV with pyarrow or DuckDB"
         case .sequenceFile: "convert it to text with `hadoop fs -text \(name)`"
         case .hdf5: "convert it to CSV with pandas or `h5dump \(name)`"

@@ -125,7 +125,7 @@ import Testing
     @Test(arguments: [
         ("PK\u{3}\u{4}", "app.log.zip", "unzip"), ("PK\u{3}\u{4}", "a.xlsx", "xlsx2csv"),
         ("PAR1\u{15}\0", "a", ":format 'parquet"),
-        ("Obj\u{1}", "a", "avro-tools"), ("SQLite format 3\0", "a.db", "sqlite3"), ("%PDF-1.7", "a", "pdftotext"),
+        ("Obj\u{1}", "a", ":format 'avro"), ("SQLite format 3\0", "a.db", "sqlite3"), ("%PDF-1.7", "a", "pdftotext"),
         ("ORC\u{8}\u{3}", "a.orc", "orc-contents"),
     ])
     func `a binary format is reported, with a tool that converts it to text`(

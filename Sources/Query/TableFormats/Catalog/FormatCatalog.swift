@@ -10,6 +10,7 @@ package struct FormatCatalog: TableResolver, Sendable {
     /// All formats, in the order in which they are tried on a file with an unknown extension.
     static let formats: [any TableFormat] = [
         ParquetFormat(),
+        AvroFormat(),
         JSONFormat(),
         CSVFormat(),
     ]

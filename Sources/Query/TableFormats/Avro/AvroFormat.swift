@@ -1,0 +1,91 @@
+internal import Columns
+internal import ConnectorKit
+internal import RecordCodecs
+internal import WireFormat
+
+/// Apache Avro's container files.
+struct AvroFormat: TableFormat {
+    private static let aliases: [String: AvroCodec] = [
+        "none": .null, "uncompressed": .null, "zstd": .zstandard, "gzip": .deflate,
+    ]
+
+    let names = ["avro"]
+    let extensions = ["avro"]
+    let content = SinkContent.bytes
+    let readOptions = [FormatOption("schema", kind: .text)]
+
+    let writeOptions = [
+        FormatOption(
+            "compression",
+            "codec",
+            kind: .word(AvroCodec.allCases.map(\.rawValue) + Self.aliases.keys.sorted())
+        ),
+        FormatOption("schema", kind: .text),
+    ]
+
+    func recognises(_ head: [UInt8]) -> Bool { head.starts(with: AvroFileReader.magic) }
+
+    func open(
+        _ input: TableInput,
+        options: FormatOptions,
+        columns: DeclaredColumns,
+        description: inout MessageWriter
+    ) throws(QueryError) -> any Table {
+        let reader = try Self.schema(options)
+        var (fields, seen, statistics) = (try reader?.fields(), Set<[UInt8]>(), TableStatistics(rowCount: 0))
+        for file in try input.files() where file.byteCount > 0 {
+            try AvroTable.reading(file.resource) { () throws(QueryError) in
+                let container = try AvroTable.open(file.resource, of: input)
+                statistics.rowCount += try container.estimatedRecordCount()
+                guard reader == nil, seen.insert(container.schemaText).inserted else { return }
+                let own = try container.schema().fields()
+                fields = try fields?.united(with: own) ?? own
+            }
+        }
+        guard let fields = fields ?? columns.fields, !fields.isEmpty else {
+            throw QueryError("invalid-schema", "cannot read '\(input.summary)' as Avro: it is empty or has no fields")
+        }
+        description.write(Array((reader?.document.text ?? "").utf8))
+        description.write(fields) { field, writer in field.write(to: &writer) }
+        statistics.write(to: &description)
+        fields.writeNarrowTypes(to: &description)
+        return AvroTable(input, fields: fields, statistics: statistics, reader: reader)
+    }
+
+    func reopen(
+        _ input: TableInput,
+        options: FormatOptions,
+        from description: inout MessageReader
+    ) throws(QueryError) -> any Table {
+        let (text, fields, statistics) = try description.described { reader throws(MessageError) in
+            let text = try reader.readBytes()
+            var fields = try reader.readArray(Field.init(from:))
+            let statistics = try TableStatistics(from: &reader)
+            try fields.readNarrowTypes(from: &reader)
+            return (text, fields, statistics)
+        }
+        return AvroTable(
+            input,
+            fields: fields,
+            statistics: statistics,
+            reader: try text.isEmpty ? nil : AvroSchema(parsing: text)
+        )
+    }
+
+    func encoders(
+        for fields: [Field],
+        options: FormatOptions,
+        warnings: TableWarnings
+    ) throws(QueryError) -> @Sendable () throws(QueryError) -> any TableEncoder {
+        let schema = if let given = try Self.schema(options) { given } else { try AvroSchema(for: fields) }
+        // Deflate is the only codec that every reader must support.
+        let codec = options.text("compression").flatMap { Self.aliases[$0] ?? AvroCodec(rawValue: $0) } ?? .deflate
+        _ = try AvroEncoder(schema, fields: fields)
+        return { () throws(QueryError) in try AvroFileWriter(schema, fields: fields, codec: codec) }
+    }
+
+    private static func schema(_ options: FormatOptions) throws(QueryError) -> AvroSchema? {
+        guard let option = options.text("schema") else { return nil }
+        return try SchemaFile.load(option, AvroSchema.init(parsing:))
+    }
+}
