@@ -29,6 +29,7 @@ extension String {
         (":recursive true", "recursive => true"), (":recursive false", "recursive => false"),
         (":encoding \"windows-1252\"", "encoding => 'windows-1252'"), (":overwrite true", "the option overwrite"),
         ("set :overwrite-partitions true", "set the option APPEND to add to them, set OVERWRITE_PARTITIONS"),
+        (":format 'avro", "format => 'avro'"),
         (":format 'parquet", "format => 'parquet'"), (", or read the whole file with :format 'bytes", ""),
         ("cannot use (kafka-topic …): option :", "the option "), ("cannot use (kafka-topic …): it", "the Kafka table"),
         ("a job that reads (stdin)", "a query that reads '-'"),

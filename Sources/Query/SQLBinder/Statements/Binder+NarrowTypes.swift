@@ -36,25 +36,25 @@ extension Binder {
 
     /// Prepares rows for a destination, which is nil for an in-memory table.
     ///
-    /// JSON values whose shape was sampled are converted to nested types if they are written to Parquet.
+    /// JSON values whose shape was sampled are converted to nested types if they are written to Parquet or Avro.
     private func narrowed(_ rows: BoundQuery, for destination: TableReference?, declared: [Field]?) -> BoundQuery {
         var inference = NarrowTypeInference(declared: self.narrowTypes)
         let plan = inference.rewrite(rows.plan)
-        let isParquet = destination?.isParquet == true
+        let storesTypes = destination?.storesTypes == true
         var (fields, values) = (rows.fields, plan.columns.map(\.expression))
         var isChanged = inference.hasConverted
         for (index, column) in plan.columns.enumerated() {
             let source = inference[column].fitted(to: column.type)
             let target = declared?[index].narrow.fitted(to: column.type) ?? source
             let holdsFloat = { (type: NarrowType) in
-                isParquet ? type == .real || type == .widenedFloat : destination == nil && type == .widenedFloat
+                storesTypes ? type == .real || type == .widenedFloat : destination == nil && type == .widenedFloat
             }
             let printed = zip(source, target).map { $0 == .widenedFloat && $1 != .wide && !holdsFloat($1) }
             let rounded = zip(source, target).map { $0 != .widenedFloat && $1 == .widenedFloat }
             values[index] = values[index].converting(printed, .toDigits).converting(rounded, .toFloat)
             fields[index].narrow = target.unlessWide
-            let isStored = isParquet || destination == nil
-            if isParquet, declared == nil, destination?.hasLegacyTypes == false, column.type == .json {
+            let isStored = storesTypes || destination == nil
+            if storesTypes, declared == nil, destination?.hasLegacyTypes == false, column.type == .json {
                 values[index] = self.typedValue(column.expression)
                 fields[index] = Field(fields[index].name, values[index].type)
                 if values[index].type.isNested { self.nested.storesSampledShapes = true }
@@ -83,9 +83,9 @@ extension TableReference {
         ["true", "on", "1"].contains(self.options["legacy_types"]?.text?.lowercased() ?? "")
     }
 
-    /// Whether the format option, or otherwise the extension of the path, selects Parquet.
-    var isParquet: Bool {
+    /// Whether the format option, or otherwise the extension of the path, selects Parquet or Avro.
+    var storesTypes: Bool {
         let suffix = self.paths.first?.lowercased().split(separator: ".").dropFirst().last
-        return ["parquet", "parq", "pq"].contains(self.format ?? String(suffix ?? ""))
+        return ["parquet", "parq", "pq", "avro"].contains(self.format ?? String(suffix ?? ""))
     }
 }
