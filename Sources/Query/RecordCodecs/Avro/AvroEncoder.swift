@@ -169,7 +169,7 @@ package struct AvroEncoder {
                 self.container(index, from: own, name: name)
             )
         }
-        if type == .json { return Conversions.skippingNulls(try self.document(index, name: name)) }
+        if type == .json { return Conversions.skippingNulls(.bytes, try self.document(index, name: name)) }
         if node.kind == .record, let members = type.members {
             let parts = try self.record(index, members, prefix: name + ".")
             return Conversions.skippingNulls { column throws(QueryError) in

@@ -158,7 +158,7 @@ final class RegistryClient: Sendable {
             var delay: Int64 = 0
             if case .failure(let error) = next.result {
                 if error.isPending { delay = min(100 << min(attempt, 10), Self.backoffMillisecondsLimit) }
-                next.due = .now + (error.isPending ? .milliseconds(delay) : Self.refusalLifetime)
+                next.due = ContinuousClock.now + (error.isPending ? .milliseconds(delay) : Self.refusalLifetime)
             }
             let wakes = self.entries.withLock { $0.updateValue(next, forKey: [path, body])?.wakes ?? [] }
             _ = client.schedule(afterMilliseconds: delay) { for wake in wakes { wake() } }
