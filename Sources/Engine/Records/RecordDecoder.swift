@@ -138,7 +138,9 @@ struct RecordDecoder: ~Copyable {
     mutating func begin(_ block: SourceBlock, of split: Split) {
         self.seenLine = nil
         unsafe self.base = UnsafePointer(block.base.assumingMemoryBound(to: UInt8.self))
-        self.oversized = block.exceededLimit.map { OversizedLineError(limitBytes: $0, Bytes(block)) }
+        self.oversized = block.exceededLimit.map {
+            OversizedLineError(limitBytes: $0, unsafe Bytes(start: self.base, count: block.count))
+        }
         self.count = self.oversized == nil ? block.count : 0
         self.position = 0
         if case .csv = self.format {

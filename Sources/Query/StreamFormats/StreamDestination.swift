@@ -87,12 +87,8 @@ extension StreamFormats {
         let isTyped = FormatCatalog.isTyped(format) && !options.hasMessages
         let formatOptions = options.traits.hasTypedRows ? [:] : try options.takeOptions(ofFormat: format)
         let text = TextFormat(catalog: self.formats, given: isTyped ? [:] : formatOptions)
-        let summary = options.paths.first ?? options.connector.name
-        var layout = try self.layout(fields, format: isTyped ? "json" : format, text: text, options, summary: summary)
-        let metadata = try Self.metadata(of: reference, hasMessages: options.hasMessages)
-        try layout.assign(primaryKey: primaryKey, metadata: metadata, options.messages)
-        layout.spacedColumns = try Self.spacedColumns(of: fields, options)
-        try layout.checkWritable()
+        reference.primaryKey = primaryKey
+        var layout = try self.layout(writing: fields, to: reference, as: isTyped ? "json" : format, text, options)
         var encoding = StreamDestination.Encoding.records
         var accepts: StreamDestination.Acceptance =
             options.traits.hasUpserts && !primaryKey.isEmpty ? .upserts(primaryKey) : .appends
@@ -125,6 +121,28 @@ extension StreamFormats {
             layout: layout,
             partitioning: partitioning
         )
+    }
+
+    private func layout(
+        writing fields: [Field],
+        to reference: TableReference,
+        as format: String,
+        _ text: TextFormat,
+        _ options: StreamOptions
+    ) throws(QueryError) -> MessageLayout {
+        var options = options
+        // Existing topics of Debezium's JSON have JSON keys, and another key would move a row to another partition.
+        let keepsJSON = options.isDebezium && format == "json" && options.messages.keyFields.isEmpty
+        if options.messages.keyFormat == "raw", keepsJSON || options.traits.resource == .entries {
+            options.messages.keyFormat = nil
+        }
+        let summary = options.paths.first ?? options.connector.name
+        var layout = try self.layout(fields, format: format, text: text, options, summary: summary)
+        let metadata = try Self.metadata(of: reference, hasMessages: options.hasMessages)
+        try layout.assign(primaryKey: reference.primaryKey, metadata: metadata, options.messages)
+        layout.spacedColumns = try Self.spacedColumns(of: fields, options)
+        try layout.checkWritable()
+        return layout
     }
 
     /// Validates the options by creating the sink, which opens nothing, and returns the sink's own encoding, if any.

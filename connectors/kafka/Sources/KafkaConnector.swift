@@ -26,10 +26,12 @@ public struct KafkaConnector: ConnectorFactory {
         let read = OptionDeclaration.readFormat(names, ofMessages: true) + options + values
         let written = options + [OptionDeclaration("format", .format(names))]
         self.defaults = KafkaDefaults(defaults)
-        self.declarations = ["kafka-stream", "kafka-topic"].flatMap { name in
-            [ConnectorRole.streamSource, .batchSource].map { Self.source(name, as: $0, options: read) }
-                + [ConnectorRole.streamSink, .batchSink].map { Self.sink(name, as: $0, options: written) }
-        }.map(Self.addingTraits)
+        var declarations: [ConnectorDeclaration] = []
+        for name in ["kafka-stream", "kafka-topic"] {
+            declarations += [ConnectorRole.streamSource, .batchSource].map { Self.source(name, as: $0, options: read) }
+            declarations += [ConnectorRole.streamSink, .batchSink].map { Self.sink(name, as: $0, options: written) }
+        }
+        self.declarations = declarations.map(Self.addingTraits)
     }
 
     /// Whether a closed client still has threads, which may use libraries that `exit` would shut down.

@@ -24,7 +24,7 @@ extension JobOptionReader {
         let marked = entries.map { entry in
             let mark = if case .keyword = entry.value { ":" } else { "=" }
             let text = mark + (entry.value.optionText ?? entry.value.sourceText)
-            return ConstantEntry(key: entry.key, value: .string(Array(text.utf8)))
+            return ConstantEntry(entry.key, .string(Array(text.utf8)))
         }
         return (call.replacing("headers", .map(marked)), .stored)
     }

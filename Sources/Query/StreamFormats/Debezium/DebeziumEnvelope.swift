@@ -122,7 +122,9 @@ final class EnvelopeEncoder {
         after: Selection,
         _ body: (EncodedMessages) throws(QueryError) -> Void
     ) throws(QueryError) {
-        let codes = (0..<before.count).map { before.rows[$0] == .max ? 0 : after.rows[$0] == .max ? 1 : 2 }
+        let codes = (0..<before.count).map {
+            before.rows[$0] == Selection.noRow ? 0 : after.rows[$0] == Selection.noRow ? 1 : 2
+        }
         let operations = Column(.bytes, [.text("c"), .text("d"), .text("u")]).gathered(Selection(codes))
         defer { extendLifetime(operations) }
         if let types = self.types {

@@ -1,5 +1,6 @@
 internal import Columns
 internal import ConnectorKit
+internal import CoreTypes
 internal import TableKit
 
 /// A log whose readers hold back each block until its formats can decode it, and may then convert its messages.

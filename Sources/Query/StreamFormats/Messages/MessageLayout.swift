@@ -90,11 +90,11 @@ struct MessageLayout: Sendable {
 /// The options of a table that determine its ``MessageLayout``.
 struct MessageSettings {
     private(set) var envelope: DebeziumEnvelope?
-    private(set) var keyFormat: String?
+    var keyFormat: String?
     private(set) var keyFields: [String] = []
 
     /// Whether the key columns are only in the key of a message, and not in its value.
-    var omitsKey = false
+    private(set) var omitsKey = false
 
     /// The options of the formats that the catalogue adds.
     private(set) var formatOptions: [String: SettingValue] = [:]
@@ -104,7 +104,7 @@ struct MessageSettings {
     /// `formats` is nil unless the table is a topic.
     mutating func take(from table: inout TableOptions, formats: [any MessageFormat]?) throws(QueryError) {
         let written = table.format ?? "json"
-        if ["debezium-", "debezium_"].contains(where: written.hasPrefix),
+        if written.hasPrefix("debezium-") || written.hasPrefix("debezium_"),
             case let name = String(written.dropFirst("debezium-".count)),
             name == "json" || formats?.contains(where: { $0.names.contains(name) }) == true
         {

@@ -71,7 +71,7 @@ package struct MessageRecords: Sendable {
         let (values, keys) = try self.codecs(sink.summary)
         return SpooledSink(sink) { [call] () throws(QueryError) in
             let results = ResultMessages(call, isJSON: values != nil || call.text("format") == "json")
-            guard values != nil || keys != nil else { return results.append }
+            guard values != nil || keys != nil else { return results.append(_:to:) }
             let (transcoder, records) = (try RecordTranscoder(values: values, keys: keys), OutputBlock())
             return { frames, block throws(QueryError) in
                 records.removeAll()

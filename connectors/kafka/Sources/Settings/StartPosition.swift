@@ -28,12 +28,12 @@ enum StartPosition: Hashable, Sendable {
     private static let timeRules: [SettingRule] = [
         .integer(0...Int64.max, noun: "a timestamp in milliseconds since 1970"),
         .meaningful("a time such as \"2026-03-05 14:00\"") {
-            Self.time(of: .string($0)) == nil ? "is not a time" : nil
+            Self.milliseconds(of: .string($0)) == nil ? "is not a time" : nil
         },
     ]
 
     /// Returns the milliseconds of an option that is a time, which is in UTC unless it has an offset.
-    private static func time(of value: SettingValue?) -> Int64? {
+    private static func milliseconds(of value: SettingValue?) -> Int64? {
         if case .integer(let time)? = value { return time }
         guard case .string(let text)? = value, text.first?.isNumber == true,
             let parsed = try? TextConversion.parse(Column(.bytes, [.text(text)]), as: .timestamptz, isLenient: true),
@@ -44,7 +44,7 @@ enum StartPosition: Hashable, Sendable {
 
     /// Returns the settings with which a batch job reads the topics of a call.
     static func scan(_ call: ConnectorSettings) throws(ConnectorError) -> LogScan {
-        let (start, end) = (Self.time(of: call.options["from"]), Self.time(of: call.options["until"]))
+        let (start, end) = (Self.milliseconds(of: call.options["from"]), Self.milliseconds(of: call.options["until"]))
         guard start ?? 0 <= end ?? .max else { throw call.error("option :until must not be earlier than the start") }
         var scan = LogScan()
         if start != nil || end != nil { scan.times = (start ?? 0)..<(end ?? .max) }
@@ -72,7 +72,7 @@ enum StartPosition: Hashable, Sendable {
             guard group != nil else { throw call.error(":from 'committed requires a consumer group; set :group") }
             self = call.text("from") == "committed" ? .committed : .committedOrLatest
         case let other:
-            self = Self.time(of: other).map(Self.time) ?? .earliest
+            self = Self.milliseconds(of: other).map(Self.time) ?? .earliest
         }
     }
 }
