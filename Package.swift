@@ -413,6 +413,7 @@ let programs: [Target] = [
     target(
         "Program/ConnectorCatalog",
         [
+            "SchemaRegistry",
             "ConnectorKit", "FilesConnector", "StdoutConnector", "GeneratorConnector", "KafkaConnector",
             "HTTPConnector", "HTTPCalls", "HTTPCore", "StreamFormats", "TableFormats", "TableKit",
         ],

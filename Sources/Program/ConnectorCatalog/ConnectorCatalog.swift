@@ -3,6 +3,7 @@ internal import FilesConnector
 internal import GeneratorConnector
 internal import HTTPConnector
 internal import KafkaConnector
+internal import SchemaRegistry
 internal import StdoutConnector
 internal import StreamFormats
 internal import Synchronization
@@ -34,7 +35,7 @@ package struct ConnectorCatalog: ListingResolver {
     /// `defaults` supplies the settings that programs omit, under names such as `kafka.brokers`.
     package init(defaults: [String: String], isForSubmittedProgram: Bool = false) {
         let context = ConnectorContext(defaults: defaults, isForSubmittedProgram: isForSubmittedProgram)
-        let formats: [any MessageFormat] = []
+        let formats = SchemaFormat.all(context)
         let own: [any ConnectorFactory] = [
             FilesConnector(adding: FormatCatalog.typedFormats),
             GeneratorConnector(),

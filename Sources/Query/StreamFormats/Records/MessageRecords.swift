@@ -42,7 +42,7 @@ package struct MessageRecords: Sendable {
         guard let log = source as? any LogSource else { return source }
         let (values, keys) = try self.codecs(source.summary)
         return DecodedLog(base: log, values: values?.codec, keys: keys?.codec) { [call] () throws(QueryError) in
-            let decoders = (try values?.makeDecoder(log, call), try keys?.makeDecoder(log, call))
+            let decoders = (values.map { MessageObjects($0, log, call) }, keys.map { MessageObjects($0, log, call) })
             return RecordConversion(values: decoders.0, keys: decoders.1).convert
         }
     }
@@ -104,39 +104,28 @@ package struct MessageRecords: Sendable {
             let message = "the schema of the \(self.part.rawValue)s of \(self.summary) is not known"
             throw QueryError("missing-option", message, help: "set :\(self.part == .key ? "key-" : "")schema")
         }
-
-        fileprivate func makeDecoder(
-            _ log: any LogSource,
-            _ call: ConnectorSettings
-        ) throws(QueryError) -> RecordConversion.Decoder {
-            let fields = try self.fields(in: log)
-            let decoder = try self.codec.makeDecoder(DecodeRequest(fields: fields, columns: Array(fields.indices)))
-            return (decoder, RecordLines(fields, call))
-        }
     }
 }
 
 /// A conversion of the values and keys of messages to JSON objects.
 private final class RecordConversion {
-    typealias Decoder = (messages: any MessageDecoder, lines: RecordLines)
-
-    private let values: Decoder?
-    private let keys: Decoder?
+    private let values: MessageObjects?
+    private let keys: MessageObjects?
 
     /// The converted bytes, to which the messages of the last block point.
     private var text = TextWriter()
 
-    init(values: Decoder?, keys: Decoder?) { (self.values, self.keys) = (values, keys) }
+    init(values: MessageObjects?, keys: MessageObjects?) { (self.values, self.keys) = (values, keys) }
 
     func convert(_ input: MessageBlock, to output: MessageBlock) throws(QueryError) {
         var problems: [Int: String] = [:]
         self.text.count = 0
         let keys = try self.keys.map { decoder throws(QueryError) in
-            try self.decode(MessageBlock(keysOf: input, 0..<input.count), with: decoder, problems: &problems)
+            try decoder.append(MessageBlock(keysOf: input, 0..<input.count), to: &self.text, problems: &problems)
         }
         problems = problems.mapValues { "the key of the message is invalid: \($0)" }
         let values = try self.values.map { decoder throws(QueryError) in
-            try self.decode(input, with: decoder, problems: &problems)
+            try decoder.append(input, to: &self.text, problems: &problems)
         }
         var rejected: [Int: (bytes: Range<Int>, reasonBytes: Int)] = [:]
         for (index, reason) in problems {
@@ -160,32 +149,6 @@ private final class RecordConversion {
             }
             output.append(message)
         }
-    }
-
-    /// Appends the object of each message to ``text``, and returns their ranges.
-    private func decode(
-        _ block: MessageBlock,
-        with decoder: Decoder,
-        problems: inout [Int: String]
-    ) throws(QueryError) -> [Range<Int>?] {
-        var (ranges, next) = ([Range<Int>?](repeating: nil, count: block.count), 0)
-        while next < block.count {
-            let range = (next..<block.count).prefix(ColumnBatch.rowLimit)
-            let decoded = try decoder.messages.decode(block, in: range)
-            defer { extendLifetime(decoded) }
-            next = decoded.end ?? range.upperBound
-            for record in decoded.malformed { problems[record.index] = record.reason }
-            guard decoded.changes.count > 0 else { continue }
-            var start = self.text.count
-            try decoder.lines.encode(decoded.changes.rows) { self.text.append($0) }
-            guard !self.text.isTooLong else { throw .messagesTooLarge }
-            let text = self.text.bytes
-            for row in 0..<decoded.records.count {
-                let end = text.firstNewline(from: start) ?? text.count
-                (ranges[Int(decoded.records.rows[row])], start) = (start..<end, end + 1)
-            }
-        }
-        return ranges
     }
 }
 
