@@ -59,7 +59,7 @@ class Contract(harness.WithCluster):
 
     @classmethod
     def start_nodes(cls):
-        return nodes.start_cluster(harness.WEIR, cls.directory / "cluster", 1, ["--allow-hosts", "127.0.0.1"])
+        return nodes.start_cluster(harness.WEIR, cls.directory / "cluster", 1, ["--allow-hosts", "127.0.0.1", "--slots", "2"])
 
     @classmethod
     def setUpClass(cls):
@@ -84,7 +84,7 @@ class Contract(harness.WithCluster):
 
     def run_job(self, text, kind, *options, place="local", **more):
         path = self.write("job.fl", text) if text.startswith("(") else self.write("job.sql", f"SET mode = '{kind}';{text}")
-        start = {"local": ["run"], "workers": ["run", "--processes", "2"], "cluster": ["submit", "--wait"]}[place]
+        start = {"local": ["run"], "workers": ["run", "--processes", "2"], "cluster": ["submit", "--wait", "--workers", "2"]}[place]
         return self.command(*start, path, "--parallelism", "2", *options, **more)
 
     def copying(self, source, sink, kind):

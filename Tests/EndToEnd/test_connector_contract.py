@@ -30,6 +30,11 @@ class JSONFileContract(contract.Contract):
     def committed(self, name):
         return self.read(name) if (self.directory / name / "_SUCCESS").exists() else []
 
+    def test_workers_stream_a_table_without_declared_columns(self):
+        self.fill(name := self.new_table())
+        self.run_job(self.declared(name, "") + f"COPY (FROM t) TO '{name}-copy'", "stream", place="workers")
+        self.assertEqual(self.output(f"{name}-copy"), contract.ROWS)
+
 
 class ParquetFileContract(JSONFileContract):
     format, columns = "parquet", ":columns [[:id 'integer] [:name 'string]]"
@@ -138,7 +143,7 @@ class CustomTypedContract(contract.Contract):
     def test_a_job_waits_for_the_stream_that_writes_its_table(self):
         name, (output, sink) = self.new_table(), self.new_output()
         reading = self.copying(self.call(name, ""), sink, "batch").replace("copy", "second")
-        self.run_job(self.writing("lisp", name, "stream") + reading, "auto")
+        self.run_job(self.writing("lisp", name, "stream") + reading + "(submit-job copy) (submit-job second)", "auto")
         self.assertEqual(self.output(output), contract.ROWS)
 
     def test_a_limit_reaches_the_table(self):

@@ -104,8 +104,7 @@ final class StatementRun {
             if isDeferred { self.deferred = self.draft } else { try self.execute(bound) }
             switch bound {
             case .createView(let view): self.session.viewStatements[view.name.lowercased()] = statement
-            case .createTable(let table, nil)
-            where table.external?.fields != nil || table.external?.isOfFiles == false || table.enforcesModifiers:
+            case .createTable(let table, nil) where table.external != nil || table.enforcesModifiers:
                 self.session.viewStatements[table.name.lowercased()] = statement
             default: break
             }
