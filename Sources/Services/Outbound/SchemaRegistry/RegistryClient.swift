@@ -46,7 +46,7 @@ final class RegistryClient: Sendable {
     private static let backoffMillisecondsLimit: Int64 = 5_000
     private static let refusalLifetime = Duration.seconds(300)
 
-    /// The time for which ``waiting(_:)`` tolerates an outage, after which it throws a transient error.
+    /// The time after which ``waiting(_:)`` throws a transient error, if its caller cannot be cancelled.
     private static let waitLimit = Duration.seconds(60)
 
     private let bases: [OutboundURL]
@@ -206,16 +206,18 @@ final class RegistryClient: Sendable {
     /// Repeats lookups until they are no longer pending, blocking the calling thread.
     func waiting<Value>(_ lookup: (@escaping Wake) throws(QueryError) -> Value) throws(QueryError) -> Value {
         let (signal, deadline) = (DispatchSemaphore(value: 0), ContinuousClock.now + Self.waitLimit)
+        let caller = ConnectorCaller.current
         var reported = ""
         while true {
             do { return try lookup { signal.signal() } } catch {
                 guard error.isPending else { throw error }
-                guard .now < deadline else {
+                guard caller?.isCancelled() != true else { throw QueryError.cancelled }
+                guard caller != nil || ContinuousClock.now < deadline else {
                     let message =
                         "the schema registry \(self.bases[0].origin) was unavailable for \(Self.waitLimit.components.seconds) seconds"
                     throw QueryError("registry", message, help: "check the option registry", cause: .transient)
                 }
-                if !error.message.isEmpty, error.message != reported { self.warn(error.message) }
+                if !error.message.isEmpty, error.message != reported { (caller?.warn ?? self.warn)(error.message) }
                 reported = error.message
                 _ = signal.wait(timeout: .now() + .milliseconds(250))
             }
