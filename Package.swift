@@ -138,6 +138,7 @@ let cLibraries: [Target] = [
     cTarget("CKernels", links: "m"),
     .target(name: "CPlatform", path: "Sources/Base/C/CPlatform"),
     .target(name: "CRocksdb", path: "Sources/Base/C/CRocksdb"),
+    .target(name: "CPostgres", path: "Sources/Base/C/CPostgres"),
     cTarget("CColumnKernels", links: "m"),
     .target(name: "CLineEditor", path: "Sources/Base/C/CLineEditor"),
     cTarget("CCrypto", links: "crypto"),
@@ -415,6 +416,7 @@ let programs: [Target] = [
         [
             "SchemaRegistry",
             "ConnectorKit", "FilesConnector", "StdoutConnector", "GeneratorConnector", "KafkaConnector",
+            "PostgresConnector",
             "HTTPConnector", "HTTPCalls", "HTTPCore", "StreamFormats", "TableFormats", "TableKit",
         ],
         isCold: true
@@ -422,7 +424,8 @@ let programs: [Target] = [
     target(
         "Program/CommandLineTool",
         [
-            "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ClusterCore", "RaftKV", "Engine", "ConnectorKit",
+            "PostgresConnector", "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ClusterCore", "RaftKV", "Engine",
+            "ConnectorKit",
             "ConnectorCatalog", "Credentials", "Environment", "Linearizability", "PathCalls", "Platform",
             "SecureChannels", "Storage", "WorkerService", "JobExecution", "ProgramRuntime", "JobManagement",
             "ClusterService", "ControlAPI", "Telemetry", "ActorsCore", "ActorSimulation", "DataCore", "WireFormat",
@@ -451,6 +454,12 @@ let simulation: [Target] = [
 let connectors: [Target] =
     connector("files", "FilesConnector", ["Compression", "PathCalls", "CPlatform"])
     + connector("stdout", "StdoutConnector")
+    + connector(
+        "postgres",
+        "PostgresConnector",
+        ["CPostgres", "Columns", "Environment", "PathCalls", "Platform", "TableKit", "WireFormat"],
+        testKit: ["SeedKit"]
+    )
     + connector("generator", "GeneratorConnector")
     + connector("http", "HTTPConnector", ["FluentSyntax", "HTTPCore", "HTTPCalls"], testKit: ["HTTPTestKit"])
     + connector(
@@ -726,8 +735,10 @@ let fuzzTargets: [Target] =
             "Debezium",
             ["Columns", "ConnectorKit", "CoreTypes", "SQLBinder", "StreamFormats", "StreamQuery", "TableFormats"]
         ),
+        fuzz("PostgresChanges", ["Columns", "ConnectorKit", "PostgresConnector", "TableKit"]),
         fuzz("SQLJob", ["QueryExecution"]),
         fuzz("RowState", ["RowState"]),
+        fuzz("PostgresText", ["Columns", "ConnectorKit", "PostgresConnector"]),
         fuzz("URL", ["HTTPCore"]),
         fuzz("RaftLog", ["RaftStorage", "RaftCore", "Simulation", "CoreTypes"]),
         fuzz("Data", ["DataCore", "ClusterCore", "CoreTypes"]),

@@ -3,6 +3,7 @@ internal import FilesConnector
 internal import GeneratorConnector
 internal import HTTPConnector
 internal import KafkaConnector
+internal import PostgresConnector
 internal import SchemaRegistry
 internal import StdoutConnector
 internal import StreamFormats
@@ -42,6 +43,8 @@ package struct ConnectorCatalog: ListingResolver {
             HTTPConnector(isForSubmittedProgram: context.isRestricted),
             KafkaConnector(defaults: defaults, formats: formats),
             FormatProvider(formats),
+            PostgresConnector(context),
+            PostgresChangesConnector(context),
             StdoutConnector(),
         ]
         self.init(own + Self.added.withLock { $0 })
