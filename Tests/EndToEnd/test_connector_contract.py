@@ -40,6 +40,10 @@ class ParquetFileContract(JSONFileContract):
     format, columns = "parquet", ":columns [[:id 'integer] [:name 'string]]"
 
 
+class AvroFileContract(ParquetFileContract):
+    format = "avro"
+
+
 class KafkaContract(contract.Contract):
     sql_roles = frozenset({"stream source", "stream sink"})
     lisp_roles = sql_roles | {"lookup"}
