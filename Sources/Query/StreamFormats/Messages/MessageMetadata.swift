@@ -1,5 +1,6 @@
 internal import Columns
 internal import ConnectorKit
+internal import TableFormats
 internal import TableKit
 
 /// A property of a message that a `METADATA` column reads or writes.
