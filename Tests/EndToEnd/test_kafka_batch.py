@@ -70,6 +70,16 @@ class BatchQueries(WithCommands):
         table = f"CREATE TABLE t (id INT PRIMARY KEY, n INT, s TEXT) WITH ({self.topic('log', text, '-K|')}, format = 'debezium-json');"
         self.assertEqual(self.sql(table + "FROM t", "--mode", "batch"), [[1, 2, "long"]])
 
+    def test_a_decimal_that_could_be_base64_is_reported(self):
+        options = self.topic("prices", lines({"after": {"price": "1234"}, "op": "c"}))
+        self.sql(f"CREATE TABLE t (price DECIMAL(9, 2)) WITH ({options}, format = 'debezium-json', until = 'latest'); FROM t")
+        self.assertIn("could be base64", self.errors)
+
+    def test_a_file_reads_what_its_earlier_statements_wrote(self):
+        self.topic("fresh")
+        job = "COPY (SELECT 7 AS n) TO 'fresh' (connector 'kafka'); COPY (FROM read_kafka('fresh')) TO '-'"
+        self.assertEqual(self.command("run", self.write("job.sql", job)), "n\n7\n")
+
     def test_output_is_atomic(self):
         table = f"CREATE TABLE t (n BIGINT) WITH ({self.topic('whole')});"
         self.sql(table + "INSERT INTO t SELECT (CASE WHEN n = 9000 THEN 'x' ELSE '1' END)::INT FROM range(9001) r(n)", code=1)

@@ -13,6 +13,10 @@ extension StreamFormats {
         return traits.filter { $0.resource == .messages }.compactMap(\.sqlNames.first)
     }
 
+    package func hasEnd(_ reference: TableReference) -> Bool {
+        (try? self.options(of: reference))?.isUnbounded == false
+    }
+
     /// Returns the columns that the format of a topic provides or infers, unless the table declares its own.
     func topicSchema(of reference: TableReference) throws(QueryError) -> RowSchema? {
         guard reference.fields == nil, self.formats.connector(of: reference).traits.resource == .messages else {

@@ -41,6 +41,7 @@ struct DebeziumJSON {
         self.values = DebeziumValues(request, timeUnit: timeUnit)
         self.request = request
         self.keys = request.primaryKey.isEmpty ? nil : try decoder(request.primaryKey.map { request.fields[$0] })
+        self.values?.warn = json.format.catalog.warn
     }
 
     /// Decodes rows and keys, and merges them in record order.

@@ -32,6 +32,9 @@ final class DebeziumValues {
 
     private var columns: [Encoded]
     private let declaredUnit: Int64?
+
+    /// The receiver of the warning about a missing schema, until it has been sent.
+    var warn: (@Sendable (String) -> Void)?
     private var schema = TextWriter()
     private var output = TextWriter()
     private var decoded = TextWriter()
@@ -131,6 +134,7 @@ final class DebeziumValues {
             let variable = value[0] == UInt8(ascii: "{") ? value.member("scale")?.integer.map { Int($0) } : nil
             guard let text = (variable == nil ? value : value.member("value"))?.unquoted else { return false }
             guard let scale = variable ?? column.scale else {
+                self.warnIfAmbiguous(text, in: column.field)
                 guard text.count > 0, text[text.count - 1] == UInt8(ascii: "=") else { return false }
                 throw invalid("is base64 with an unknown scale; enable schemas, or set decimal.handling.mode=string")
             }
@@ -147,6 +151,14 @@ final class DebeziumValues {
             guard self.appendTime(number, unit: unit, isTimeOfDay: isTime) else { throw invalid("is out of range") }
         }
         return true
+    }
+
+    private func warnIfAmbiguous(_ text: Bytes, in field: Field) {
+        guard self.warn != nil, self.schema.count == 0, text.count % 4 == 0, text.integer ?? -1 >= 0 else { return }
+        self.warn.take()?(
+            "\(text.quoted) in the column '\(field.name)' is read as a number, but could be base64, because the message "
+                + "has no schema; check that Debezium has decimal.handling.mode=string"
+        )
     }
 
     /// Appends the JSON document in a string, or returns false if the value is not such a string.

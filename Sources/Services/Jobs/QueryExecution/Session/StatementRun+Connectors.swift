@@ -14,6 +14,7 @@ extension StatementRun {
     func schema(of reference: TableReference, isWritten: Bool) throws(QueryError) -> RowSchema? {
         let key = ProvidedSchemas.key(reference, isWritten: isWritten)
         if !self.askedSchemas.contains(key) {
+            if !isWritten, reference.hasInferredFields { try self.checkIndependence(of: reference) }
             self.session.schemas[key] = try self.streamFormats.schema(of: reference, isWritten: isWritten)
             self.askedSchemas.insert(key)
         }
@@ -27,6 +28,12 @@ extension StatementRun {
         guard let pending, !pending.isStream, !reference.isOfFiles else { return false }
         let connector = self.formats.connector(of: reference)
         guard connector.supports(.batchSink), !isWritten || connector.traits.hasTypedRows else { return false }
+        // A stream starts together with the earlier statements, and must not repeat their output when it resumes.
+        if connector.traits.resource == .messages, self.session.settings.mode != .batch,
+            !self.streamFormats.hasEnd(reference)
+        {
+            return false
+        }
         return pending.targets.contains {
             self.formats.connector(of: $0.reference).declarations.first?.name == connector.declarations.first?.name
         }

@@ -386,13 +386,18 @@ final class StatementRun {
 }
 
 extension StatementRun: TableResolver {
+    /// Interrupts binding if the deferred statements must run before a table is read.
+    func checkIndependence(of reference: TableReference) throws(QueryError) {
+        if self.mayChange(reference, self.deferred, isWritten: false) { throw Self.dependency }
+    }
+
     func table(_ reference: TableReference) throws(QueryError) -> any Table {
         guard !self.cancellation.isCancelled else { throw .cancelled }
         let written = (self.deferred?.targets.map(\.reference) ?? []) + self.unwritten
         guard !self.mustFollowDeferred(reference) || !written.contains(where: reference.overlaps) else {
             throw Self.dependency
         }
-        if self.mayChange(reference, self.deferred, isWritten: false) { throw Self.dependency }
+        try self.checkIndependence(of: reference)
         if let known = self.draft.inputs.first(where: { $0.reference == reference }) { return known.table }
         if self.output == nil, let patterns = reference.filePatterns { self.findings.inputs.append(patterns) }
         do throws(QueryError) {
