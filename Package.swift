@@ -138,6 +138,7 @@ let cLibraries: [Target] = [
     cTarget("CKernels", links: "m"),
     .target(name: "CPlatform", path: "Sources/Base/C/CPlatform"),
     .target(name: "CRocksdb", path: "Sources/Base/C/CRocksdb"),
+    .target(name: "CPostgres", path: "Sources/Base/C/CPostgres"),
     cTarget("CColumnKernels", links: "m"),
     .target(name: "CLineEditor", path: "Sources/Base/C/CLineEditor"),
     cTarget("CCrypto", links: "crypto"),
@@ -406,6 +407,7 @@ let programs: [Target] = [
         "Program/ConnectorCatalog",
         [
             "ConnectorKit", "FilesConnector", "StdoutConnector", "GeneratorConnector", "KafkaConnector",
+            "PostgresConnector",
             "HTTPConnector", "HTTPCalls", "HTTPCore", "StreamFormats", "TableFormats", "TableKit",
         ],
         isCold: true
@@ -413,7 +415,8 @@ let programs: [Target] = [
     target(
         "Program/CommandLineTool",
         [
-            "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ClusterCore", "RaftKV", "Engine", "ConnectorKit",
+            "PostgresConnector", "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ClusterCore", "RaftKV", "Engine",
+            "ConnectorKit",
             "ConnectorCatalog", "Credentials", "Environment", "Linearizability", "PathCalls", "Platform",
             "SecureChannels", "Storage", "WorkerService", "JobExecution", "ProgramRuntime", "JobManagement",
             "ClusterService", "ControlAPI", "Telemetry", "ActorsCore", "ActorSimulation", "DataCore", "WireFormat",
@@ -442,6 +445,12 @@ let simulation: [Target] = [
 let connectors: [Target] =
     connector("files", "FilesConnector", ["Compression", "PathCalls", "CPlatform"])
     + connector("stdout", "StdoutConnector")
+    + connector(
+        "postgres",
+        "PostgresConnector",
+        ["CPostgres", "Columns", "Environment", "PathCalls", "Platform", "TableKit", "WireFormat"],
+        testKit: ["SeedKit"]
+    )
     + connector("generator", "GeneratorConnector")
     + connector("http", "HTTPConnector", ["FluentSyntax", "HTTPCore", "HTTPCalls"], testKit: ["HTTPTestKit"])
     + connector(
@@ -655,6 +664,14 @@ let testTargets: [Target] = [
             nioEmbedded,
         ] + nio
     ),
+    .target(
+        name: "LogConnector",
+        dependencies: ["ConnectorKit", "CoreTypes"],
+        path: "Tests/LogConnector",
+        packageAccess: false,
+        swiftSettings: strict + [unoptimised]
+    ),
+    testTool("CustomWeir", ["Columns", "ConnectorKit", "CoreTypes", "LogConnector", "TableKit", "WeirTool"]),
     tests("ConnectorKitTests", ["ConnectorKit", "CoreTypes"]),
     tests(
         "ConnectorCatalogTests",
@@ -707,8 +724,10 @@ let fuzzTargets: [Target] =
             "Debezium",
             ["Columns", "ConnectorKit", "CoreTypes", "SQLBinder", "StreamFormats", "StreamQuery", "TableFormats"]
         ),
+        fuzz("PostgresChanges", ["Columns", "ConnectorKit", "PostgresConnector", "TableKit"]),
         fuzz("SQLJob", ["QueryExecution"]),
         fuzz("RowState", ["RowState"]),
+        fuzz("PostgresText", ["Columns", "ConnectorKit", "PostgresConnector"]),
         fuzz("URL", ["HTTPCore"]),
         fuzz("RaftLog", ["RaftStorage", "RaftCore", "Simulation", "CoreTypes"]),
         fuzz("Data", ["DataCore", "ClusterCore", "CoreTypes"]),

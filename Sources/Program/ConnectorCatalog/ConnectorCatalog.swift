@@ -3,6 +3,7 @@ internal import FilesConnector
 internal import GeneratorConnector
 internal import HTTPConnector
 internal import KafkaConnector
+internal import PostgresConnector
 internal import StdoutConnector
 internal import StreamFormats
 internal import Synchronization
@@ -41,6 +42,8 @@ package struct ConnectorCatalog: ListingResolver {
             HTTPConnector(isForSubmittedProgram: context.isRestricted),
             KafkaConnector(defaults: defaults, formats: formats),
             FormatProvider(formats),
+            PostgresConnector(context),
+            PostgresChangesConnector(context),
             StdoutConnector(),
         ]
         self.init(own + Self.added.withLock { $0 })

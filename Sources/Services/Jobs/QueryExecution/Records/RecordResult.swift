@@ -107,17 +107,19 @@ package final class RecordResultWriter {
         self.arena.reset()
         var (record, right) = try self.form.values(columns, row: row, &self.arena)
         if case .pair = self.form { record = try self.arena.collection(.list, of: [record, right]) }
+        guard let keys else { return try self.records.append(record, time: time, key: nil) }
+        let values = try keys.map { try $0.decoding.value(in: columns, from: $0.column, row: row, &self.arena) }
         if self.result.writesChanges {
             let pairs = [
                 try self.arena.text(.keyword, "op"), try self.arena.text(.string, isAdded ? "insert" : "delete"),
                 try self.arena.text(.keyword, isAdded ? "after" : "before"), record,
+                // The sink compares these values with the key of its table.
+                try self.arena.text(.keyword, "key"), try self.arena.collection(.list, of: values),
             ]
             guard let elements = self.arena.makeElements(pairs.count) else { throw self.arena.exhaustion }
             for (index, value) in pairs.enumerated() { unsafe elements.start[index] = value }
             return try self.records.append(Value(.map, of: elements), time: time, key: nil)
         }
-        guard let keys else { return try self.records.append(record, time: time, key: nil) }
-        let values = try keys.map { try $0.decoding.value(in: columns, from: $0.column, row: row, &self.arena) }
         // A sink interprets nil as a missing key, so wrap a nil key in a list.
         let key = values.count == 1 && !values[0].has(.nil) ? values[0] : try self.arena.collection(.list, of: values)
         if self.result.topic != nil { try self.check(key) }

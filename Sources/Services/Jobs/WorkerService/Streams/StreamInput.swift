@@ -52,6 +52,15 @@ protocol StreamInput: AnyObject {
     /// Reports the positions of a completed checkpoint to the source, for external monitoring.
     func publish(_ progress: [SplitProgress])
 
+    /// Whether the stage has processed only a part of a source transaction, so that no results may be published.
+    var isInTransaction: Bool { get }
+
+    /// Whether the input starts with a snapshot that has not been read yet, whose records may be in any order.
+    var isInSnapshot: Bool { get }
+
+    /// Reports the positions of the oldest retained checkpoint, by split name.
+    func release(before positions: [String: Int64])
+
     /// A human-readable description of a current read problem, or nil if there is none.
     var warning: String? { get }
 
@@ -62,6 +71,9 @@ extension StreamInput {
     var silent: SilentSplits { SilentSplits() }
     var quietMilliseconds: Int64 { .max }
     var expectsSplit: Bool { false }
+    var isInTransaction: Bool { false }
+    var isInSnapshot: Bool { false }
+    func release(before positions: [String: Int64]) {}
 }
 
 enum InputPoll {
