@@ -36,9 +36,8 @@ class ParquetFileContract(JSONFileContract):
 
 
 class KafkaContract(contract.Contract):
-    sql_roles = frozenset({"stream source", "stream sink"})
-    lisp_roles = sql_roles | {"lookup"}
-    has_upserts = is_unbounded = True
+    sql_roles = contract.ROLES - {"lookup"}
+    has_upserts = is_unbounded = has_schema = True
 
     @classmethod
     def setUpClass(cls):
@@ -52,7 +51,7 @@ class KafkaContract(contract.Contract):
         return {"topic": name, "connector": "kafka", "brokers": self.address, "from": "earliest"}
 
     def call(self, name, role):
-        start = "" if role.endswith("sink") else ":from 'earliest"
+        start = "" if role.endswith("sink") else ":until 'latest" if role == "batch source" else ":from 'earliest"
         return f'(kafka-topic "{name}" :brokers "{self.address}" :format \'json {start})'
 
     def read(self, name, is_keyed=False):

@@ -106,7 +106,8 @@ class MessageParts(WithCommands):
             INSERT INTO o SELECT who, n, to_timestamp({START // 1000} + n), MAP {{'w': who}}, who || n FROM t"""
         self.command("run", self.write("job.sql", job), *ONCE, "--state", "state")
         self.assertEqual(self.messages("keyed", "%k %s %T %h"), [
-            f'NULL {{"n":3}} {START + 3000} w=NULL', f'a {{"n":1}} {START + 1000} w=a,Trace=a1', f'a {{"n":2}} {START + 2000} w=a,Trace=a2'])
+            f'NULL {{"n":3}} {START + 3000} w=NULL', f'a {{"n":1}} {START + 1000} w=a,Trace=a1',
+            f'a {{"n":2}} {START + 2000} w=a,Trace=a2'])
         found = self.sql(table + "SELECT who, h, trace, topic FROM o WHERE n > 1 ORDER BY n", "--mode", "batch")
         self.assertEqual(found, [["a", {"Trace": "a2", "w": "a"}, "a2", "keyed"], [None, {"w": None}, None, "keyed"]])
 
@@ -137,7 +138,7 @@ class BatchPrograms(WithCommands):
         self.lisp(f"""(define-mapreduce pages :input (kafka-topic "clicks")
             :output (kafka-topic "pages" :headers {{"n" :n "kind" "count"}} :timestamp :at)
             :map (lambda (click) (emit (get click :page) 1))
-            :reduce (lambda (page ones) (emit page {{:n (sum ones) :at {START}}})))""", "--workers", "2")
+            :reduce (lambda (page ones) (emit page {{:n (sum ones) :at {START}}})))""", "--processes", "2")
         self.assertEqual(self.messages("pages", "%k %s %T %h"),
                          [f'{page} {{"n":{n},"at":{START}}} {START} kind=count,n={n}' for page, n in [("a", 2), ("b", 1)]])
 
