@@ -150,6 +150,14 @@ class BatchPrograms(WithCommands):
         self.lisp(job.format("json"), code=1)
         self.assertIn("notes/0", self.errors)
 
+    def test_csv_is_read_from_the_middle_of_a_partition(self):
+        broker.create_topic(self.address, "rows", 1)
+        self.sql("CREATE TABLE t (n INT, at TIMESTAMPTZ METADATA FROM 'timestamp') WITH (connector = 'kafka', topic = 'rows',"
+                 f"format = 'csv'); INSERT INTO t SELECT n, to_timestamp({START // 1000} + n) FROM range(4) r(n)")
+        found = self.lisp(f"""(define-mapreduce m :input (kafka-topic "rows" :format 'csv :from {START + 2000})
+            :output (stdout) :map (lambda (offset row) (emit offset row)))""")
+        self.assertEqual(found, ['2\t["2"]', '3\t["3"]'])
+
     def test_a_dataflow_with_an_end_is_a_batch_job(self):
         self.topic("bids", lines({"key": "x", "n": 1}, {"key": "y", "n": 2}))
         self.topic("high")

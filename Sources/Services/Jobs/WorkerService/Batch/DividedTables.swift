@@ -25,7 +25,8 @@ struct DividedTables: Source {
     func place(of split: Split) -> SplitPlace? { self.source.place(of: split) }
 
     func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
-        guard split.start > 0 || split.end != nil else {
+        // The positions in a topic are not bytes, and each of its splits starts with a record.
+        guard split.start > 0 || split.end != nil, !(self.source is any DecodingSource) else {
             return try self.source.makeReader(for: split, framing: framing)
         }
         return TablePartReader(self.source, split, self.starts)
