@@ -124,7 +124,7 @@ class AvroFiles(WithFixtures):
         for shift in (0, 1, 15, 16, 17):
             size = (4 << 20) - overhead + shift
             (self.directory / f"split-{shift}.avro").write_bytes(container('"bytes"', long(size) + bytes(size), b"\0", b"\0"))
-        self.assertEqual(self.rows("SELECT count(value) FROM 'split-*.avro'", "", "--workers", "2"), [[15]])
+        self.assertEqual(self.rows("SELECT count(value) FROM 'split-*.avro'", "", "--processes", "2"), [[15]])
 
     def test_damage_is_reported(self):
         snappy, chain = (FIXTURES / "codec-snappy.avro").read_bytes(), record({"name": "next", "type": ["null", "Card"]})
@@ -188,7 +188,7 @@ class AvroTopics(WithFixtures):
         return self.rows(query, table, *ONCE, *options)
 
     def test_old_messages_get_the_names_and_defaults_of_the_latest_schema(self):
-        self.assertEqual(self.batch(self.table("clicks"), "FROM t", "--workers", "2"), CLICKS)
+        self.assertEqual(self.batch(self.table("clicks"), "FROM t", "--processes", "2"), CLICKS)
 
     def test_a_misspelt_column_is_reported(self):
         self.assertEqual(self.batch(self.table("clicks", "idd INT")), [[None]] * 4)
@@ -220,6 +220,7 @@ class AvroTopics(WithFixtures):
     def test_keys_references_and_tombstones_are_decoded(self):
         table = self.table("users", "id BIGINT PRIMARY KEY, home STRUCT(city TEXT)", key_format="avro")
         self.assertEqual(self.stream(table), [[1, {"city": "Bern"}]])
+        self.assertNotIn("has no field", self.log)
 
     def test_changes_from_debezium_are_applied(self):
         table = self.table("changes", "id INT PRIMARY KEY, note TEXT, at TIMESTAMP, total DECIMAL(9,2)", format="debezium-avro")
@@ -295,11 +296,14 @@ class AvroTopics(WithFixtures):
         node = nodes.start_cluster(harness.WEIR, home, 1, ["--allow-hosts", self.registry.url.removeprefix("http://")])[0]
         self.addCleanup(node.stop)
 
-        def query(text):
-            command = [harness.WEIR, "sql", "--server", node.http, "--mode", "batch", "--format", "csv", text]
-            return subprocess.run(command, capture_output=True, text=True, timeout=90)
+        def outcome(text):
+            # The command line would first open the table with the user's own permissions.
+            job = serving.request(node.http, "POST", "/v1/jobs", {"source": text, "name": "job.sql", "untilIdle": "200ms"}).json
+            return json.dumps(serving.request(node.http, "GET", f"/v1/jobs/{job['id']}?wait=25s").json if "id" in job else job)
 
-        self.assertEqual(query(self.table("clicks") + "SELECT sum(id) AS n FROM t").stdout, "n\n6\n")
-        self.assertIn("the node's own files", query(self.table("clicks", schema=home / "node-1/identity.json") + "FROM t").stderr)
+        options = ["--server", node.http, "--mode", "batch", "--format", "csv"]
+        printed = subprocess.check_output([harness.WEIR, "sql", *options, self.table("clicks") + "SELECT sum(id) AS n FROM t"], timeout=90)
+        self.assertEqual(printed, b"n\n6\n")
+        self.assertIn("the node's own files", outcome(self.table("clicks", schema=home / "node-1/identity.json") + "FROM t"))
         self.registry = self.enterContext(schema_registry.Registry(RECORDED["schemas"]))
-        self.assertIn("--allow-hosts", query(self.table("clicks") + "FROM t").stderr)
+        self.assertIn("--allow-hosts", outcome(self.table("clicks") + "FROM t"))

@@ -13,13 +13,15 @@ package final class AvroDecoder: BinaryDecoder {
     /// Compiles a decoder.
     ///
     /// `reader` supplies default values and aliases. If `isStrict` is set, the writer's schema must also resolve to it.
-    /// After the frame of a registry, a value of the top-level type `bytes` has no length.
+    /// After the frame of a registry, a value of the top-level type `bytes` has no length. A top-level value that is
+    /// not a record fills the field `valueName`.
     package init(
         writer: AvroSchema,
         reader: AvroSchema? = nil,
         isStrict: Bool = true,
         isFramed: Bool = false,
-        fields: [Field]
+        fields: [Field],
+        valueName: String = "value"
     ) throws(QueryError) {
         let resolver = AvroResolver(writer: writer, reader: reader ?? writer, isStrict: isStrict && reader != nil)
         var plan = AvroRecordPlan(steps: [AvroStep(writer.root, of: writer)])
@@ -27,10 +29,12 @@ package final class AvroDecoder: BinaryDecoder {
             let read = try resolver.branch(of: reader?.root, for: writer.root, name: "value")
             plan = try resolver.record(writer.root, read, members: fields.map { .init($0.name, $0.type) }, prefix: "")
         } else {
-            guard writer.hasRecords || fields.count <= 1 else {
-                throw .incompatible("the schema describes a single value, but the table has several columns")
-            }
             for field in fields {
+                guard writer.hasRecords || field.name.lowercased() == valueName.lowercased() else {
+                    resolver.missingNames.append(field.name)
+                    plan.origins.append(.constant(.null, field.type.storage))
+                    continue
+                }
                 let type = writer.hasRecords ? SQLType.structure([.init(field.name, field.type)]) : field.type
                 var convert = try resolver.conversion(plan.steps[0], reader?.root, to: type, name: "value")
                 if writer.hasRecords { convert = Conversions.chain(convert) { $0.member(at: 0, field.type) } }

@@ -29,7 +29,7 @@ final class AvroResolver {
     ]
 
     let layout: AvroLayout
-    private(set) var missingNames: [String] = []
+    var missingNames: [String] = []
     private let writer: AvroSchema
     private let reader: AvroSchema
     private let isStrict: Bool

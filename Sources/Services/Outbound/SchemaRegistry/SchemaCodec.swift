@@ -172,6 +172,9 @@ final class SchemaCodec<Schema: MessageSchema>: EvolvingCodec {
     func makeDecoder(_ request: DecodeRequest) throws(QueryError) -> any MessageDecoder {
         let fields = request.checksAllFields ? request.fields : request.columns.map { request.fields[$0] }
         let positions = request.checksAllFields ? request.columns : Array(fields.indices)
+        let valueName = request.fields.count == 1 ? request.fields[0].name : "value"
+        // A primary key may be stored only in the key of a message.
+        self.reported.withLock { $0.formUnion(request.primaryKey.map { request.fields[$0].name }) }
         return SchemaDecoder(
             self.framing,
             hasRegistry: self.registry != nil,
@@ -179,11 +182,20 @@ final class SchemaCodec<Schema: MessageSchema>: EvolvingCodec {
             positions: positions,
             summary: self.context.summary
         ) {
-            frame throws(QueryError) in try self.decoder(for: frame, fields: fields)
+            frame throws(QueryError) in
+            try self.decoder(
+                for: frame,
+                fields: fields,
+                valueName: valueName
+            )
         }
     }
 
-    private func decoder(for frame: SchemaFrame, fields: [Field]) throws(QueryError) -> any BinaryDecoder {
+    private func decoder(
+        for frame: SchemaFrame,
+        fields: [Field],
+        valueName: String
+    ) throws(QueryError) -> any BinaryDecoder {
         let found = try self.registry.map { registry throws(QueryError) in
             try registry.waiting { wake throws(QueryError) in
                 (
@@ -199,7 +211,8 @@ final class SchemaCodec<Schema: MessageSchema>: EvolvingCodec {
             frame,
             message: self.message,
             reader: (found?.reader, self.given != nil),
-            fields: fields
+            fields: fields,
+            valueName: valueName
         )
         for name in decoder.missingNames
         where self.reported.withLock({ $0.count < Self.warningLimit && $0.insert(name).inserted }) {

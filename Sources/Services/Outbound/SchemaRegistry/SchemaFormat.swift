@@ -59,7 +59,8 @@ protocol MessageSchema: Sendable {
         _ frame: SchemaFrame,
         message: String?,
         reader: (schema: Self?, isStrict: Bool),
-        fields: [Field]
+        fields: [Field],
+        valueName: String
     ) throws(QueryError) -> any BinaryDecoder
 }
 
@@ -80,14 +81,16 @@ extension AvroSchema: MessageSchema {
         _ frame: SchemaFrame,
         message: String?,
         reader: (schema: Self?, isStrict: Bool),
-        fields: [Field]
+        fields: [Field],
+        valueName: String
     ) throws(QueryError) -> any BinaryDecoder {
         try AvroDecoder(
             writer: self,
             reader: reader.schema,
             isStrict: reader.isStrict,
             isFramed: frame.byteCount > 0,
-            fields: fields
+            fields: fields,
+            valueName: valueName
         )
     }
 }
@@ -127,7 +130,8 @@ extension ProtobufSchema: MessageSchema {
         _ frame: SchemaFrame,
         message: String?,
         reader: (schema: Self?, isStrict: Bool),
-        fields: [Field]
+        fields: [Field],
+        valueName: String
     ) throws(QueryError) -> any BinaryDecoder {
         try ProtobufDecoder(self, message: self.type(frame, message: message), reader: reader.schema, fields: fields)
     }
