@@ -298,7 +298,7 @@ class AvroTopics(WithFixtures):
 
         def outcome(text):
             # The command line would first open the table with the user's own permissions.
-            job = serving.request(node.http, "POST", "/v1/jobs", {"source": text, "name": "job.sql", "untilIdle": "200ms"}).json
+            job = serving.request(node.http, "POST", "/v1/jobs", {"source": text, "name": "job.sql"}).json
             return json.dumps(serving.request(node.http, "GET", f"/v1/jobs/{job['id']}?wait=25s").json if "id" in job else job)
 
         options = ["--server", node.http, "--mode", "batch", "--format", "csv"]
