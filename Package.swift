@@ -211,12 +211,16 @@ let query: [Target] = [
             "TableKit", "Environment", "Expressions", "Platform",
         ]
     ),
+    target(
+        "Query/RecordCodecs",
+        ["CKernels", "Calendars", "Columns", "Compression", "Expressions", "PathCalls", "WireFormat"]
+    ),
     target("Query/Parquet", ["Columns", "Compression"]),
     target(
         "Query/TableFormats",
         [
             "CKernels", "Columns", "Compression", "ConnectorKit", "CoreTypes", "Engine", "Environment", "Expressions",
-            "JobPlan", "Parquet", "Platform", "QueryEngine", "SQLBinder", "TableKit", "WireFormat",
+            "JobPlan", "Parquet", "RecordCodecs", "Platform", "QueryEngine", "SQLBinder", "TableKit", "WireFormat",
         ]
     ),
 ]
@@ -248,6 +252,10 @@ let services: [Target] = [
         "Services/Outbound/HTTPCalls",
         ["FluentSyntax", "Engine", "SecureChannels", "HTTPCore", http1] + nio,
         isCold: true
+    ),
+    target(
+        "Services/Outbound/SchemaRegistry",
+        ["Columns", "ConnectorKit", "HTTPCalls", "HTTPCore", "RecordCodecs", "TableKit", "WireFormat"]
     ),
     target("Services/RaftKV", ["CoreTypes", "WireFormat", "ClusterCore"]),
     target("Services/Data/DataCore", ["CoreTypes", "WireFormat", "ClusterCore", heap, deque]),
@@ -406,6 +414,7 @@ let programs: [Target] = [
     target(
         "Program/ConnectorCatalog",
         [
+            "SchemaRegistry",
             "ConnectorKit", "FilesConnector", "StdoutConnector", "GeneratorConnector", "KafkaConnector",
             "PostgresConnector",
             "HTTPConnector", "HTTPCalls", "HTTPCore", "StreamFormats", "TableFormats", "TableKit",
@@ -718,6 +727,8 @@ let fuzzTargets: [Target] =
         fuzz("SQL", ["Columns", "QueryPlan", "SQLBinder", "SQLSyntax"]),
         fuzz("ColumnBatch", ["Columns"]),
         fuzz("Nested", ["Columns"]),
+        fuzz("Avro", ["Columns", "RecordCodecs"]),
+        fuzz("Protobuf", ["Columns", "RecordCodecs"]),
         fuzz("Parquet", ["Columns", "Parquet"]),
         fuzz("TextTables", ["Columns", "ConnectorKit", "CoreTypes", "SQLBinder", "TableFormats"]),
         fuzz(

@@ -30,15 +30,23 @@ class JSONFileContract(contract.Contract):
     def committed(self, name):
         return self.read(name) if (self.directory / name / "_SUCCESS").exists() else []
 
+    def test_workers_stream_a_table_without_declared_columns(self):
+        self.fill(name := self.new_table())
+        self.run_job(self.declared(name, "") + f"COPY (FROM t) TO '{name}-copy'", "stream", place="workers")
+        self.assertEqual(self.output(f"{name}-copy"), contract.ROWS)
+
 
 class ParquetFileContract(JSONFileContract):
     format, columns = "parquet", ":columns [[:id 'integer] [:name 'string]]"
 
 
+class AvroFileContract(ParquetFileContract):
+    format = "avro"
+
+
 class KafkaContract(contract.Contract):
-    sql_roles = frozenset({"stream source", "stream sink"})
-    lisp_roles = sql_roles | {"lookup"}
-    has_upserts = is_unbounded = True
+    sql_roles = contract.ROLES - {"lookup"}
+    has_upserts = is_unbounded = has_schema = True
 
     @classmethod
     def setUpClass(cls):
@@ -52,7 +60,7 @@ class KafkaContract(contract.Contract):
         return {"topic": name, "connector": "kafka", "brokers": self.address, "from": "earliest"}
 
     def call(self, name, role):
-        start = "" if role.endswith("sink") else ":from 'earliest"
+        start = "" if role.endswith("sink") else ":until 'latest" if role == "batch source" else ":from 'earliest"
         return f'(kafka-topic "{name}" :brokers "{self.address}" :format \'json {start})'
 
     def read(self, name, is_keyed=False):
@@ -138,7 +146,7 @@ class CustomTypedContract(contract.Contract):
     def test_a_job_waits_for_the_stream_that_writes_its_table(self):
         name, (output, sink) = self.new_table(), self.new_output()
         reading = self.copying(self.call(name, ""), sink, "batch").replace("copy", "second")
-        self.run_job(self.writing("lisp", name, "stream") + reading, "auto")
+        self.run_job(self.writing("lisp", name, "stream") + reading + "(submit-job copy) (submit-job second)", "auto")
         self.assertEqual(self.output(output), contract.ROWS)
 
     def test_a_limit_reaches_the_table(self):

@@ -4,6 +4,7 @@ internal import GeneratorConnector
 internal import HTTPConnector
 internal import KafkaConnector
 internal import PostgresConnector
+internal import SchemaRegistry
 internal import StdoutConnector
 internal import StreamFormats
 internal import Synchronization
@@ -35,7 +36,7 @@ package struct ConnectorCatalog: ListingResolver {
     /// `defaults` supplies the settings that programs omit, under names such as `kafka.brokers`.
     package init(defaults: [String: String], isForSubmittedProgram: Bool = false) {
         let context = ConnectorContext(defaults: defaults, isForSubmittedProgram: isForSubmittedProgram)
-        let formats: [any MessageFormat] = []
+        let formats = SchemaFormat.all(context)
         let own: [any ConnectorFactory] = [
             FilesConnector(adding: FormatCatalog.typedFormats),
             GeneratorConnector(),
