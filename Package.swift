@@ -208,7 +208,7 @@ let query: [Target] = [
         "Query/StreamFormats",
         [
             "Calendars", "Columns", "ConnectorKit", "CoreTypes", "Engine", "SQLBinder", "StreamQuery", "TableFormats",
-            "TableKit",
+            "TableKit", "Environment", "Expressions", "Platform",
         ]
     ),
     target("Query/Parquet", ["Columns", "Compression"]),
@@ -415,7 +415,8 @@ let programs: [Target] = [
     target(
         "Program/CommandLineTool",
         [
-            "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ClusterCore", "RaftKV", "Engine", "ConnectorKit",
+            "PostgresConnector", "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ClusterCore", "RaftKV", "Engine",
+            "ConnectorKit",
             "ConnectorCatalog", "Credentials", "Environment", "Linearizability", "PathCalls", "Platform",
             "SecureChannels", "Storage", "WorkerService", "JobExecution", "ProgramRuntime", "JobManagement",
             "ClusterService", "ControlAPI", "Telemetry", "ActorsCore", "ActorSimulation", "DataCore", "WireFormat",
@@ -447,7 +448,7 @@ let connectors: [Target] =
     + connector(
         "postgres",
         "PostgresConnector",
-        ["CPostgres", "Columns", "PathCalls", "TableKit", "WireFormat"],
+        ["CPostgres", "Columns", "Environment", "PathCalls", "Platform", "TableKit", "WireFormat"],
         testKit: ["SeedKit"]
     )
     + connector("generator", "GeneratorConnector")
@@ -672,7 +673,13 @@ let testTargets: [Target] = [
     ),
     testTool("CustomWeir", ["Columns", "ConnectorKit", "CoreTypes", "LogConnector", "TableKit", "WeirTool"]),
     tests("ConnectorKitTests", ["ConnectorKit", "CoreTypes"]),
-    tests("ConnectorCatalogTests", ["ConnectorCatalog", "ConnectorKit", "CoreTypes"]),
+    tests(
+        "ConnectorCatalogTests",
+        [
+            "Columns", "ConnectorCatalog", "ConnectorKit", "CoreTypes", "KafkaConnector", "SQLBinder", "StreamFormats",
+            "StreamQuery", "TableFormats", "TableKit",
+        ]
+    ),
     tests("JobTests", ["ConnectorCatalog", "ConnectorKit", "CoreTypes", "FluentSyntax", "ProgramRuntime"]),
     testKit("KafkaTestKit", ["CRdkafka"]),
     testKit("HTTPTestKit", ["SecureChannels", http1] + nio),
@@ -717,6 +724,7 @@ let fuzzTargets: [Target] =
             "Debezium",
             ["Columns", "ConnectorKit", "CoreTypes", "SQLBinder", "StreamFormats", "StreamQuery", "TableFormats"]
         ),
+        fuzz("PostgresChanges", ["Columns", "ConnectorKit", "PostgresConnector", "TableKit"]),
         fuzz("SQLJob", ["QueryExecution"]),
         fuzz("RowState", ["RowState"]),
         fuzz("PostgresText", ["Columns", "ConnectorKit", "PostgresConnector"]),

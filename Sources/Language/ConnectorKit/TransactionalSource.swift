@@ -12,7 +12,7 @@ package protocol TransactionalSource: StreamSource {
     /// Checks that the members can be read, and returns the split of each, without changing the external system.
     ///
     /// `known` holds each member's splits in the restored checkpoint. `owner` identifies the job across restarts, and is
-    /// nil if the job takes no checkpoints. The call is repeated if its error allows a retry.
+    /// nil if the job takes no checkpoints.
     func discoverSplits(
         of members: [any TransactionalSource],
         known: [[StreamSplit]],
@@ -34,7 +34,7 @@ package protocol TransactionalReader: RemoteStreamReader {
     /// If not, the remaining messages can be polled without waiting for the external system.
     var allowsBarrier: Bool { get }
 
-    /// The position after the last transaction that has been delivered completely.
+    /// The position after the last transaction that has been delivered completely, or 0 until the snapshot has been.
     var position: Int64 { get }
 
     /// Notes that a checkpoint may contain the current position.

@@ -85,6 +85,9 @@ package struct StreamStatus: Hashable, Sendable {
     /// The counters that only streaming SQL reports.
     package var queryCounts: [QueryCounter: Int64] = [:]
 
+    /// The size of the transaction logs that source databases retain for the stream.
+    package var retainedLogBytes: Int64?
+
     /// The number of the newest complete checkpoint.
     ///
     /// The next properties give its age, duration and size on disk.
@@ -185,6 +188,7 @@ package struct StreamStatus: Hashable, Sendable {
         ]
         for counter in QueryCounter.allCases { numbers.append((counter.row.name, \.queryCounts[counter])) }
         numbers.append(("restored-checkpoint", \.restoredCheckpoint))
+        numbers.append(("retained-log-bytes", \.retainedLogBytes))
         return numbers
     }
 
