@@ -29,9 +29,19 @@ public func fuzzPostgresChanges(_ bytes: UnsafePointer<UInt8>?, _ count: Int) ->
 
 private func layout(of relation: LogRelation, isForRecords: Bool) -> ChangeLayout {
     let columns = zip(relation.names, relation.types).map { name, type in
-        PostgresColumn(name: name, type: PostgresType(name: "t", declared: type, base: type, dimensions: name.utf8.count % 3))
+        PostgresColumn(
+            name: name,
+            type: PostgresType(name: "t", declared: type, base: type, dimensions: name.utf8.count % 3)
+        )
     }
-    return ChangeLayout(table: "t", columns: columns, positions: Array(columns.indices), width: columns.count, key: relation.identity, isForRecords: isForRecords)
+    return ChangeLayout(
+        table: "t",
+        columns: columns,
+        positions: Array(columns.indices),
+        width: columns.count,
+        key: relation.identity,
+        isForRecords: isForRecords
+    )
 }
 
 private func decode(_ page: ChangePage) {
@@ -39,10 +49,15 @@ private func decode(_ page: ChangePage) {
     let block = MessageBlock(capacity: ColumnBatch.rowLimit)
     do {
         var records = ChangeRecords()
-        guard !page.layout.isForRecords else { return try records.append(entriesOf: buffer, page.layout, position: 1, to: block) }
+        guard !page.layout.isForRecords else {
+            return try records.append(entriesOf: buffer, page.layout, position: 1, to: block)
+        }
         block.append(entriesOf: buffer, page.layout, position: 1)
         let decoded = try ChangeRows(page.layout.columns.map(\.type.sqlType)).decode(block, in: 0..<block.count)
-        precondition(decoded.changes.count + decoded.malformed.count == page.count, "each entry is a row or is rejected")
+        precondition(
+            decoded.changes.count + decoded.malformed.count == page.count,
+            "each entry is a row or is rejected"
+        )
     } catch {
         preconditionFailure("cannot decode a page: \(error)")
     }

@@ -43,7 +43,9 @@ private struct ModelServer {
         let end = self.end + 10
         for _ in 0..<random.next() % 6 {
             let (table, key, other) = (Int(random.next() % 2), Int64(random.next() % 6), Int64(random.next() % 6))
-            let (oid, text) = (Self.number(table + 1, 4), ["", "\\N", "a\tb\nc\\", "text at \(end)"][Int(random.next() % 4)])
+            let (oid, text) = (
+                Self.number(table + 1, 4), ["", "\\N", "a\tb\nc\\", "text at \(end)"][Int(random.next() % 4)]
+            )
             switch random.next() % 10 {
             case 0:
                 changes.append(Self.message("T", Self.number(1, 4), [0], oid))
@@ -58,12 +60,16 @@ private struct ModelServer {
             case 4: changes.append(Self.message("U", oid, Self.row("N", key, nil)))
             default:
                 let new = tables[table][other] == nil ? other : key
-                changes.append(Self.message("U", oid, new == key ? [] : Self.row("K", key, nil), Self.row("N", new, text)))
+                changes.append(
+                    Self.message("U", oid, new == key ? [] : Self.row("K", key, nil), Self.row("N", new, text))
+                )
                 tables[table][key] = nil
                 tables[table][new] = text
             }
         }
-        let (begin, commit) = (Self.message("B", Self.number(0, 20)), Self.message("C", Self.number(0, 9), Self.number(end, 8)))
+        let (begin, commit) = (
+            Self.message("B", Self.number(0, 20)), Self.message("C", Self.number(0, 9), Self.number(end, 8))
+        )
         self.history.append((end, tables, changes.isEmpty ? [Self.keepalive(end)] : [begin] + changes + [commit]))
     }
 
@@ -77,7 +83,9 @@ private struct ModelServer {
 private struct ModelJob {
     private static let layout = ChangeLayout(
         table: "t",
-        columns: [20, 25].map { PostgresColumn(name: "c", type: PostgresType(name: "t", declared: .init(oid: $0), base: .init(oid: $0))) },
+        columns: [20, 25].map {
+            PostgresColumn(name: "c", type: PostgresType(name: "t", declared: .init(oid: $0), base: .init(oid: $0)))
+        },
         positions: [0, 1],
         width: 2,
         key: [0],
@@ -97,7 +105,9 @@ private struct ModelJob {
         try SlotState.check(slot, named: "s", resumingAt: position, endOfLog: self.server.end)
         self.assembler = ChangeAssembler(tables: [1, 2], position: position)
         for member in 0..<2 { self.assembler.define(member, as: Self.layout) }
-        (self.inFlight, self.feedback) = (self.server.messages(after: position), SlotFeedback(confirmed: slot.confirmed))
+        (self.inFlight, self.feedback) = (
+            self.server.messages(after: position), SlotFeedback(confirmed: slot.confirmed)
+        )
     }
 
     mutating func receive(publishes: Bool) throws {
@@ -106,7 +116,9 @@ private struct ModelJob {
             _ = try self.assembler.step(message.bytes)
             withExtendedLifetime(message) {}
         }
-        if publishes, let pages = self.assembler.takeCommitted() { self.queue.add(.init(pages: pages, end: self.assembler.position)) }
+        if publishes, let pages = self.assembler.takeCommitted() {
+            self.queue.add(.init(pages: pages, end: self.assembler.position))
+        }
     }
 
     mutating func deliver(_ member: Int) throws {
@@ -141,7 +153,11 @@ private struct ModelJob {
         case 20..<45: try self.deliver(Int(random.next() % 2))
         default: try self.receive(publishes: random.next() % 2 == 0)
         }
-        let status = self.feedback.tick(now: now, received: self.assembler.position, released: self.checkpoints[0].position)
+        let status = self.feedback.tick(
+            now: now,
+            received: self.assembler.position,
+            released: self.checkpoints[0].position
+        )
         self.server.confirmed = status?.confirmed ?? self.server.confirmed
     }
 }
