@@ -138,6 +138,7 @@ let cLibraries: [Target] = [
     cTarget("CKernels", links: "m"),
     .target(name: "CPlatform", path: "Sources/Base/C/CPlatform"),
     .target(name: "CRocksdb", path: "Sources/Base/C/CRocksdb"),
+    .target(name: "CPostgres", path: "Sources/Base/C/CPostgres"),
     cTarget("CColumnKernels", links: "m"),
     cTarget("CPageKernels"),
     .target(name: "CLineEditor", path: "Sources/Base/C/CLineEditor"),
@@ -158,6 +159,8 @@ let cLibraries: [Target] = [
 
 let base: [Target] = [
     target("Base/Calendars"),
+    target("Base/Counters"),
+    target("Base/Units"),
     target("Base/CoreTypes", ["Calendars"]),
     target("Base/WireFormat", ["CoreTypes"]),
     target("Base/RegularExpressions", ["CPcre2"]),
@@ -170,9 +173,9 @@ let base: [Target] = [
 ]
 
 let language: [Target] = [
-    target("Language/FluentSyntax", ["CoreTypes"]),
+    target("Language/FluentSyntax", ["CoreTypes", "Units"]),
     target("Language/JobPlan", ["CoreTypes", "WireFormat", "FluentSyntax"]),
-    target("Language/ConnectorKit", ["CoreTypes"]),
+    target("Language/ConnectorKit", ["CoreTypes", "Units"]),
 ]
 
 let engine: [Target] = [
@@ -180,7 +183,7 @@ let engine: [Target] = [
         "Engine",
         [
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "ConnectorKit", "RegularExpressions", "CKernels",
-            "Calendars",
+            "Calendars", "Counters",
         ]
     )
 ]
@@ -191,23 +194,34 @@ let query: [Target] = [
         "Query/Expressions",
         ["CColumnKernels", "CDigests", "Calendars", "Columns", "CoreTypes", "RegularExpressions"]
     ),
+    target("Query/TableKit", ["Columns", "ConnectorKit", "CoreTypes", "Units"]),
     target("Query/SQLSyntax", ["Columns", "CoreTypes"], isCold: true),
     target("Query/QueryPlan", ["Columns", "Expressions"]),
     target("Query/StreamQuery", ["Columns", "Expressions", "QueryPlan"]),
     target("Query/SQLBinder", ["Columns", "Expressions", "QueryPlan", "SQLSyntax", "StreamQuery"], isCold: true),
     target("Query/StreamPlanning", ["Columns", "Expressions", "QueryPlan", "StreamQuery"], isCold: true),
     target("Query/QueryEngine", ["Columns", "Expressions", "QueryPlan"]),
-    target("Query/StreamOperators", ["Columns", "Expressions", "QueryEngine", "QueryPlan", "RowState", "StreamQuery"]),
+    target(
+        "Query/StreamOperators",
+        ["Columns", "Expressions", "QueryEngine", "QueryPlan", "RowState", "StreamQuery", "Counters"]
+    ),
     target(
         "Query/StreamFormats",
-        ["Calendars", "Columns", "ConnectorKit", "CoreTypes", "Engine", "SQLBinder", "StreamQuery", "TableFormats"]
+        [
+            "Calendars", "Columns", "ConnectorKit", "CoreTypes", "Engine", "SQLBinder", "StreamQuery", "TableFormats",
+            "TableKit", "Environment", "Expressions", "Platform",
+        ]
+    ),
+    target(
+        "Query/RecordCodecs",
+        ["CKernels", "Calendars", "Columns", "Compression", "Expressions", "PathCalls", "WireFormat"]
     ),
     target("Query/Parquet", ["CPageKernels", "Columns", "Compression"]),
     target(
         "Query/TableFormats",
         [
             "CKernels", "Columns", "Compression", "ConnectorKit", "CoreTypes", "Engine", "Environment", "Expressions",
-            "JobPlan", "Parquet", "Platform", "QueryEngine", "SQLBinder", "WireFormat",
+            "JobPlan", "Parquet", "RecordCodecs", "Platform", "QueryEngine", "SQLBinder", "TableKit", "WireFormat",
         ]
     ),
 ]
@@ -239,6 +253,10 @@ let services: [Target] = [
         "Services/Outbound/HTTPCalls",
         ["FluentSyntax", "Engine", "SecureChannels", "HTTPCore", http1] + nio,
         isCold: true
+    ),
+    target(
+        "Services/Outbound/SchemaRegistry",
+        ["Columns", "ConnectorKit", "HTTPCalls", "HTTPCore", "RecordCodecs", "TableKit", "WireFormat"]
     ),
     target("Services/RaftKV", ["CoreTypes", "WireFormat", "ClusterCore"]),
     target("Services/Data/DataCore", ["CoreTypes", "WireFormat", "ClusterCore", heap, deque]),
@@ -281,7 +299,7 @@ let services: [Target] = [
             "PathCalls", "Telemetry", http1, deque,
         ] + nio
     ),
-    target("Services/Jobs/JobsCore", ["CoreTypes", "WireFormat", "JobPlan", "ClusterCore"]),
+    target("Services/Jobs/JobsCore", ["CoreTypes", "WireFormat", "JobPlan", "ClusterCore", "Counters"]),
     target(
         "Services/Jobs/Storage",
         [
@@ -293,14 +311,14 @@ let services: [Target] = [
         "Services/Jobs/WorkerService",
         [
             "CoreTypes", "WireFormat", "JobPlan", "JobsCore", "Compression", "Engine", "ConnectorKit", "Environment",
-            "Platform", "Storage", "SecureChannels", "Telemetry",
+            "Platform", "Storage", "SecureChannels", "Telemetry", "Counters",
         ] + nio
     ),
     target(
         "Services/Jobs/JobExecution",
         [
             "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "Platform",
-            "Storage", "SecureChannels", "Telemetry", "WorkerService",
+            "Storage", "SecureChannels", "Telemetry", "WorkerService", "Counters",
         ]
     ),
     target(
@@ -309,7 +327,7 @@ let services: [Target] = [
             "CoreTypes", "JobsCore", "ConnectorKit", "Engine", "WorkerService", "Columns", "Environment", "Expressions",
             "FluentSyntax", "JobExecution", "PathCalls", "Platform", "QueryEngine", "QueryPlan", "SQLBinder",
             "SQLSyntax", "Storage", "TableFormats", "Telemetry", "WireFormat", "JobPlan", "StreamFormats",
-            "StreamQuery",
+            "StreamQuery", "TableKit", "Units",
         ]
     ),
     target(
@@ -318,7 +336,7 @@ let services: [Target] = [
             "Columns", "ConnectorKit", "Engine", "Environment", "Expressions", "FluentSyntax", "JobPlan", "Platform",
             "QueryEngine", "QueryExecution", "QueryPlan", "RowState", "StreamFormats", "StreamOperators",
             "StreamPlanning", "StreamQuery", "WorkerService",
-            "CoreTypes", "SQLBinder", "Storage", "TableFormats",
+            "CoreTypes", "SQLBinder", "Storage", "TableFormats", "TableKit",
         ],
         isCold: true
     ),
@@ -327,7 +345,7 @@ let services: [Target] = [
         [
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment",
             "ClusterCore", "ClusterService", "ClusterMessages", "Credentials", "Platform", "Storage", "SecureChannels",
-            "WorkerService", "JobExecution", "Telemetry", "PathCalls",
+            "WorkerService", "JobExecution", "Telemetry", "PathCalls", "Counters",
         ],
         isCold: true
     ),
@@ -397,20 +415,23 @@ let programs: [Target] = [
     target(
         "Program/ConnectorCatalog",
         [
+            "SchemaRegistry",
             "ConnectorKit", "FilesConnector", "StdoutConnector", "GeneratorConnector", "KafkaConnector",
-            "HTTPConnector", "TableFormats",
+            "PostgresConnector",
+            "HTTPConnector", "HTTPCalls", "HTTPCore", "StreamFormats", "TableFormats", "TableKit",
         ],
         isCold: true
     ),
     target(
         "Program/CommandLineTool",
         [
-            "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ClusterCore", "RaftKV", "Engine", "ConnectorKit",
+            "PostgresConnector", "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ClusterCore", "RaftKV", "Engine",
+            "ConnectorKit",
             "ConnectorCatalog", "Credentials", "Environment", "Linearizability", "PathCalls", "Platform",
             "SecureChannels", "Storage", "WorkerService", "JobExecution", "ProgramRuntime", "JobManagement",
             "ClusterService", "ControlAPI", "Telemetry", "ActorsCore", "ActorSimulation", "DataCore", "WireFormat",
             "NodeRuntime", "APIClient", "ServingCore", "HTTPCore", "HTTPCalls", "QueryExecution", "SQLShell",
-            "StreamingSQL", arguments,
+            "StreamingSQL", "Counters", arguments,
             yaml,
         ],
         isCold: true
@@ -434,9 +455,20 @@ let simulation: [Target] = [
 let connectors: [Target] =
     connector("files", "FilesConnector", ["Compression", "PathCalls", "CPlatform"])
     + connector("stdout", "StdoutConnector")
+    + connector(
+        "postgres",
+        "PostgresConnector",
+        ["CPostgres", "Columns", "Environment", "PathCalls", "Platform", "TableKit", "WireFormat"],
+        testKit: ["SeedKit"]
+    )
     + connector("generator", "GeneratorConnector")
     + connector("http", "HTTPConnector", ["FluentSyntax", "HTTPCore", "HTTPCalls"], testKit: ["HTTPTestKit"])
-    + connector("kafka", "KafkaConnector", ["CRdkafka", "PathCalls", "RegularExpressions"], testKit: ["KafkaTestKit"])
+    + connector(
+        "kafka",
+        "KafkaConnector",
+        ["Columns", "CRdkafka", "PathCalls", "RegularExpressions", "TableKit"],
+        testKit: ["KafkaTestKit"]
+    )
 
 let testTargets: [Target] = [
     testKit("SeedKit", []),
@@ -642,8 +674,22 @@ let testTargets: [Target] = [
             nioEmbedded,
         ] + nio
     ),
+    .target(
+        name: "LogConnector",
+        dependencies: ["ConnectorKit", "CoreTypes"],
+        path: "Tests/LogConnector",
+        packageAccess: false,
+        swiftSettings: strict + [unoptimised]
+    ),
+    testTool("CustomWeir", ["Columns", "ConnectorKit", "CoreTypes", "LogConnector", "TableKit", "WeirTool"]),
     tests("ConnectorKitTests", ["ConnectorKit", "CoreTypes"]),
-    tests("ConnectorCatalogTests", ["ConnectorCatalog", "ConnectorKit", "CoreTypes"]),
+    tests(
+        "ConnectorCatalogTests",
+        [
+            "Columns", "ConnectorCatalog", "ConnectorKit", "CoreTypes", "KafkaConnector", "SQLBinder", "StreamFormats",
+            "StreamQuery", "TableFormats", "TableKit",
+        ]
+    ),
     tests("JobTests", ["ConnectorCatalog", "ConnectorKit", "CoreTypes", "FluentSyntax", "ProgramRuntime"]),
     testKit("KafkaTestKit", ["CRdkafka"]),
     testKit("HTTPTestKit", ["SecureChannels", http1] + nio),
@@ -682,14 +728,18 @@ let fuzzTargets: [Target] =
         fuzz("SQL", ["Columns", "QueryPlan", "SQLBinder", "SQLSyntax"]),
         fuzz("ColumnBatch", ["Columns"]),
         fuzz("Nested", ["Columns"]),
+        fuzz("Avro", ["Columns", "RecordCodecs"]),
+        fuzz("Protobuf", ["Columns", "RecordCodecs"]),
         fuzz("Parquet", ["Columns", "Parquet"]),
         fuzz("TextTables", ["Columns", "ConnectorKit", "CoreTypes", "SQLBinder", "TableFormats"]),
         fuzz(
             "Debezium",
             ["Columns", "ConnectorKit", "CoreTypes", "SQLBinder", "StreamFormats", "StreamQuery", "TableFormats"]
         ),
+        fuzz("PostgresChanges", ["Columns", "ConnectorKit", "PostgresConnector", "TableKit"]),
         fuzz("SQLJob", ["QueryExecution"]),
         fuzz("RowState", ["RowState"]),
+        fuzz("PostgresText", ["Columns", "ConnectorKit", "PostgresConnector"]),
         fuzz("URL", ["HTTPCore"]),
         fuzz("RaftLog", ["RaftStorage", "RaftCore", "Simulation", "CoreTypes"]),
         fuzz("Data", ["DataCore", "ClusterCore", "CoreTypes"]),

@@ -1,8 +1,10 @@
 package import Columns
 package import ConnectorKit
+internal import CoreTypes
 package import SQLBinder
 package import StreamQuery
 internal import TableFormats
+package import TableKit
 
 /// The output of a streaming query: a sink, and the encoding of its records.
 package struct StreamDestination: Sendable {
@@ -19,36 +21,45 @@ package struct StreamDestination: Sendable {
 
     /// The format in which changes are written.
     enum Encoding: Sendable {
-        /// One record for each row.
+        /// One record for each change.
         ///
-        /// A deletion is written as a tombstone if there is a key, and is otherwise marked in an `op` column.
-        case rows(hasRawKey: Bool)
-        case debezium
+        /// Without an envelope, a deletion is a tombstone if there is a key, and is otherwise marked in a column `op`.
+        case records
         case mapEntries
         case nothing
-        case parquet(ParquetParts)
+        /// Batches of rows for the part files of a typed format.
+        case parts(TypedParts)
+        /// The records of the sink's own encoder.
+        case native(any RowStreamSink)
     }
 
     /// The name and options of the sink's connector.
     package let sinkSettings: ConnectorSettings
+    package let connector: SQLConnector
     package let accepts: Acceptance
     /// The content type for the sink's writers.
     package let content: SinkContent
     let encoding: Encoding
     let fields: [Field]
     let primaryKey: [Int]
-    /// The positions of the columns in the value of a message.
-    let valueColumns: [Int]
-    /// The positions of the timestamps that are written with a space between the date and the time.
-    let spacedColumns: [Int]
+    let layout: MessageLayout
     let partitioning: Partitioning?
-    /// Creates an encoder for the given fields, which uses the table's format or, by default, JSON.
-    let makeRecordEncoder: @Sendable (_ fields: [Field], _ isOfValues: Bool) throws(QueryError) -> TextRecordEncoder
 
-    /// Adds an encoder to a sink that was created from ``sinkSettings``, if the format is binary.
-    package func adapted(_ sink: any StreamSink) throws(ConnectorError) -> any StreamSink {
-        guard case .parquet(let parts) = self.encoding else { return sink }
-        guard let files = sink as? any FileStreamSink else { throw self.sinkSettings.error("it cannot write Parquet") }
+    /// Creates the sink for one run.
+    ///
+    /// `open` creates a sink of bytes from ``sinkSettings``.
+    package func makeSink(
+        _ open: (ConnectorSettings) throws(ConnectorError) -> any StreamSink
+    ) throws(ConnectorError) -> any StreamSink {
+        if let connector = self.connector.typed {
+            let schema = RowSchema(fields: self.fields, primaryKey: self.primaryKey)
+            do { return try connector.makeStreamSink(self.sinkSettings, writing: schema) } catch {
+                throw ConnectorError(error)
+            }
+        }
+        let sink = try open(self.sinkSettings)
+        guard case .parts(let parts) = self.encoding else { return sink }
+        guard let files = sink as? any FileStreamSink else { throw self.sinkSettings.error("it cannot write files") }
         return files.encoding(with: parts)
     }
 
@@ -67,59 +78,88 @@ extension StreamFormats {
     ) throws(QueryError) -> StreamDestination {
         var reference = reference
         if reference.paths == ["-"] || reference.paths == ["/dev/stdout"] {
-            (reference.connector, reference.paths) = ("stdout", [])
+            (reference.connector, reference.paths) = (StandardConnector.output, [])
         }
-        if reference.connector == "blackhole" { reference.paths = [] }
-        var options = try StreamOptions(reference)
+        if self.formats.connector(of: reference).traits.resource == .nothing { reference.paths = [] }
+        var options = try self.options(of: reference)
         try Self.checkWritable(reference, options, primaryKey: primaryKey)
         let format = options.format ?? "json"
-        let formatOptions = try options.takeOptions(ofFormat: format)
-        let makeEncoder: @Sendable ([Field], Bool) throws(QueryError) -> TextRecordEncoder = {
-            [formats] fields, isOfValues throws(QueryError) in
-            let (name, given) = isOfValues && format != "parquet" ? (format, formatOptions) : ("json", [:])
-            return try formats.recordEncoders(format: name, fields: fields, options: given)()
-        }
-        _ = try makeEncoder(fields, true)
-        var encoding = options.isDebezium ? StreamDestination.Encoding.debezium : .rows(hasRawKey: options.hasRawKey)
-        var accepts = StreamDestination.Acceptance.appends
+        let isTyped = FormatCatalog.isTyped(format) && !options.hasMessages
+        let formatOptions = options.traits.hasTypedRows ? [:] : try options.takeOptions(ofFormat: format)
+        let text = TextFormat(catalog: self.formats, given: isTyped ? [:] : formatOptions)
+        reference.primaryKey = primaryKey
+        var layout = try self.layout(writing: fields, to: reference, as: isTyped ? "json" : format, text, options)
+        var encoding = StreamDestination.Encoding.records
+        var accepts: StreamDestination.Acceptance =
+            options.traits.hasUpserts && !primaryKey.isEmpty ? .upserts(primaryKey) : .appends
         let partitioning = try self.partitioning(options, fields: fields)
-        let stored = partitioning?.stored ?? fields.indices.filter { !options.omitsKey || !primaryKey.contains($0) }
+        let stored = partitioning?.stored ?? layout.valueColumns
+        layout.valueColumns = stored
         var added = partitioning.map { ["sql:folders": SettingValue.list($0.folderKeys.map { .string($0) })] } ?? [:]
-        let name: String
-        switch options.connector {
-        case .files where format == "parquet":
-            name = "distributed-path"
-            encoding = .parquet(try ParquetParts(fields: stored.map { fields[$0] }, options: formatOptions))
-        case .files:
-            name = "distributed-path"
-            added["compression"] = formatOptions["compression"]?.value.setting
-        case .kafka: (name, accepts) = ("kafka-topic", primaryKey.isEmpty ? .appends : .upserts(primaryKey))
-        case .map: (name, accepts, encoding) = ("distributed-map", .upserts(primaryKey), .mapEntries)
-        case .standardOutput: (name, accepts) = ("stdout", .anything)
-        case .discard: (name, accepts, encoding) = ("stdout", .anything, .nothing)
-        case .other(let other): name = other
+        switch options.traits.resource {
+        case .files where isTyped:
+            encoding = .parts(try TypedParts(format: format, fields: stored.map { fields[$0] }, options: formatOptions))
+        case .files: added["compression"] = formatOptions["compression"]?.value.setting(by: nil)
+        case .entries: encoding = .mapEntries
+        case .console: accepts = .anything
+        case .nothing: (accepts, encoding) = (.anything, .nothing)
+        case .messages, .other: break
         }
-        if case .debezium = encoding { accepts = .changes(primaryKey.isEmpty ? nil : primaryKey) }
-        let taken = options.connector == .files ? ["partition_by"] + TableReference.updateOptions : []
-        let settings = options.call(name, without: ["from", "group", "pattern", "recursive"] + taken, adding: added)
-        // Creating a sink validates its options without opening it.
-        do { _ = try self.connectors.makeStreamSink(settings) } catch { throw QueryError(error) }
+        if case .records = encoding, options.isDebezium { accepts = .changes(primaryKey.isEmpty ? nil : primaryKey) }
+        let taken = options.traits.resource == .files ? ["partition_by"] + TableReference.updateOptions : []
+        let settings = options.call(as: .streamSink, without: taken, adding: added)
+        encoding = try self.checkSink(settings, options, RowSchema(fields: fields, primaryKey: primaryKey)) ?? encoding
         return StreamDestination(
             sinkSettings: settings,
+            connector: options.connector,
             accepts: accepts,
-            content: format == "json" ? .json : format == "parquet" ? .bytes : .csv,
+            content: isTyped || options.traits.hasTypedRows || !(layout.values is TextCodec)
+                ? .bytes : format == "json" ? .json : .csv,
             encoding: encoding,
             fields: fields,
             primaryKey: primaryKey,
-            valueColumns: stored,
-            spacedColumns: try Self.spacedColumns(of: fields, options),
-            partitioning: partitioning,
-            makeRecordEncoder: makeEncoder
+            layout: layout,
+            partitioning: partitioning
         )
     }
 
+    private func layout(
+        writing fields: [Field],
+        to reference: TableReference,
+        as format: String,
+        _ text: TextFormat,
+        _ options: StreamOptions
+    ) throws(QueryError) -> MessageLayout {
+        var options = options
+        // Existing topics of Debezium's JSON have JSON keys, and another key would move a row to another partition.
+        let keepsJSON = options.isDebezium && format == "json" && options.messages.keyFields.isEmpty
+        if options.messages.keyFormat == "raw", keepsJSON || options.traits.resource == .entries {
+            options.messages.keyFormat = nil
+        }
+        let summary = options.paths.first ?? options.connector.name
+        var layout = try self.layout(fields, format: format, text: text, options, summary: summary)
+        let metadata = try Self.metadata(of: reference, hasMessages: options.hasMessages)
+        try layout.assign(primaryKey: reference.primaryKey, metadata: metadata, options.messages)
+        layout.spacedColumns = try Self.spacedColumns(of: fields, options)
+        try layout.checkWritable()
+        return layout
+    }
+
+    /// Validates the options by creating the sink, which opens nothing, and returns the sink's own encoding, if any.
+    private func checkSink(
+        _ call: ConnectorSettings,
+        _ options: StreamOptions,
+        _ schema: RowSchema
+    ) throws(QueryError) -> StreamDestination.Encoding? {
+        if let connector = options.connector.typed {
+            return .native(try connector.makeStreamSink(call, writing: schema))
+        }
+        do { _ = try self.connectors.makeStreamSink(call) } catch { throw QueryError(error) }
+        return nil
+    }
+
     private func partitioning(_ options: StreamOptions, fields: [Field]) throws(QueryError) -> Partitioning? {
-        guard options.connector == .files, let option = options.rest["partition_by"] else { return nil }
+        guard options.traits.resource == .files, let option = options.rest["partition_by"] else { return nil }
         guard !options.isDebezium, options.rest["directories"] == nil else {
             let other = options.isDebezium ? "the format 'debezium-json'" : "the option directories"
             throw QueryError("unsupported", "partitioned output cannot have \(other)", help: "remove one of them")
@@ -144,20 +184,21 @@ extension StreamFormats {
         _ options: StreamOptions,
         primaryKey: [Int]
     ) throws(QueryError) {
-        try options.checkRawKey(columnCount: primaryKey.count)
-        if options.format == "parquet", options.connector != .files {
+        if let format = options.format, FormatCatalog.isTyped(format), options.traits.resource != .files,
+            !options.hasAddedFormat
+        {
             let help = "use format = 'json' or 'csv'"
-            throw QueryError("unsupported", "a stream can write Parquet only to files", help: help)
+            throw QueryError("unsupported", "a stream can write \(format.capitalisedName) only to files", help: help)
         }
-        if options.connector == .files, let name = reference.updateOption {
+        if options.traits.resource == .files, let name = reference.updateOption {
             let help = "remove it; a stream adds to its own output when it resumes from its checkpoint"
             throw QueryError("unsupported", "the option \(name) applies only to batch queries", help: help)
         }
-        guard reference.metadata.isEmpty else {
+        guard reference.metadata.isEmpty || options.hasMessages else {
             let help = "declare a second table without the metadata columns, and write to that table"
             throw QueryError("unsupported", "cannot write a table that has metadata columns", help: help)
         }
-        if options.connector == .map, primaryKey.isEmpty || options.paths.count != 1 {
+        if options.traits.resource == .entries, primaryKey.isEmpty || options.paths.count != 1 {
             let help = "declare a PRIMARY KEY, and set the option 'name'"
             throw QueryError(
                 "missing-option",
@@ -166,8 +207,10 @@ extension StreamFormats {
             )
         }
         let path = options.paths.first?.lowercased() ?? ""
-        guard options.connector == .files,
-            [".json", ".jsonl", ".csv", ".tsv", ".parquet"].contains(where: path.hasSuffix)
+        guard options.traits.resource == .files,
+            (["json", "jsonl", "csv", "tsv"] + FormatCatalog.typedFormats.map(\.name)).contains(where: {
+                path.hasSuffix(".\($0)")
+            })
         else { return }
         let message =
             "a stream cannot write the single file '\(options.paths[0])', because it adds a file at each checkpoint"

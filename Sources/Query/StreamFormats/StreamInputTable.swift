@@ -3,14 +3,16 @@ package import ConnectorKit
 package import SQLBinder
 package import StreamQuery
 internal import TableFormats
+package import TableKit
 
-/// Files or a topic that a streaming query reads.
+/// A table that a streaming query reads.
 package final class StreamInputTable: StreamTable {
     package let summary: String
     package let fields: [Field]
     package let streaming: StreamProperties
     /// The name and options of the connector that provides the records.
     package let sourceSettings: ConnectorSettings
+    package let connector: SQLConnector
     package let onError: MalformedPolicy
     /// The time in milliseconds after which an idle split no longer holds back the watermark, or nil for the default.
     package let idleAfter: Int64?
@@ -18,7 +20,9 @@ package final class StreamInputTable: StreamTable {
     package let advancesWhenIdle: Bool
     /// The same input as a table for batch queries, or nil if only a stream can read it.
     package let stored: (any Table)?
-    let layout: RecordLayout
+    let layout: MessageLayout
+    /// The ranges of a topic that batch queries read, or nil for any other table.
+    private let listing: LogTable.Listing?
 
     /// The maximum size of one record in bytes.
     static let recordBytesLimit = 16 << 20
@@ -29,19 +33,25 @@ package final class StreamInputTable: StreamTable {
         _ streaming: StreamProperties,
         _ settings: ConnectorSettings,
         _ options: StreamOptions,
-        layout: RecordLayout,
-        stored: (any Table)?
+        layout: MessageLayout,
+        stored: (any Table)?,
+        log: (any LogSource)? = nil
     ) {
         self.summary = summary
         self.fields = fields
         self.streaming = streaming
         self.sourceSettings = settings
+        self.connector = options.connector
         self.onError = options.onError
         self.idleAfter = options.idleAfter
         self.advancesWhenIdle = options.advancesWhenIdle
         self.layout = layout
         self.stored = stored
+        self.listing = log.map { LogTable.Listing(layout.waiting($0)) }
     }
+
+    package var isStandardInput: Bool { self.sourceSettings.name == StandardConnector.input }
+    package var isOfFiles: Bool { self.connector.traits.resource == .files && !self.isStandardInput }
 
     /// The framing that splits the source's blocks of bytes into records.
     package var framing: Framing { .lines(lengthLimit: Self.recordBytesLimit) }
@@ -51,13 +61,15 @@ package final class StreamInputTable: StreamTable {
 
     /// Returns the names of those of the given fields that can be read only from a record's value.
     package func expectedNames(of fields: [Int]) -> [String] {
-        let keys = self.layout.keys == nil ? [] : self.streaming.primaryKey
-        return fields.filter { self.layout.places[$0] != nil && !keys.contains($0) }.map { self.fields[$0].name }
+        fields.filter { self.layout.valueColumns.contains($0) && !self.layout.keyColumns.contains($0) }
+            .map { self.fields[$0].name }
     }
 
     /// Returns the placeholders that the given fields may contain, or nil if the table's format has none.
     package func unchangedValues(in fields: [Int]) -> UnchangedValues? {
-        self.layout.envelope == nil ? nil : UnchangedValues(fields.map { self.fields[$0] }, of: self.streaming.name)
+        let marker = self.layout.values.unchangedMarker
+        guard self.layout.envelope != nil || marker != nil else { return nil }
+        return UnchangedValues(fields.map { self.fields[$0] }, of: self.streaming.name, marker: marker)
     }
 
     /// Creates the decoder of one subtask, or throws if the table's format cannot be read as a stream.
@@ -71,19 +83,34 @@ package final class StreamInputTable: StreamTable {
         fields: [Int],
         connectors: any ConnectorResolver
     ) throws(ConnectorError) -> any Source {
-        guard let table = self.batchInput else { return try connectors.makeSource(call) }
-        do { return try TableBatchSource(table, fields: fields) } catch { throw ConnectorError(error) }
+        guard let table = self.batchInput else {
+            let schema = RowSchema(fields: self.fields, primaryKey: self.streaming.primaryKey)
+            if let source = try self.connector.typed?.makeSource(call, reading: fields, of: schema) { return source }
+            let source = try connectors.makeSource(call)
+            return (source as? any LogSource).map { self.layout.waiting($0) } ?? source
+        }
+        let source: TableBatchSource
+        do { source = try TableBatchSource(table, fields: fields) } catch { throw ConnectorError(error) }
+        guard !self.isOfFiles else { return source }
+        let empty = BatchCodec.encode(
+            ColumnBatch(fields.map { Column(self.fields[$0].type.storage, count: 0) }, count: 0)
+        )
+        return OnePassSource(source, emptyBlock: withExtendedLifetime(empty) { empty.bytes.array })
     }
 
     /// The batch table to read from if the files cannot be decoded line by line, or nil otherwise.
     ///
     /// It is used only if malformed records are errors, because its readers cannot report the records that they skip.
     private var batchInput: (any Table)? {
-        guard let stored = self.stored, self.sourceSettings.name == "distributed-files", self.onError == .fail else {
+        if self.connector.traits.hasTypedRows { return self.stored }
+        guard let stored = self.stored, self.isOfFiles, self.onError == .fail else {
             return nil
         }
         return TextRecordDecoder(stored, fields: [], checksAllFields: false) == nil ? stored : nil
     }
+
+    /// The present contents of a topic as a table for batch queries, or nil for any other table.
+    package var snapshot: (any Table)? { self.listing.map { LogTable(self, $0) } }
 
     package var statistics: TableStatistics { self.stored?.statistics ?? TableStatistics(rowCount: 1_000_000) }
 
@@ -96,77 +123,10 @@ package final class StreamInputTable: StreamTable {
     }
 
     private func batchTable() throws(QueryError) -> any Table {
-        if let stored = self.stored { return stored }
+        if let stored = self.stored ?? self.snapshot { return stored }
         let reason = self.streaming.isBounded ? "it contains updates and deletions" : "it is unbounded"
         let message = "a batch query cannot read '\(self.streaming.name)': \(reason)"
         throw QueryError("unsupported", message, help: "run the query with --mode stream")
-    }
-}
-
-/// A Kafka message property that can be exposed as a `METADATA` column.
-enum MessageMetadata: String, CaseIterable, Sendable {
-    case timestamp
-    case offset
-    case key
-
-    /// The column types that are allowed for this property.
-    var types: [SQLType] {
-        switch self {
-        case .timestamp: [.timestamptz, .timestamp]
-        case .offset: [.bigint]
-        case .key: [.text, .bytea]
-        }
-    }
-}
-
-/// A mapping from a table's fields to the parts of a message from which they are read.
-struct RecordLayout: Sendable {
-    /// A table with the fields that are stored in the value of a message.
-    let values: any Table
-    /// The index of each field in ``values``, or nil for a metadata field.
-    let places: [Int?]
-    var metadata: [Int: MessageMetadata] = [:]
-    /// A table with the fields of the primary key, if the records are upserts.
-    var keys: (any Table)?
-    /// A table with the Debezium envelope's fields, if the records use that format.
-    var envelope: (any Table)?
-    var hasRawKey = false
-    /// The declared unit of Debezium time values in nanoseconds, if any.
-    var timeUnit: Int64?
-    /// Whether each CSV message starts with a header line.
-    var hasHeader = false
-
-    init(values: any Table) {
-        self.values = values
-        self.places = Array(values.fields.indices)
-    }
-
-    init(
-        _ reference: TableReference,
-        fields: [Field],
-        options: StreamOptions,
-        makeTable: (_ fields: [Field], _ isOfValues: Bool) throws(QueryError) -> any Table
-    ) throws(QueryError) {
-        let stored = fields.indices.filter { reference.metadata[$0] == nil }
-        self.values = try makeTable(stored.map { fields[$0] }, true)
-        self.places = fields.indices.map { stored.firstIndex(of: $0) }
-        self.metadata = reference.metadata.compactMapValues { MessageMetadata(rawValue: $0.lowercased()) }
-        (self.hasRawKey, self.timeUnit) = (options.hasRawKey, options.timeUnit)
-        if options.isDebezium { self.envelope = try makeTable(DebeziumEnvelopes.fields, false) }
-        guard !reference.primaryKey.isEmpty, options.isDebezium || options.connector == .kafka else { return }
-        guard !reference.primaryKey.contains(where: { reference.metadata[$0] != nil }) else {
-            throw QueryError("unsupported", "a metadata column cannot be part of a primary key")
-        }
-        try options.checkRawKey(columnCount: reference.primaryKey.count)
-        self.keys = try makeTable(reference.primaryKey.map { fields[$0] }, false)
-    }
-}
-
-extension StreamOptions {
-    func checkRawKey(columnCount: Int) throws(QueryError) {
-        guard self.hasRawKey, columnCount > 1 else { return }
-        let message = "key_format = 'raw' requires a primary key of one column"
-        throw QueryError("option-value", message, help: "use key_format = 'json'")
     }
 }
 

@@ -96,7 +96,7 @@ extension Binder {
         switch entry {
         case .view(let view): relation = self.relation(try self.reference(to: view, at: name.range), named: name.text)
         case .table(let definition, let contents):
-            let definition = try self.hinted(definition, at: name)
+            let definition = try self.completed(self.hinted(definition, at: name), at: name)
             let rows = try self.rows(of: definition, contents, at: name.range)
             self.trackModifiers(of: definition, in: rows)
             relation = self.relation(rows, named: name.text)
@@ -182,7 +182,10 @@ extension Binder {
         _ syntax: FromSyntax
     ) throws(QueryError) -> Relation {
         try self.countTable(at: name.range)
-        guard let format = Self.readers[name.key] else {
+        let added = self.context.resolver.fileFormats.first { name.key == "read_\($0)" }
+        let connector = self.context.resolver.topicConnectors.first { name.key == "read_\($0)" }
+        let format = Self.readers[name.key] ?? added
+        guard format != nil || connector != nil else {
             throw .unknown(
                 "function",
                 name,
@@ -198,7 +201,13 @@ extension Binder {
                 at: name.range
             )
         }
-        let reference = try self.reference(paths: self.paths(arguments[0], at: name.range), format: format, options)
+        var reference = try self.reference(paths: self.paths(arguments[0], at: name.range), format: format, options)
+        if let connector {
+            (reference.connector, reference.hasInferredFields) = (connector, reference.fields == nil)
+            reference.options["until"] = reference.options["until"] ?? TableOption(.text("latest"))
+            let table = TableDefinition(name: name.key, fields: reference.fields ?? [], external: reference)
+            reference = try self.completed(table, at: name).external ?? reference
+        }
         return self.relation(try self.scan(reference, at: syntax.range), named: name.key)
     }
 

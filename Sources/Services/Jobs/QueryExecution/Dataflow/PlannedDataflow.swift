@@ -56,7 +56,9 @@ package struct PlannedDataflow {
         try self.checkSinks(lowering.roots, settings: lowering.definition.settings)
         let destinations = try lowering.roots.map { root throws(QueryError) -> QueryDestination in
             let sink: any Sink
-            do throws(ConnectorError) { sink = try environment.connectors.makeSink(root.call) } catch {
+            do throws(ConnectorError) {
+                sink = try environment.connectors.makeSink(root.call.following(lowering.definition.settings.onError))
+            } catch {
                 throw QueryError("output", error.message, in: root.call.range)
             }
             let content = root.format.map { RecordLineWriter(format: $0, limits: limits).content } ?? .json
@@ -64,7 +66,7 @@ package struct PlannedDataflow {
                 RecordEncoder(format.map { RecordLineWriter(format: $0, limits: limits, sink: name) }, source: program)
             }
         }
-        let roots = lowering.roots.map { ($0.plan, $0.format == nil || $0.call.name == "stdout") }
+        let roots = lowering.roots.map { ($0.plan, $0.format == nil || $0.call.traits.contains(.console)) }
         let graph = try QueryPlanner.plan(
             roots,
             identifiers: lowering.identifiers,
@@ -91,7 +93,7 @@ package struct PlannedDataflow {
         var paths: [[Substring]] = []
         for root in roots {
             let call = root.call
-            if case .stored = root.format {
+            if case .stored = root.format, !call.hasMessages {
                 let help = "write the output to files, and then load them with define-mapreduce"
                 throw QueryError(
                     "unsupported",
@@ -109,7 +111,7 @@ package struct PlannedDataflow {
                     in: call.range
                 )
             }
-            guard call.name == "distributed-path", let text = call.arguments.first?.optionText else { continue }
+            guard call.traits.contains(.files), let text = call.arguments.first?.optionText else { continue }
             let path = (text.hasPrefix("/") ? ["/"] : ["."]) + text.split(separator: "/").filter { $0 != "." }
             guard !paths.contains(where: { $0.starts(with: path) || path.starts(with: $0) }) else {
                 let message = "the directory \(text) overlaps another sink's directory"

@@ -2,9 +2,11 @@ internal import ConnectorKit
 internal import Columns
 internal import Expressions
 internal import StreamQuery
+internal import QueryPlan
 internal import SQLBinder
 internal import StreamFormats
 internal import TableFormats
+internal import Units
 
 /// The execution mode, which selects whether a query runs as a batch job or as a stream.
 package enum QueryMode: String, CaseIterable, Sendable {
@@ -24,10 +26,6 @@ struct QuerySettings: Hashable, Sendable {
     var zone: String?
 
     private static let modes: [String: QueryMode] = ["streaming": .stream, "automatic": .auto]
-    private static let units: [(names: [String], milliseconds: Int64)] = [
-        (["", "ms", "milli", "millisecond"], 1), (["s", "sec", "second"], 1_000), (["m", "min", "minute"], 60_000),
-        (["h", "hour"], 3_600_000), (["d", "day"], 86_400_000), (["w", "week"], 604_800_000),
-    ]
 
     /// The Weir equivalents of common Flink settings, as hints for error messages.
     private static let equivalents = [
@@ -54,7 +52,7 @@ struct QuerySettings: Hashable, Sendable {
         case "timezone", "table.local-time-zone":
             self.zone = try TimeContext(zones).zone(forSetting: value, isJava: name != "timezone")
         case "state_ttl", "table.exec.state.ttl":
-            guard let time = Self.milliseconds(text) else {
+            guard let time = DurationText.milliseconds(text.contains(where: \.isLetter) ? text : text + "ms") else {
                 let help =
                     "write a whole number and a unit, such as '30 min' or '1 h', or '0' to keep state indefinitely"
                 throw QueryError("option-value", "'\(value)' is not a valid duration", help: help)
@@ -71,14 +69,6 @@ struct QuerySettings: Hashable, Sendable {
         }
     }
 
-    private static func milliseconds(_ text: String) -> Int64? {
-        let digits = text.prefix(while: \.isNumber)
-        let name = String(text.dropFirst(digits.count).drop(while: \.isWhitespace))
-        let unit = self.units.first { $0.names.contains { $0 == name || ($0.count > 2 && $0 + "s" == name) } }
-        guard let count = UInt32(digits), let unit else { return nil }
-        return Int64(count) * unit.milliseconds
-    }
-
     /// Opens a table for a batch query, a stream or both.
     ///
     /// `open` opens files for a batch query.
@@ -87,8 +77,11 @@ struct QuerySettings: Hashable, Sendable {
         _ formats: StreamFormats,
         opening open: (TableReference) throws(QueryError) -> any Table
     ) throws(QueryError) -> any Table {
-        guard try !StreamFormats.isStreamOnly(reference) else { return try formats.table(reference, opening: open) }
-        let stored = try open(reference.tableName == nil ? reference : StreamFormats.batchReference(reference))
+        guard try !formats.isStreamOnly(reference) else {
+            let table = try formats.table(reference, opening: open)
+            return table.streaming.isBounded ? table.snapshot ?? table : table
+        }
+        let stored = try open(reference.tableName == nil ? reference : formats.batchReference(reference))
         guard self.mode == .stream || (self.mode == .auto && reference.watermark != nil) else { return stored }
         // A table that cannot be read as a stream can still be joined with a stream.
         return try Self.streamTable(reference, stored: stored, formats) ?? stored
@@ -102,7 +95,7 @@ struct QuerySettings: Hashable, Sendable {
     ) throws(QueryError) -> StreamInputTable? {
         let table = try formats.table(reference) { _ in stored }
         // Standard input has already been read to its end.
-        guard table.sourceSettings.name != "stdin" else { return nil }
+        guard !table.isStandardInput else { return nil }
         return (try? table.makeDecoder(fields: [])) == nil ? nil : table
     }
 }
@@ -110,11 +103,33 @@ struct QuerySettings: Hashable, Sendable {
 extension JobDraft {
     /// Whether the job is a stream.
     var isStream: Bool {
-        guard !self.members.isEmpty, self.settings.mode != .batch else { return false }
+        guard !self.members.isEmpty, self.settings.mode != .batch, !self.isPreview else { return false }
         return self.isEndless
             || (self.settings.mode == .stream && self.inputs.contains { $0.table is StreamInputTable })
     }
 
-    /// Whether the job reads an unbounded source.
-    var isEndless: Bool { self.inputs.contains { ($0.table as? StreamInputTable)?.streaming.isBounded == false } }
+    /// Whether the job is a stream that reads an unbounded source.
+    var isEndless: Bool { self.settings.mode != .batch && self.inputs.contains(where: \.isUnbounded) }
+
+    /// Whether the job only shows the first rows of a topic that has no declared columns, and therefore ends.
+    private var isPreview: Bool {
+        guard self.settings.mode == .auto, self.members.count == 1, self.members[0].target == nil,
+            self.inputs.count == 1, self.inputs[0].reference.hasInferredFields,
+            (self.inputs[0].table as? StreamInputTable)?.snapshot != nil
+        else { return false }
+        var (plan, isLimited) = (self.members[0].query.plan, false)
+        while true {
+            switch plan.operation {
+            case .scan: return isLimited
+            case .limit(_?, _): isLimited = true
+            case .project, .extend, .filter: break
+            default: return false
+            }
+            plan = plan.inputs[0]
+        }
+    }
+}
+
+extension JobDraft.Input {
+    fileprivate var isUnbounded: Bool { (self.table as? StreamInputTable)?.streaming.isBounded == false }
 }
