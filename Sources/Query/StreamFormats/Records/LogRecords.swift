@@ -37,7 +37,9 @@ private final class LogRecords: SourceReader {
     private var line = TextWriter()
 
     init(_ source: any LogSource, _ split: Split, framing: Framing) throws(ConnectorError) {
-        self.cursor = try LogCursor(source, [LogRange(split.resource, split.start..<(split.end ?? .max))])
+        // The only split of a CSV resource loses its end, but its weight still gives its length.
+        let end = split.end ?? split.start + split.weightBytes / LogRange.messageBytes
+        self.cursor = try LogCursor(source, [LogRange(split.resource, split.start..<end)])
         self.isText = source.scan.isText
         self.isCSV = framing == .stream
         self.needsHead = framing == .stream && split.start > 0
