@@ -16,3 +16,8 @@ struct OversizedLineError: Error, CustomStringConvertible {
             : "the line is longer than \(limitBytes) bytes; check that the file is line-delimited"
     }
 }
+
+/// An error that makes the rest of a resource unreadable, regardless of the job's error policy.
+struct FatalDecodingError: Error {
+    let reason: String
+}

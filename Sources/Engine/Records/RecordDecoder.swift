@@ -138,9 +138,8 @@ struct RecordDecoder: ~Copyable {
     mutating func begin(_ block: SourceBlock, of split: Split) {
         self.seenLine = nil
         unsafe self.base = UnsafePointer(block.base.assumingMemoryBound(to: UInt8.self))
-        self.oversized = block.exceededLimit.map {
-            OversizedLineError(limitBytes: $0, unsafe Bytes(start: self.base, count: block.count))
-        }
+        let delivered = unsafe Bytes(start: self.base, count: block.count)
+        self.oversized = block.exceededLimit.map { OversizedLineError(limitBytes: $0, delivered) }
         self.count = self.oversized == nil ? block.count : 0
         self.position = 0
         if case .csv = self.format {
@@ -149,11 +148,10 @@ struct RecordDecoder: ~Copyable {
                 self.csv.context.resource = split.resource
                 self.csvFailure = self.placeFields.failure
             }
-            let bytes = unsafe Bytes(start: self.base, count: self.count)
             // A split that starts mid-file first receives the start of the file, for detecting the CSV dialect.
             let isHead = split.start > 0 && block.position == 0
             do throws(CSVError) {
-                try self.csv.begin(bytes, at: block.position, isHead: isHead)
+                try self.csv.begin(delivered.slice(0, self.count), at: block.position, isHead: isHead)
             } catch {
                 self.csvFailure = error
             }
@@ -481,11 +479,6 @@ struct RecordDecoder: ~Copyable {
         if length > 0, unsafe start[length &- 1] == UInt8(ascii: "\r"), self.position <= self.count { length &-= 1 }
         self.rawBytes = unsafe Bytes(start: start, count: length)
     }
-}
-
-/// An error that makes the rest of a resource unreadable, regardless of the job's error policy.
-struct FatalDecodingError: Error {
-    let reason: String
 }
 
 extension Constant {

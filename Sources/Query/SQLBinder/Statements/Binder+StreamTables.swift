@@ -16,9 +16,7 @@ extension Binder {
             throw .unsupportedSyntax(feature, "add WITH (connector = '…'), or use a view", at: special.range)
         }
         (reference.tableName, reference.primaryKey) = (table.name, table.primaryKey)
-        reference.hasInferredFields =
-            reference.connector != nil
-            && syntax.columns.isEmpty && syntax.options?.contains { $0.name.key == "columns" } != true
+        reference.hasInferredFields = reference.connector != nil && !syntax.declaresColumns
         for (index, column) in syntax.columns.enumerated() {
             reference.metadata[index] = column.metadata
             if column.isVirtual { table.virtualFields.insert(index) }
@@ -157,5 +155,11 @@ extension Expression {
     /// Returns the expression with the given source range set on every node.
     fileprivate func withRange(_ range: Range<Int>?) -> Expression {
         Expression(self.kind, self.arguments.map { $0.withRange(range) }, type: self.type, at: range)
+    }
+}
+
+extension TableSyntax {
+    fileprivate var declaresColumns: Bool {
+        !self.columns.isEmpty || self.options?.contains { $0.name.key == "columns" } == true
     }
 }
