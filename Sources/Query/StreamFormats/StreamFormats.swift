@@ -66,7 +66,7 @@ package struct StreamFormats: Sendable {
         let call = try self.options(of: reference).checkedCall(as: isWritten ? .streamSink : .batchSource)
         let declared = reference.fields.map { RowSchema(fields: $0, primaryKey: reference.primaryKey) }
         var schema = try connector.schema(of: call, declared: declared, isWritten: isWritten)
-        schema.hasDefaults = true
+        schema.hasDefaults = connector.hasDefaults
         return schema
     }
 

@@ -6,6 +6,9 @@ package import ConnectorKit
 /// SQL uses these methods for each constructor whose traits have `hasTypedRows`. FluentAI reaches them through an
 /// adapter if the corresponding method of `ConnectorFactory` returns nil. Each method may block, with its own timeout.
 package protocol TableConnector: ConnectorFactory {
+    /// Whether the system fills the columns that an insert omits; otherwise the sink receives NULL for them.
+    var hasDefaults: Bool { get }
+
     /// Returns the columns and the primary key of a table, after checking that it can be read or written.
     ///
     /// If columns are declared, the result must have the same fields, but it may add the primary key.
@@ -46,6 +49,7 @@ package protocol TableConnector: ConnectorFactory {
 }
 
 extension TableConnector {
+    package var hasDefaults: Bool { true }
     package func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> (any Source)? { nil }
     package func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any Sink)? { nil }
     package func nativeFormat(_ call: ConnectorSettings) -> (any MessageFormat)? { nil }

@@ -11,6 +11,9 @@ extension Binder {
         "read_ndjson_auto": "json", "read_parquet": "parquet", "parquet_scan": "parquet",
     ]
 
+    /// The connector for each table function that reads a typed table.
+    private static let scanners = ["iceberg_scan": "iceberg"]
+
     /// Binds one item of `FROM`, which can refer to the columns of `siblings` only if it is `LATERAL`.
     func table(_ syntax: FromSyntax, outer: Scope?, siblings: Scope) throws(QueryError) -> Relation {
         var relation: Relation
@@ -183,7 +186,8 @@ extension Binder {
     ) throws(QueryError) -> Relation {
         try self.countTable(at: name.range)
         let added = self.context.resolver.fileFormats.first { name.key == "read_\($0)" }
-        let connector = self.context.resolver.topicConnectors.first { name.key == "read_\($0)" }
+        let topics = self.context.resolver.topicConnectors.first { name.key == "read_\($0)" }
+        let connector = topics ?? Self.scanners[name.key]
         let format = Self.readers[name.key] ?? added
         guard format != nil || connector != nil else {
             throw .unknown(
@@ -204,7 +208,7 @@ extension Binder {
         var reference = try self.reference(paths: self.paths(arguments[0], at: name.range), format: format, options)
         if let connector {
             (reference.connector, reference.hasInferredFields) = (connector, reference.fields == nil)
-            reference.options["until"] = reference.options["until"] ?? TableOption(.text("latest"))
+            if topics != nil { reference.options["until"] = reference.options["until"] ?? TableOption(.text("latest")) }
             let table = TableDefinition(name: name.key, fields: reference.fields ?? [], external: reference)
             reference = try self.completed(table, at: name).external ?? reference
         }

@@ -103,7 +103,12 @@ package final class StreamJob: Sendable {
         self.stream = stream
         self.endpoints = endpoints
         self.source = source
-        self.options = options
+        var paced = options
+        let intervals = endpoints.sinks.compactMap {
+            $0.sink.paced?.checkpointInterval(requested: options.requestedInterval)
+        }
+        if let longest = intervals.max() { paced.checkpoints.interval = longest }
+        self.options = paced
         self.distribution = distribution
         self.trace = trace
         self.counters = StreamCounters(parallelism: stream.parallelism, stageCount: stream.stageCount)

@@ -10,6 +10,9 @@ package struct StreamOptions: Sendable {
     package var stateDirectory: String?
     package var checkpoints = CheckpointCoordinator.Configuration()
 
+    /// The checkpoint interval that the user has set, in milliseconds.
+    var requestedInterval: Int64?
+
     /// Whether the stream resumes from the newest readable checkpoint.
     package var resumes = false
 

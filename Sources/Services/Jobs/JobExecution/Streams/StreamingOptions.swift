@@ -71,6 +71,7 @@ extension StreamingOptions {
             options.stateDirectory = path
         }
         if let interval = settings.checkpointInterval { options.checkpoints.interval = interval }
+        options.requestedInterval = settings.checkpointInterval
         options.checkpoints.timeout = self.checkpointTimeout
         options.checkpoints.minimumPause = self.minimumPause
         options.checkpoints.alignmentTimeout = self.alignmentTimeout
