@@ -176,6 +176,7 @@ let language: [Target] = [
     target("Language/FluentSyntax", ["CoreTypes", "Units"]),
     target("Language/JobPlan", ["CoreTypes", "WireFormat", "FluentSyntax"]),
     target("Language/ConnectorKit", ["CoreTypes", "Units"]),
+    target("Language/ObjectStorage", ["ConnectorKit", "PathCalls"]),
 ]
 
 let engine: [Target] = [
