@@ -52,7 +52,7 @@ final class Footer: Sendable {
     let createdBy: String
 
     /// Parses a footer, or throws an error that names the file.
-    init(_ source: FooterBytes, fileName: String) throws(QueryError) {
+    init(_ source: FooterBytes, fileName: String, layout: [IdentifiedField]? = nil) throws(QueryError) {
         var reader = ThriftReader(source.buffer.bytes)
         var (elements, groups, orders): ([SchemaElement], [RowGroup], [Int]) = ([], [], [])
         var (field, createdBy, rowCount): (Int?, String, Int) = (nil, "", 0)
@@ -77,7 +77,7 @@ final class Footer: Sendable {
         if rowCount > firstRow { reader.fail("its row groups contain fewer rows than the total that it states") }
         do throws(QueryError) {
             if let failure = reader.failure { throw .damaged("the footer is invalid because \(failure)") }
-            self.schema = try Schema(elements, metadata: metadata)
+            self.schema = try Schema(elements, metadata: metadata).conformed(to: layout)
         } catch {
             throw error.located(file: fileName)
         }

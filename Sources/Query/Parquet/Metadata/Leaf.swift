@@ -11,10 +11,10 @@ struct Leaf {
     let width: Int
 
     /// The annotation, or `.none` if it does not apply to the physical type.
-    let annotation: Annotation
+    var annotation: Annotation
 
     /// The type that values are decoded to.
-    let type: SQLType
+    var type: SQLType
 
     /// Whether the column is declared to hold only NULL.
     let isAlwaysNull: Bool

@@ -12,7 +12,7 @@ struct SchemaNode: Sendable {
     }
 
     let kind: Kind
-    let name: String
+    var name: String
 
     /// The lowest definition level at which the value is not NULL.
     ///
@@ -23,6 +23,7 @@ struct SchemaNode: Sendable {
     var repetitionLevel = 0
     let leaves: Range<Int>
     var children: [SchemaNode] = []
+    var fieldID: Int?
 
     /// Returns the node for each child of the type as which this node is read, with nil for a missing member.
     func children(of type: SQLType) -> [SchemaNode?] {
@@ -42,6 +43,9 @@ struct Schema: Sendable {
     private(set) var columns: [SchemaNode] = []
     private(set) var names: [String] = []
     private(set) var leaves: [Leaf] = []
+
+    /// Whether the columns were matched by field ID, which has also checked their types.
+    private(set) var isConformed = false
 
     /// A schema element with its children, before lists and maps are recognised.
     private struct Tree {
@@ -70,6 +74,15 @@ struct Schema: Sendable {
             lastSuffix[column.name] = suffix ?? 0
             self.names.append(name)
         }
+    }
+
+    /// Returns the schema with only the given columns, under their current names.
+    func conformed(to layout: [IdentifiedField]?) throws(QueryError) -> Schema {
+        guard let layout else { return self }
+        var (schema, matcher) = (self, try FieldMatcher(self, layout))
+        schema.columns = try matcher.members(self.columns, as: layout, isNested: false)
+        (schema.names, schema.leaves, schema.isConformed) = (schema.columns.map(\.name), matcher.leaves, true)
+        return schema
     }
 
     /// Returns the type of a column, which is JSON if it is nested more deeply than a type can be.
@@ -145,8 +158,10 @@ struct Schema: Sendable {
 
     /// Returns the schema node for a field, wrapped in a list if the field is repeated.
     private static func node(_ tree: Tree) -> SchemaNode {
-        guard tree.element.repetition == .repeated else { return self.value(tree) }
-        return self.collection(.list, named: tree.element.name, repeated: tree, [self.value(tree)])
+        var node = self.value(tree)
+        if tree.element.repetition == .repeated { node = self.collection(.list, named: node.name, repeated: tree, [node]) }
+        node.fieldID = tree.element.fieldID
+        return node
     }
 
     /// Returns the schema node for a single value of a field, following the compatibility rules in Parquet's

@@ -108,6 +108,7 @@ struct SchemaElement {
     var repetition = Repetition.required
     var childCount = 0
     var annotation = Annotation.none
+    var fieldID: Int?
 
     init(_ reader: inout ThriftReader) {
         var (convertedType, precision, scale, hasName) = (-1, 0, 0, false)
@@ -130,6 +131,7 @@ struct SchemaElement {
             case 6: convertedType = reader.integer()
             case 7: scale = reader.integer()
             case 8: precision = reader.integer()
+            case 9: self.fieldID = reader.integer()
             case 10: self.annotation = Annotation(&reader)
             default: reader.skip()
             }

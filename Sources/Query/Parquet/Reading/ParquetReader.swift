@@ -202,3 +202,9 @@ extension ParquetReader: RowGroupReader {
 
     func skipGroup() { self.rows = self.groupRowCount..<self.groupRowCount }
 }
+
+extension ParquetReader: PositionedReader {
+    var firstRow: Int { (self.current?.scan.footer.rowGroups[self.group].firstRow ?? 0) + self.rows.lowerBound }
+
+    func stores(_ position: Int) -> Bool { self.current?.scan.projections[self.request.columns[position]]?.node != nil }
+}

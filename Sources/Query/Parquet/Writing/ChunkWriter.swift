@@ -16,10 +16,10 @@ final class ChunkWriter {
     private static let shortTrialCount = 4_096
 
     var expectsDistinctValues = false
-    private let node: WrittenNode
+    let node: WrittenNode
     private let stored: StoredType
     private let pageWriter: PageWriter
-    private var statistics = StatisticsBuilder()
+    private(set) var statistics = StatisticsBuilder()
     private var dictionary: ValueDictionary?
     private var dictionaryPage: Buffer?
     private var pages: [Buffer] = []

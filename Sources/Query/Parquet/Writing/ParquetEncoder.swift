@@ -23,6 +23,9 @@ package final class ParquetEncoder: TableEncoder {
         /// Whether nested values are written as JSON text, and narrow types are widened.
         package var hasLegacyTypes = false
 
+        /// The IDs and constraints of the fields, for which the caller must have validated the rows.
+        package var layout: [IdentifiedField]?
+
         package init(
             compression: Codec = .zstd,
             compressionLevel: Int? = nil,
@@ -59,6 +62,9 @@ package final class ParquetEncoder: TableEncoder {
     private var groups = ThriftWriter()
     private var groupCount = 0
 
+    /// The metrics of the completed row groups.
+    package private(set) var metrics = FileMetrics()
+
     /// Creates an encoder, or throws an error if two fields have the same name or an option is invalid.
     package init(fields: [Field], options: Options = Options()) throws(QueryError) {
         var names: Set<String> = []
@@ -91,7 +97,7 @@ package final class ParquetEncoder: TableEncoder {
                 help: "use a size from 1 to \(Int32.max)"
             )
         }
-        self.columns = fields.map { WrittenNode($0, isLegacy: options.hasLegacyTypes) }
+        self.columns = fields.enumerated().map { WrittenNode($1, options.layout?[$0], isLegacy: options.hasLegacyTypes) }
         self.options = options
         self.pageWriter = PageWriter(options)
     }
@@ -165,6 +171,7 @@ package final class ParquetEncoder: TableEncoder {
             group.int64(5, start)
             group.int64(6, self.offset - start)
         }
+        self.metrics.add(self.chunks, at: start)
         self.groupCount += 1
         let isTrialDue = self.groupCount % Self.fullTrialPeriod == 0
         self.distinctLeaves = isTrialDue ? [] : self.chunks.indices.filter { self.chunks[$0].hasDistinctValues }

@@ -6,7 +6,7 @@ struct StatisticsBuilder {
     private static let limitBytes = 64
 
     var nullCount = 0
-    private var nanCount = 0
+    private(set) var nanCount = 0
     private(set) var minimum = Scalar.null
     private(set) var maximum = Scalar.null
 

@@ -9,7 +9,7 @@ struct StoredType {
     /// The size of a stored value in bytes, or 0 for booleans and variable-length values.
     let width: Int
 
-    init(_ type: SQLType, narrow: NarrowType = .wide) {
+    init(_ type: SQLType, narrow: NarrowType = .wide, fixedLength: Int = 0) {
         self.narrow = narrow == .widenedFloat ? .real : narrow
         self.type = type
         (self.physicalType, self.width) =
@@ -18,6 +18,7 @@ struct StoredType {
             case _ where narrow == .uinteger: (.int32, 4)
             case _ where narrow == .ubigint: (.int64, 8)
             case _ where narrow == .uuid: (.fixedLengthByteArray, 16)
+            case .bytea where fixedLength > 0: (.fixedLengthByteArray, fixedLength)
             case .boolean: (.boolean, 0)
             case .null, .integer, .date, .decimal(...9, _): (.int32, 4)
             case .bigint, .time, .timestamp, .timestamptz, .decimal(...SQLType.narrowPrecisionLimit, _): (.int64, 8)
@@ -36,7 +37,7 @@ struct StoredType {
     ]
 
     /// Writes the fields of the `SchemaElement` of a leaf.
-    func describe(named name: String, _ repetition: SchemaElement.Repetition, to writer: inout ThriftWriter) {
+    func describe(named name: String, id: Int?, _ repetition: SchemaElement.Repetition, to writer: inout ThriftWriter) {
         writer.int32(1, self.physicalType.rawValue)
         if self.physicalType == .fixedLengthByteArray { writer.int32(2, self.width) }
         writer.int32(3, repetition.rawValue)
@@ -60,6 +61,7 @@ struct StoredType {
             writer.int32(7, scale)
             writer.int32(8, precision)
         }
+        if let id { writer.int32(9, id) }
         guard let logical else { return }
         writer.structure(10) { $0.structure(logical, self.describeParameters) }
     }

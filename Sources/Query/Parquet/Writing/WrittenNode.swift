@@ -2,10 +2,11 @@ internal import Columns
 
 /// A value in the schema of a file that is being written.
 ///
-/// Lists and maps have the three-level form of Parquet's `LogicalTypes.md`. Only the keys of maps are required.
+/// Lists and maps have the three-level form of Parquet's `LogicalTypes.md`. The keys of maps are always required.
 struct WrittenNode {
     private let type: SQLType
-    private let isKey: Bool
+    private let isRequired: Bool
+    let fieldID: Int?
     private var children: [WrittenNode] = []
     let path: [String]
 
@@ -19,13 +20,14 @@ struct WrittenNode {
     let repetitionLevel: Int
 
     /// Creates the node of a column, which in the legacy form has a wide type, or is JSON if it is nested.
-    init(_ field: Field, isLegacy: Bool) {
+    init(_ field: Field, _ identity: IdentifiedField?, isLegacy: Bool) {
         var narrow = isLegacy ? [] : field.narrow.fitted(to: field.type)[...]
-        self.init(field.type, path: [field.name], levels: (0, 0), isKey: false, isLeaf: isLegacy, &narrow)
+        self.init(field.type, identity, path: [field.name], levels: (0, 0), isKey: false, isLeaf: isLegacy, &narrow)
     }
 
     private init(
         _ type: SQLType,
+        _ identity: IdentifiedField?,
         path: [String],
         levels: (definition: Int, repetition: Int),
         isKey: Bool,
@@ -34,13 +36,14 @@ struct WrittenNode {
     ) {
         let children = isLeaf ? [] : type.children
         self.type = type
-        self.isKey = isKey
+        self.isRequired = isKey || identity?.isRequired == true
+        self.fieldID = identity?.id
         self.path = path
-        self.definitionLevel = levels.definition + (isKey ? 0 : 1)
+        self.definitionLevel = levels.definition + (self.isRequired ? 0 : 1)
         self.repetitionLevel = levels.repetition
         // A required column cannot have the type NULL, which the keys of an empty map have.
         let leafType = type.isNested ? .json : isKey && type == .null ? .text : type
-        self.stored = StoredType(leafType, narrow: children.isEmpty ? narrow.popFirst() ?? .wide : .wide)
+        self.stored = StoredType(leafType, narrow: children.isEmpty ? narrow.popFirst() ?? .wide : .wide, fixedLength: identity?.fixedLength ?? 0)
         let step = type.members == nil ? 1 : 0
         let inner = (self.definitionLevel + step, self.repetitionLevel + step)
         let names: [[String]] =
@@ -48,7 +51,7 @@ struct WrittenNode {
             ?? (type.isMap ? [["key_value", "key"], ["key_value", "value"]] : [["list", "element"]])
         for (index, child) in children.enumerated() {
             let isKey = type.isMap && index == 0
-            self.children.append(WrittenNode(child, path: path + names[index], levels: inner, isKey: isKey, &narrow))
+            self.children.append(WrittenNode(child, identity?.children[index], path: path + names[index], levels: inner, isKey: isKey, &narrow))
         }
     }
 
@@ -57,10 +60,10 @@ struct WrittenNode {
     /// Writes the `SchemaElement` structures of the node and its descendants, and returns their number.
     func describe(to writer: inout ThriftWriter) -> Int {
         let (name, repetition) = (
-            self.path[self.path.count - 1], self.isKey ? SchemaElement.Repetition.required : .optional
+            self.path[self.path.count - 1], self.isRequired ? SchemaElement.Repetition.required : .optional
         )
         guard let first = self.children.first else {
-            writer.structure { self.stored.describe(named: name, repetition, to: &$0) }
+            writer.structure { self.stored.describe(named: name, id: self.fieldID, repetition, to: &$0) }
             return 1
         }
         let isRepeated = self.type.members == nil
@@ -68,8 +71,9 @@ struct WrittenNode {
             group.int32(3, repetition.rawValue)
             group.binary(4, Array(name.utf8))
             group.int32(5, isRepeated ? 1 : self.children.count)
+            if isRepeated { group.int32(6, self.type.isMap ? 1 : 3) }
+            if let id = self.fieldID { group.int32(9, id) }
             guard isRepeated else { return }
-            group.int32(6, self.type.isMap ? 1 : 3)
             group.structure(10) { $0.structure(self.type.isMap ? 2 : 3) }
         }
         if isRepeated {
@@ -100,7 +104,7 @@ struct WrittenNode {
         to chunks: inout ArraySlice<ChunkWriter>
     ) throws(QueryError) {
         var (values, entries) = (column, outer)
-        if !self.isKey {
+        if !self.isRequired {
             values = entries.define(column, at: UInt32(self.definitionLevel))
         } else if (0..<column.count).contains(where: column.isNull) {
             throw QueryError("unrepresentable-value", "a map has a NULL key", help: "cast the column to JSON")

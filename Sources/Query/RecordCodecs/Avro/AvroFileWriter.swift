@@ -34,6 +34,8 @@ package final class AvroFileWriter: TableEncoder {
     private var pending = TextWriter()
 
     /// Creates a writer, which adds `metadata` to the header.
+    ///
+    /// An entry `avro.schema` replaces the text of the schema, and must describe the same encoding.
     package init(
         _ schema: AvroSchema,
         fields: [Field],
@@ -43,7 +45,7 @@ package final class AvroFileWriter: TableEncoder {
         self.encoder = try AvroEncoder(schema, fields: fields)
         self.codec = codec
         self.compressor = codec.methods.map { BlockCompressor($0.write) }
-        let entries = metadata.merging(["avro.schema": schema.document.text, "avro.codec": codec.rawValue]) { $1 }
+        let entries = metadata.merging(["avro.schema": schema.document.text, "avro.codec": codec.rawValue]) { given, _ in given }
         for byte in AvroFileReader.magic { self.pending.append(byte: byte) }
         self.pending.append(zigzag: entries.count)
         for (key, value) in entries.sorted(by: <) {

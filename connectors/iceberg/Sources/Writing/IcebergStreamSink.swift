@@ -1,0 +1,132 @@
+internal import Columns
+internal import ConnectorKit
+internal import Synchronization
+internal import TableKit
+
+/// The sink of a stream, which adds one snapshot for each checkpoint that has output.
+final class IcebergStreamSink: RowStreamSink, ExactlyOnceSink, RemoteSink, PacedSink {
+    private static let intervalMillisecondsDefault: Int64 = 60_000
+
+    private let target: SinkTarget
+    private let queue = Mutex<TimedCommits?>(nil)
+
+    init(_ target: SinkTarget) { self.target = target }
+
+    deinit { self.abortStream() }
+
+    var summary: String { self.target.address.description }
+    var recordForm: OutputForm { .lines }
+
+    /// A stream with checkpoints always commits exactly once, because that costs nothing more.
+    var wantsExactlyOnce: Bool? { self.target.address.call.boolean("exactly-once") == true ? true : nil }
+
+    func checkpointInterval(requested: Int64?) -> Int64 {
+        let own = self.target.address.call.duration("commit-interval").map { Int64(min($0 / .milliseconds(1), 1e12)) }
+        return [own, requested].compactMap(\.self).max() ?? Self.intervalMillisecondsDefault
+    }
+
+    func makeEncoder() -> any RowEncoder { FrameEncoder(self.target) }
+    func prepareStream() throws(ConnectorError) { try self.target.prepare() }
+    func commitEpoch(_ tokens: [String]) throws(ConnectorError) { try self.queue.withLock { $0 }?.commit() }
+    func abortStream() { self.queue.withLock { $0.take() }?.close() }
+
+    func endStream() throws(ConnectorError) {
+        defer { self.abortStream() }
+        try self.commitEpoch([])
+    }
+
+    func makeDelivery(_ identity: DeliveryIdentity) -> any StreamDelivery { SnapshotDelivery(self.target, key: "weir.stream." + identity.markerGroup) }
+
+    func makeStreamWriter(subtask: Int, content: SinkContent, wake: @escaping @Sendable () -> Void) throws(ConnectorError) -> any StreamWriter {
+        try self.queue.withLock { known throws(ConnectorError) -> TimedCommits in
+            let queue = if let known { known } else { try TimedCommits(self.target, intervalMilliseconds: self.checkpointInterval(requested: nil)) }
+            known = queue
+            return queue
+        }.makeWriter(wake: wake)
+    }
+
+    func probe(within timeout: Duration) throws(ConnectorError) {
+        let end = ContinuousClock.now + timeout
+        do throws(QueryError) {
+            try ConnectorCaller(isCancelled: { .now > end }).run { () throws(QueryError) in
+                let table = try self.target.address.catalog.table()
+                _ = try table.files.exists(table.path.isEmpty ? table.metadata.location : table.path)
+            }
+        } catch {
+            guard .now > end || error.cause == .transient else { return }
+            throw ConnectorError(.external, retry: .after(.seconds(1)), "\(self.target.action): its catalog or its store does not respond")
+        }
+    }
+}
+
+/// The delivery of checkpointed rows.
+///
+/// A catalog cannot make a commit depend on a property, so opening fences nothing. Instead, each commit requires its
+/// parent snapshot, and a run stops if it finds a marker that it has neither read at its start nor written.
+final class SnapshotDelivery: PeekingDelivery {
+    private final class Interruption: Sendable {
+        let isRequested = Atomic(false)
+    }
+
+    private let target: SinkTarget
+    private let key: String
+    private let interruption = Interruption()
+    private var isOpen = false
+    private var marker: String?
+
+    /// The files of the checkpoint whose commit has failed, which a retry does not write again.
+    private var pending: (checkpoint: Int64, files: StagedFiles, marker: CommitMarker)?
+
+    init(_ target: SinkTarget, key: String) { (self.target, self.key) = (target, key) }
+
+    private var catalog: any Catalog { self.target.address.catalog }
+
+    private func call<Value>(_ body: () throws(QueryError) -> Value) throws(ConnectorError) -> Value {
+        let (outer, interruption) = (ConnectorCaller.current, self.interruption)
+        let caller = ConnectorCaller(warn: outer?.warn) { interruption.isRequested.load(ordering: .acquiring) || outer?.isCancelled() == true }
+        return try self.target.writing { () throws(QueryError) in try caller.run(body) }
+    }
+
+    private func storedMarker() throws(QueryError) -> String? { try self.catalog.table().metadata.properties[self.key] }
+
+    func peek() throws(ConnectorError) -> Int64? {
+        try self.call { () throws(QueryError) in try CommitMarker.checkpoint(in: self.storedMarker()) }
+    }
+
+    func open() throws(ConnectorError) -> Int64? {
+        try self.call { () throws(QueryError) in
+            (self.marker, self.isOpen) = (try self.storedMarker(), true)
+            return try CommitMarker.checkpoint(in: self.marker)
+        }
+    }
+
+    /// Does nothing, because a property does not expire.
+    func renew() {}
+
+    func deliver(checkpoint: Int64, recorded: Int64?, records: () throws(ConnectorError) -> OutputBlock?) throws(ConnectorError) -> DeliveryOutcome {
+        if !self.isOpen { _ = try self.open() }
+        return try self.call { () throws(QueryError) in
+            let delivered = try CommitMarker.checkpoint(in: self.marker) ?? 0
+            guard delivered < checkpoint else { return delivered == checkpoint ? .wasDelivered : .markerAbove(delivered) }
+            guard delivered >= recorded ?? 0 else { throw QueryError.markerChanged(self.key) }
+            if self.pending?.checkpoint != checkpoint { try self.stage(checkpoint, records) }
+            if let pending = self.pending { try pending.files.commit(to: self.catalog, marker: pending.marker) }
+            self.marker = self.pending.take()?.marker.value
+            return .delivered
+        }
+    }
+
+    private func stage(_ checkpoint: Int64, _ records: () throws(ConnectorError) -> OutputBlock?) throws(QueryError) {
+        let writer = FrameWriter(try self.catalog.table(), hasDigest: true)
+        defer { writer.discard() }
+        while let block = try Result(catching: records).mapError({ QueryError($0) }).get() {
+            guard ConnectorCaller.current?.isCancelled() != true else { throw .cancelled }
+            try block.withFrames(writer.write)
+        }
+        let marker = CommitMarker(stream: self.key, from: self.marker, checkpoint: checkpoint, digest: writer.digest ?? 0)
+        self.pending = (checkpoint, try writer.finish(), marker)
+    }
+
+    func interrupt() { self.interruption.isRequested.store(true, ordering: .releasing) }
+    func close() { self.interrupt() }
+}
