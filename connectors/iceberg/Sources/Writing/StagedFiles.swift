@@ -67,7 +67,7 @@ struct StagedFiles: Sendable {
             "snapshot-id": String(self.snapshotID), "parent-snapshot-id": parentID.map { String($0) } ?? "null",
             "sequence-number": String(sequence), "format-version": String(metadata.version),
         ]
-        let path = "\(metadata.folder("metadata"))/snap-\(self.snapshotID)-\(String.randomUUID()).avro"
+        let path = "\(metadata.folder("metadata"))/snap-\(self.snapshotID)-1-\(String.randomUUID()).avro"
         let all = self.manifests.reversed().map { Self.numbered($0, sequence) } + older
         try table.files.put(Self.list(all, version: metadata.version, header: header), at: path)
         // The log of snapshots must stay in order even if another writer's clock is ahead.
