@@ -16,12 +16,21 @@ public struct Split: Hashable, Sendable {
     /// The size on disk in bytes, which is used for load balancing and progress reporting.
     public let weightBytes: Int64
 
+    /// The size and entity tag with which a remote object was listed, or nil for any other resource.
+    package private(set) var version: String?
+
     public init(id: SplitID, resource: String, start: Int64, end: Int64?, weightBytes: Int64) {
         self.id = id
         self.resource = resource
         self.start = start
         self.end = end
         self.weightBytes = weightBytes
+    }
+
+    package func with(version: String?) -> Split {
+        var split = self
+        split.version = version
+        return split
     }
 }
 

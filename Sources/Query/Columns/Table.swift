@@ -38,10 +38,17 @@ package protocol Table: AnyObject, Sendable {
     /// Lists the table's splits in row order, pruning those that cannot satisfy the request's bounds.
     func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit]
 
+    /// Lists whole files with the ranges that their paths imply, if it is expensive to list their splits.
+    func partitions(for request: ScanRequest) throws(QueryError) -> [TableSplit]
+
     /// Creates a reader for one thread.
     ///
     /// It must be able to open splits that the same table listed in another process.
     func makeReader(for request: ScanRequest) throws(QueryError) -> any TableReader
+}
+
+extension Table {
+    package func partitions(for request: ScanRequest) throws(QueryError) -> [TableSplit] { [] }
 }
 
 /// A reader that decodes only the columns and rows that a scan asks for.
@@ -91,7 +98,11 @@ package struct TableSplit: Hashable, Sendable {
     /// The ranges of those ``ScanRequest/describedFields`` that the table knows without reading the split.
     package var ranges: [Int: ValueRange] = [:]
 
-    package init(resource: String, start: Int64, end: Int64?, weightBytes: Int64) {
+    /// The size and entity tag with which a remote object was listed, or nil for any other resource.
+    package let version: String?
+
+    package init(resource: String, start: Int64, end: Int64?, weightBytes: Int64, version: String? = nil) {
+        self.version = version
         self.resource = resource
         self.start = start
         self.end = end
@@ -119,6 +130,9 @@ package struct ScanRequest: Hashable, Sendable {
 
     /// The fields whose columns should carry ``Column/codes`` if they are stored with a dictionary or are constant.
     package var codedFields: Set<Int> = []
+
+    /// The only files that can have matching rows, or nil if any file can.
+    package var resources: Set<String>?
 
     package init(columns: [Int], bounds: [ColumnBound] = []) {
         self.columns = columns

@@ -47,6 +47,9 @@ extension ScanStep {
             evaluator.range { split.ranges[request.columns[$0]] ?? ValueRange() }
         }
         let filter = RangeEvaluator(condition)
+        if case let files = try self.table.partitions(for: request), !files.isEmpty {
+            request.resources = Set(files.filter { range(filter, $0).mayBeTrue }.map(\.resource))
+        }
         let splits = try self.table.splits(for: request).filter { $0.ranges.isEmpty || range(filter, $0).mayBeTrue }
         guard let key else { return splits.indices.map { ($0, splits[$0]) } }
         let evaluator = RangeEvaluator(key.expression)
@@ -59,9 +62,15 @@ extension ScanStep {
         let weight = splits.reduce(0) { $0 + $1.weightBytes } / Int64(splits.count)
         return (known + splits.indices.filter { best[$0] == nil }).map { position in
             let split = splits[position]
-            return (
-                position, TableSplit(resource: split.resource, start: split.start, end: split.end, weightBytes: weight)
+            let (start, end, version) = (split.start, split.end, split.version)
+            let even = TableSplit(
+                resource: split.resource,
+                start: start,
+                end: end,
+                weightBytes: weight,
+                version: version
             )
+            return (position, even)
         }
     }
 }

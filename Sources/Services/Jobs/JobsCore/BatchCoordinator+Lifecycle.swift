@@ -17,7 +17,10 @@ extension BatchCoordinator {
             // them.
             self.stages[stage].splits =
                 self.stages[stage].isSequential
-                ? SplitPool(splits.map { SplitDescriptor(id: $0.id, weightBytes: $0.weightBytes) }, order: .enumeration)
+                ? SplitPool(
+                    splits.map { SplitDescriptor(id: $0.id, weightBytes: $0.weightBytes, isRemote: $0.isRemote) },
+                    order: .enumeration
+                )
                 : SplitPool(splits, order: self.configuration.splitOrder)
         }
         self.change(to: .planned, &effects)

@@ -24,6 +24,9 @@ struct SplitPool: Sendable {
         func isOpen(to place: Int) -> Bool { self.places?.contains(place) ?? true }
     }
 
+    /// The factor by which groups of remote splits are larger, because a reader can read ahead only within its group.
+    private static let remoteFactor = 16
+
     private let splits: [SplitDescriptor]
     private let order: CoordinationConfiguration.SplitOrder
     private var positions: [SplitID: Int] = [:]
@@ -103,8 +106,12 @@ struct SplitPool: Sendable {
         guard let index = open.min(by: { self.placeCount($0) < self.placeCount($1) }) else { return [] }
         let reading = min(1, Double(self.placeCount(index)) / Double(max(configuration.workerCount, 1)))
         let shares = 2 * max(1, Int((Double(readerCount) * reading).rounded()))
-        let countLimit = max(1, min(configuration.groupCountLimit, self.queues[index].waiting.count / shares))
-        let weightLimit = min(configuration.groupWeightBytes, self.queues[index].weightBytes / Int64(shares))
+        let factor = self.queues[index].waiting.last.map { self.splits[$0].isRemote } == true ? Self.remoteFactor : 1
+        let countLimit = max(1, min(factor * configuration.groupCountLimit, self.queues[index].waiting.count / shares))
+        let weightLimit = min(
+            Int64(factor) * configuration.groupWeightBytes,
+            self.queues[index].weightBytes / Int64(shares)
+        )
         var group: [SplitID] = []
         var weight: Int64 = 0
         while let position = self.queues[index].waiting.last, group.count < countLimit {

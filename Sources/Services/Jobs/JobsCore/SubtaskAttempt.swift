@@ -30,12 +30,16 @@ package struct SplitDescriptor: Hashable, Sendable {
     /// The index of the stage that reads the split.
     package let stage: Int
 
-    package init(id: SplitID, weightBytes: Int64, places: Set<Int>? = nil, stage: Int = 0) {
+    /// Whether the split is in an object store, so that its reader benefits from knowing about it early.
+    package let isRemote: Bool
+
+    package init(id: SplitID, weightBytes: Int64, places: Set<Int>? = nil, stage: Int = 0, isRemote: Bool = false) {
         precondition(weightBytes >= 0, "the weight of a split must not be negative")
         precondition(places?.isEmpty != true, "at least one worker must be able to read a split")
         self.id = id
         self.weightBytes = weightBytes
         self.places = places
+        self.isRemote = isRemote
         self.stage = stage
     }
 }

@@ -32,7 +32,7 @@ package struct TableParts: Sendable {
                 start: 0,
                 end: nil,
                 weightBytes: split.weightBytes
-            )
+            ).with(version: split.version)
         }
     }
 
