@@ -176,7 +176,7 @@ let language: [Target] = [
     target("Language/FluentSyntax", ["CoreTypes", "Units"]),
     target("Language/JobPlan", ["CoreTypes", "WireFormat", "FluentSyntax"]),
     target("Language/ConnectorKit", ["CoreTypes", "Units"]),
-    target("Language/ObjectStorage", ["ConnectorKit", "PathCalls"]),
+    target("Language/ObjectStorage", ["ConnectorKit", "Environment", "PathCalls", "Platform"]),
 ]
 
 let engine: [Target] = [
@@ -217,12 +217,13 @@ let query: [Target] = [
         "Query/RecordCodecs",
         ["CKernels", "Calendars", "Columns", "Compression", "Expressions", "PathCalls", "WireFormat"]
     ),
-    target("Query/Parquet", ["CPageKernels", "Columns", "Compression"]),
+    target("Query/Parquet", ["CPageKernels", "Columns", "Compression", "ConnectorKit", "CoreTypes", "TableKit"]),
     target(
         "Query/TableFormats",
         [
             "CKernels", "Columns", "Compression", "ConnectorKit", "CoreTypes", "Engine", "Environment", "Expressions",
             "JobPlan", "Parquet", "RecordCodecs", "Platform", "QueryEngine", "SQLBinder", "TableKit", "WireFormat",
+            "ObjectStorage",
         ]
     ),
 ]
@@ -312,7 +313,7 @@ let services: [Target] = [
         "Services/Jobs/WorkerService",
         [
             "CoreTypes", "WireFormat", "JobPlan", "JobsCore", "Compression", "Engine", "ConnectorKit", "Environment",
-            "Platform", "Storage", "SecureChannels", "Telemetry", "Counters",
+            "Platform", "Storage", "SecureChannels", "Telemetry", "Counters", "ObjectStorage",
         ] + nio
     ),
     target(
@@ -320,6 +321,7 @@ let services: [Target] = [
         [
             "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "Platform",
             "Storage", "SecureChannels", "Telemetry", "WorkerService", "Counters",
+            "ObjectStorage",
         ]
     ),
     target(
@@ -329,6 +331,7 @@ let services: [Target] = [
             "FluentSyntax", "JobExecution", "PathCalls", "Platform", "QueryEngine", "QueryPlan", "SQLBinder",
             "SQLSyntax", "Storage", "TableFormats", "Telemetry", "WireFormat", "JobPlan", "StreamFormats",
             "StreamQuery", "TableKit", "Units",
+            "ObjectStorage",
         ]
     ),
     target(
@@ -361,6 +364,7 @@ let runtime: [Target] = [
             "WorkerService", "JobExecution", "Telemetry", "PathCalls", "ActorsCore", "ActorService", "ActorSimulation",
             "DataCore", "DataService", "ServingCore", "ServingService", "HTTPCore", "HTTPCalls", "EventualService",
             "QueryExecution", "StreamingSQL", "Calendars",
+            "ObjectStorage",
         ]
     ),
     target(
@@ -454,7 +458,7 @@ let simulation: [Target] = [
 ]
 
 let connectors: [Target] =
-    connector("files", "FilesConnector", ["Compression", "PathCalls", "CPlatform"])
+    connector("files", "FilesConnector", ["Compression", "ObjectStorage", "PathCalls", "CPlatform"])
     + connector("stdout", "StdoutConnector")
     + connector(
         "postgres",

@@ -59,7 +59,8 @@ struct CombinerCheck: Sendable {
         var options = RunOptions()
         for parameter in self.parameters { options.parameters[parameter.name] = parameter.value }
         let observer = SilentObserver(console: console)
-        return LocalProgram(program, connectors: ConnectorCatalog.standard, options: options, observer: observer)
+        let connectors = ConnectorCatalog(defaults: ConnectorDefaults.values(options.parameters))
+        return LocalProgram(program, connectors: connectors, options: options, observer: observer)
             .plans()
     }
 

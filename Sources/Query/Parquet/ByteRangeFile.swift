@@ -1,4 +1,6 @@
 package import Columns
+package import ConnectorKit
+internal import TableKit
 
 /// An open file that can be read at any offset.
 ///
@@ -9,6 +11,9 @@ package protocol ByteRangeFile: AnyObject {
 
     /// The size in bytes when the file was opened.
     var size: Int64 { get }
+
+    /// The same file if it is in an object store.
+    var remote: (any RemoteFile)? { get }
 
     /// Fills all of `buffer` with the bytes at `offset`, or throws an error if the file ends before that.
     func read(at offset: Int64, into buffer: UnsafeMutableRawBufferPointer) throws(QueryError)
@@ -35,10 +40,31 @@ package struct ParquetFileVersion: Hashable, Sendable {
 }
 
 extension ByteRangeFile {
+    package var remote: (any RemoteFile)? { nil }
+
     /// Reads `count` bytes into the start of a buffer.
     func read(at offset: Int, count: Int, into buffer: Buffer) throws(QueryError) {
         precondition(count <= buffer.byteCount, "the buffer must contain the requested range")
         guard count > 0 else { return }
         unsafe try self.read(at: Int64(offset), into: UnsafeMutableRawBufferPointer(start: buffer.base, count: count))
+    }
+}
+
+/// An adapter that exposes a connector's file to the Parquet reader.
+package final class ConnectorFile: ByteRangeFile {
+    package let name: String
+    package let remote: (any RemoteFile)?
+    private let file: any RandomAccessFile
+
+    package init(name: String, file: any RandomAccessFile) {
+        self.name = name
+        self.file = file
+        self.remote = file as? any RemoteFile
+    }
+
+    package var size: Int64 { self.file.byteCount }
+
+    package func read(at offset: Int64, into buffer: UnsafeMutableRawBufferPointer) throws(QueryError) {
+        do { unsafe try self.file.read(at: offset, into: buffer) } catch { throw QueryError(error) }
     }
 }

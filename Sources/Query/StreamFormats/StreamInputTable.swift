@@ -118,6 +118,10 @@ package final class StreamInputTable: StreamTable {
         try self.batchTable().splits(for: request)
     }
 
+    package func partitions(for request: ScanRequest) throws(QueryError) -> [TableSplit] {
+        try self.stored?.partitions(for: request) ?? []
+    }
+
     package func makeReader(for request: ScanRequest) throws(QueryError) -> any TableReader {
         try self.batchTable().makeReader(for: request)
     }

@@ -29,7 +29,9 @@ struct TableBatchSource: DecodingSource {
         self.files.enumerated().map { index, file in
             let weight = self.pieces[file, default: []].reduce(0) { $0 + $1.weightBytes }
             // Specify an end, because only a split that has one can be opened at any position.
-            return Split(id: SplitID(rawValue: index), resource: file, start: 0, end: .max, weightBytes: weight)
+            return Split(id: SplitID(rawValue: index), resource: file, start: 0, end: .max, weightBytes: weight).with(
+                version: self.pieces[file]?.first?.version
+            )
         }
     }
 

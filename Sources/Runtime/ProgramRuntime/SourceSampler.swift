@@ -2,20 +2,33 @@ package import ConnectorKit
 internal import Engine
 package import FluentSyntax
 package import JobPlan
+internal import ObjectStorage
 
 /// A sampler that reads the first records of a program's JSON files, or of CSV files with a header.
 package struct SourceSampler: RecordSampling {
     private let connectors: any ConnectorResolver
+    private let readsRemoteFiles: Bool
 
     /// The number of bytes to sample from each input file.
     private static let blockBytes = 256 << 10
     private static let lineBytesLimit = 16 << 20
 
-    package init(_ connectors: any ConnectorResolver) {
+    /// The time after which a sample of remote files is abandoned.
+    private static let remoteTimeout = Duration.seconds(5)
+
+    package init(_ connectors: any ConnectorResolver, readsRemoteFiles: Bool = false) {
+        self.readsRemoteFiles = readsRemoteFiles
         self.connectors = connectors
     }
 
     package func sample(_ source: ConnectorCall, _ format: RecordFormat) -> RecordSample? {
+        let isRemote = source.settings(overwriting: false).texts.contains { ObjectURL($0) != nil }
+        guard self.readsRemoteFiles || !isRemote else { return nil }
+        let deadline = ContinuousClock.now + Self.remoteTimeout
+        return ConnectorCaller(warn: { _ in }, isCancelled: { .now > deadline }).run { self.read(source, format) }
+    }
+
+    private func read(_ source: ConnectorCall, _ format: RecordFormat) -> RecordSample? {
         let isTable = if case .csv(let dialect) = format { dialect.hasHeader } else { false }
         guard CallTraits(of: source.name).contains(.files), format == .json || isTable else { return nil }
         // A file that the job tails is sampled from its start, like any other file.

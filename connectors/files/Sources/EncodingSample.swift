@@ -22,8 +22,8 @@ enum EncodingSample {
     /// Returns the first invalid UTF-8 byte in the samples of a file.
     ///
     /// Returns nil if there is none or the file cannot be read, which is reported elsewhere.
-    static func finding(in path: String, size: Int64) -> Finding? {
-        guard let file = try? OpenFile(reading: path),
+    static func finding(in path: String, of source: FilesSource, size: Int64) -> Finding? {
+        guard let file = try? source.open(path),
             let content = try? SplitOpening.content(of: file, encoding: nil), content.isPlain
         else { return nil }
         let memory = UnsafeMutableRawBufferPointer.allocate(byteCount: self.sampleBytes, alignment: 64)
@@ -86,7 +86,8 @@ extension FilesSource {
         var first: (path: String, finding: EncodingSample.Finding)?
         var count = 0
         for file in EncodingSample.chosen(of: files) where !file.isPipe {
-            guard let finding = EncodingSample.finding(in: file.path, size: file.size) else { continue }
+            let size = file.version == nil ? file.size : 0
+            guard let finding = EncodingSample.finding(in: file.path, of: self, size: size) else { continue }
             count += 1
             if first == nil { first = (file.path, finding) }
         }

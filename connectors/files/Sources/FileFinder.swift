@@ -17,6 +17,9 @@ struct FileFinder {
         var inode: UInt64 = 0
         var modifiedNanoseconds: Int64 = 0
         var isPipe = false
+
+        /// The value of ``Split/version`` for a remote object.
+        var version: String?
     }
 
     /// The maximum number of files in one source.

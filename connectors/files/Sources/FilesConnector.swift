@@ -1,5 +1,6 @@
 public import ConnectorKit
 internal import CoreTypes
+package import ObjectStorage
 
 /// The connector for files and directories.
 ///
@@ -9,6 +10,9 @@ public struct FilesConnector: ConnectorFactory {
 
     /// The formats that an adapter implements on top of the bytes of the files.
     private let typed: [TypedFormat]
+
+    /// The access to buckets and web servers, or nil if only local paths can be used.
+    let stores: (any ObjectStores)?
 
     private static let plainDeclarations = [
         Self.files(
@@ -63,7 +67,10 @@ public struct FilesConnector: ConnectorFactory {
         ConnectorDeclaration(
             "distributed-files",
             as: [role],
-            arguments: .paths("a path or a pattern", count: 1...Int.max),
+            arguments: ArgumentsDeclaration("a path or a pattern", count: 1...Int.max) { text, _ in
+                ObjectURL(text) == nil || text.utf8.contains(0)
+                    ? LocalPath.problem(with: text, home: HomeDirectory.path) : nil
+            },
             options: Self.readFormat + [
                 Self.encoding, OptionDeclaration("folders", .boolean), OptionDeclaration("follow", follow),
                 OptionDeclaration("from", role == .streamSource ? .word(["earliest", "latest"]) : follow),
@@ -93,7 +100,8 @@ public struct FilesConnector: ConnectorFactory {
     public init() { self.init(adding: []) }
 
     /// Creates the connector with more typed formats than Parquet, whose options are built in.
-    package init(adding formats: [TypedFormat]) {
+    package init(adding formats: [TypedFormat], stores: (any ObjectStores)? = nil) {
+        self.stores = stores
         let added = formats.filter { !Self.fileFormats.contains($0.name) }
         self.typed = [TypedFormat("parquet")] + added
         self.declarations = Self.plainDeclarations.map {
@@ -126,16 +134,18 @@ public struct FilesConnector: ConnectorFactory {
         let encoding = call.text("encoding").flatMap { TextEncoding(name: $0) }
         let ends = Self.recordEnds(of: call)
         guard call.name != Self.standardInput else { return StandardInputSource(encoding: encoding, ends: ends) }
-        let (patterns, isRecursive) = (call.paths, call.boolean("recursive"))
+        let (patterns, isRecursive) = (call.paths.filter { ObjectURL($0) == nil }, call.boolean("recursive"))
+        let files = FilesSource(
+            patterns: patterns,
+            isRecursive: isRecursive,
+            encoding: encoding,
+            readsFolders: call.boolean("folders") ?? false,
+            ends: ends,
+            remote: try self.remoteInput(of: call)
+        )
         guard call.boolean("follow") == true else {
             guard call.options["from"] == nil else { throw call.error(":from applies only with :follow true") }
-            return FilesSource(
-                patterns: patterns,
-                isRecursive: isRecursive,
-                encoding: encoding,
-                readsFolders: call.boolean("folders") ?? false,
-                ends: ends
-            )
+            return files
         }
         if let name = self.typedFormat(of: call)?.name {
             let title = name.prefix(1).uppercased() + name.dropFirst()
@@ -145,6 +155,9 @@ public struct FilesConnector: ConnectorFactory {
             throw call.error(
                 "with :format 'bytes each file is one record, so a growing file is never complete; read lines instead"
             )
+        }
+        if let remote = files.remote {
+            return FollowedObjects(files, remote, startsAtEnd: call.text("from") == "latest")
         }
         return FollowingSource(
             patterns: patterns,

@@ -1,8 +1,10 @@
 public import ConnectorKit
 internal import CoreTypes
+internal import ObjectStorage
 
-/// The `distributed-files` source, which reads files from a local or mounted file system.
+/// The `distributed-files` source, which reads files from a file system, a bucket or a web server.
 public struct FilesSource: Source {
+    /// The local patterns.
     let patterns: [String]
 
     /// Whether directories are read recursively, or nil if the program does not specify it.
@@ -19,9 +21,10 @@ public struct FilesSource: Source {
     /// `ends` determines how a stream finds record boundaries in a pipe.
     var readsPipes = false
     var ends = RecordEnds.lines
+    var remote: RemoteInput?
 
     public var summary: String {
-        self.patterns.joined(separator: ", ")
+        (self.patterns + (self.remote?.patterns.map(\.name) ?? [])).joined(separator: ", ")
     }
 
     public func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {
@@ -36,23 +39,35 @@ public struct FilesSource: Source {
         precondition(targetBytes > 0, "the target size of a split must be at least one byte")
         let found = try FileFinder.find(self.patterns, isRecursive: self.isRecursive, readsPipes: self.readsPipes)
         for remark in found.remarks { note(remark) }
-        if let remark = self.encodingRemark(on: found.files, framing: framing) { note(remark) }
+        let objects =
+            try self.remote?.list(noting: note) { reason throws(ConnectorError) in
+                throw ConnectorError(.user, retry: .never, reason)
+            } ?? []
+        if let remark = self.encodingRemark(on: found.files + Self.encodingSamples(of: objects), framing: framing) {
+            note(remark)
+        }
         var splits: [Split] = []
-        for file in found.files {
-            try self.append(file, framing: framing, targetBytes: targetBytes, to: &splits)
+        let files = found.files + objects
+        // A small file is always one split, so only the content of large files needs to be checked.
+        var divisible: Set<[UInt8]>?
+        if case .lines = framing, self.encoding?.isPlain != false {
+            divisible = try self.divisible(files.filter { $0.size > targetBytes })
+        }
+        for file in files {
+            self.append(file, divisible: divisible, targetBytes: targetBytes, to: &splits)
         }
         return splits
     }
 
     public func missingInput() throws(ConnectorError) -> String? {
-        try FileFinder.missing(self.patterns, isRecursive: self.isRecursive)
+        var missing = try FileFinder.missing(self.patterns, isRecursive: self.isRecursive)
+        _ = try self.remote?.list(unmatched: { missing = missing ?? $0 })
+        return missing
     }
 
     public func sampleSplits() -> [Split] {
         let files = FileFinder.samples(of: self.patterns, isRecursive: self.isRecursive)
-        return files.map { file in
-            Split(id: SplitID(rawValue: 0), resource: file.path, start: 0, end: nil, weightBytes: file.size)
-        }
+        return (files + ((try? self.remote?.list()) ?? []).prefix(1)).map(\.whole)
     }
 
     public func place(of split: Split) -> SplitPlace? {
@@ -68,20 +83,21 @@ public struct FilesSource: Source {
             return EmptyReader(bytes: split.weightBytes)
         }
         let opening = SplitOpening(split: split, framing: framing, encoding: self.encoding)
-        return try self.isPipe(split) ? NamedPipe.makeReader(opening) : opening.makeReader()
+        if self.isPipe(split) { return try NamedPipe.makeReader(opening) }
+        if self.remote != nil { ReadAhead.current?.fillRecords(from: split.resource, of: self) }
+        return try opening.makeReader(self.open(split.resource, upTo: split.end))
     }
 
     private func append(
         _ file: FileFinder.File,
-        framing: Framing,
+        divisible: Set<[UInt8]>?,
         targetBytes: Int64,
         to splits: inout [Split]
-    ) throws(ConnectorError) {
+    ) {
         var count: Int64 = 1
         var isWhole = self.encoding?.isPlain == false
-        if case .lines = framing, file.size > targetBytes, !isWhole {
-            // A small file is always one split, so only the content of large files needs to be checked here.
-            isWhole = try !SplitOpening.isPlain(file.path)
+        if let divisible, file.size > targetBytes {
+            isWhole = !divisible.contains(Array(file.path.utf8))
             if !isWhole { count = (file.size - 1) / targetBytes + 1 }
         }
         for index in 0..<count {
@@ -95,7 +111,7 @@ public struct FilesSource: Source {
                     // A file that reports size 0 may still have content, and cannot be split.
                     end: isWhole || file.size == 0 ? nil : end,
                     weightBytes: end - start
-                )
+                ).with(version: file.version)
             )
         }
     }

@@ -24,7 +24,7 @@ enum FolderFields {
     }
 
     /// Decodes escapes such as `%2F`, which represent characters that cannot appear in a directory name.
-    private static func unescaped(_ text: Substring.UTF8View) -> String {
+    static func unescaped(_ text: Substring.UTF8View) -> String {
         let bytes = Array(text)
         var result: [UInt8] = []
         var index = 0

@@ -88,7 +88,8 @@ extension FilesSource: PipeSource {
     }
 
     package var pipeStream: (any StreamSource)? {
-        guard self.readsPipes, self.patterns.count == 1, NamedPipe.exists(at: self.patterns[0]) else { return nil }
+        guard self.readsPipes, self.remote == nil, self.patterns.count == 1, NamedPipe.exists(at: self.patterns[0])
+        else { return nil }
         return NamedPipeStream(path: self.patterns[0], encoding: self.encoding, ends: self.ends)
     }
 

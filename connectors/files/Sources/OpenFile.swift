@@ -1,3 +1,4 @@
+internal import ConnectorKit
 private import Glibc
 internal import PathCalls
 
@@ -10,6 +11,16 @@ struct OpenFile: ~Copyable {
 
     /// The bytes that were read from a pipe to detect its format, or nil for a regular file, which can be reread.
     private let head: [UInt8]?
+
+    /// The object that is read instead of a descriptor.
+    private var remote: (any RandomAccessFile)?
+
+    init(_ remote: any RandomAccessFile, name: String) {
+        self.path = name
+        self.descriptor = -1
+        self.head = nil
+        self.remote = remote
+    }
 
     init(reading path: String) throws(SystemFailure) {
         try self.init(path, O_RDONLY, 0)
@@ -85,6 +96,10 @@ struct OpenFile: ~Copyable {
 
     func status() throws(SystemFailure) -> FileStatus {
         var status = stat()
+        if let remote = self.remote {
+            (status.st_mode, status.st_size) = (S_IFREG, off_t(remote.byteCount))
+            return FileStatus(status)
+        }
         guard unsafe fstat(self.descriptor, &status) == 0 else { throw SystemFailure.last }
         return FileStatus(status)
     }
@@ -93,6 +108,15 @@ struct OpenFile: ~Copyable {
     ///
     /// Returns the number of bytes read, or 0 at the end of the file.
     func read(at offset: Int64, into buffer: UnsafeMutableRawBufferPointer) throws(SystemFailure) -> Int {
+        if let remote = self.remote {
+            let count = min(buffer.count, Int(max(remote.byteCount - offset, 0)))
+            do {
+                unsafe try remote.read(at: offset, into: UnsafeMutableRawBufferPointer(rebasing: buffer[..<count]))
+            } catch {
+                throw SystemFailure(code: EIO, remote: error)
+            }
+            return count
+        }
         if let head = self.head {
             guard offset < head.count else { return try unsafe Self.read(self.descriptor, into: buffer) }
             let known = head[Int(offset)...].prefix(buffer.count)
@@ -141,6 +165,7 @@ struct OpenFile: ~Copyable {
 
     /// Advises the kernel that the range will be read sequentially.
     func adviseSequential(from start: Int64, count: Int64) {
+        guard self.remote == nil else { return }
         posix_fadvise(self.descriptor, off_t(start), off_t(count), POSIX_FADV_SEQUENTIAL)
     }
 

@@ -14,8 +14,7 @@ struct SplitOpening {
     /// Whether each whole file is one record, which is delivered unchanged.
     private var isOfBytes: Bool { if case .whole = self.framing { true } else { false } }
 
-    func makeReader() throws(ConnectorError) -> any SourceReader {
-        let file = try Self.open(self.path)
+    func makeReader(_ file: consuming OpenFile) throws(ConnectorError) -> any SourceReader {
         let status: FileStatus
         let isUnsized: Bool
         let content: FileContent
@@ -153,8 +152,8 @@ extension SplitOpening {
     }
 
     /// Returns whether a file can be divided into splits.
-    static func isPlain(_ path: String) throws(ConnectorError) -> Bool {
-        let file = try self.open(path)
+    static func isPlain(_ file: consuming OpenFile) throws(ConnectorError) -> Bool {
+        let path = file.path
         do {
             guard try self.content(of: file, encoding: nil).isPlain else { return false }
             return try !OldLineEnds.end(linesOf: file)

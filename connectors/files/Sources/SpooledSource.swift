@@ -99,7 +99,8 @@ extension StandardInputSource: SpoolingSource {
 
 extension FilesSource: SpoolingSource {
     package func spooled() throws(ConnectorError) -> any Source {
-        guard self.patterns.count == 1, let path = self.patterns.first, NamedPipe.exists(at: path) else { return self }
+        guard self.remote == nil, self.patterns.count == 1, let path = self.patterns.first, NamedPipe.exists(at: path)
+        else { return self }
         let spool = try Spool.of(path) { () throws(ConnectorError) in try NamedPipe.openAndWait(path) }
         return SpooledSource(spool: spool, encoding: self.encoding)
     }

@@ -24,7 +24,8 @@ final class StoredFile: RandomAccessFile {
 
 extension FilesSource: FileSource {
     package func openFile(_ resource: String) throws(ConnectorError) -> any RandomAccessFile {
-        try StoredFile(resource)
+        if let object = try self.remote?.open(resource) { return object }
+        return try StoredFile(resource)
     }
 }
 

@@ -5,6 +5,9 @@ private import Glibc
 struct SystemFailure: Error {
     let code: Int32
 
+    /// The error of an object store, which replaces the description of the code.
+    var remote: ConnectorError?
+
     /// The error from the most recent system call on this thread.
     static var last: SystemFailure { SystemFailure(code: errno) }
 
@@ -27,6 +30,7 @@ struct SystemFailure: Error {
 
     /// Returns an error that states what was attempted, why it failed and what to do.
     func error(_ attempt: String, file: String = #fileID, line: Int = #line) -> ConnectorError {
+        if let remote = self.remote { return remote }
         let message = "cannot \(attempt): \(self.reason); \(self.advice)"
         return ConnectorError(self.domain, retry: .never, message, cause: self, file: file, line: line)
     }

@@ -48,7 +48,8 @@ struct CheckedFile: Sendable {
         parameters: [String: String]
     ) -> (source: SourceFile, checked: CheckedProgram) {
         switch ProgramImports.bundle(main) {
-        case .success(let source): (source, Self.check(source, defaults: defaults, parameters: parameters))
+        case .success(let source):
+            (source, Self.check(source, defaults: defaults, parameters: parameters, readsRemoteFiles: defaults != nil))
         case .failure(let failure): (failure.source, CheckedProgram(program: nil, diagnostics: failure.diagnostics))
         }
     }
@@ -60,7 +61,8 @@ struct CheckedFile: Sendable {
     static func check(
         _ source: SourceFile,
         defaults: [String: String]? = nil,
-        parameters: [String: String] = [:]
+        parameters: [String: String] = [:],
+        readsRemoteFiles: Bool = false
     ) -> CheckedProgram {
         let names = defaults.map { Set($0.keys) }
         let checked = Frontend.check(
@@ -68,7 +70,8 @@ struct CheckedFile: Sendable {
             connectors: ConnectorCheck(ConnectorCatalog.standard.declarations, defaults: names)
         )
         guard let program = checked.program else { return checked }
-        let sampler = SourceSampler(ConnectorCatalog.standard)
+        // A program that is submitted may read a bucket that only the nodes can reach.
+        let sampler = SourceSampler(ConnectorCatalog(defaults: defaults ?? [:]), readsRemoteFiles: readsRemoteFiles)
         let mistakes =
             program.silentFunctions + program.symbolsAsFields
             + program.mistakenFields(sampling: sampler, parameters: parameters)

@@ -1,5 +1,6 @@
 internal import Columns
 private import Compression
+internal import ConnectorKit
 
 /// The bytes of a file's footer, before they are parsed.
 struct FooterBytes {
@@ -10,9 +11,11 @@ struct FooterBytes {
     let buffer: Buffer
     let checksum: UInt32
     let fileSize: Int
+    let version: String?
 
     init(_ file: any ByteRangeFile) throws(QueryError) {
         self.fileSize = Int(file.size)
+        self.version = file.remote?.version
         let tail = Buffer(byteCount: 8, isZeroed: true)
         if self.fileSize >= 12 { try file.read(at: self.fileSize - 8, count: 8, into: tail) }
         let (length, magic) = withExtendedLifetime(tail) {

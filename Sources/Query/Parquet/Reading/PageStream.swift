@@ -12,7 +12,7 @@ struct PageStream {
     /// The number of bytes to read ahead for a page header.
     ///
     /// One such read may also cover several small pages.
-    private static let windowBytes = 4 << 10
+    var windowBytes = 4 << 10
 
     /// The number of bytes by which early versions of parquet-mr may under-report the size of a dictionary-encoded
     /// chunk.
@@ -38,7 +38,7 @@ struct PageStream {
         }
         self.file = file
         self.offset = chunk.offset
-        self.end = min(chunk.offset + chunk.compressedBytes + Self.sizeToleranceBytes, dataEnd)
+        self.end = Int(Self.range(of: chunk, dataEnd: dataEnd).upperBound)
         self.codec =
             switch chunk.codec {
             case 0: nil
@@ -56,10 +56,16 @@ struct PageStream {
             }
     }
 
+    /// Returns the bytes that the pages of a chunk may occupy.
+    static func range(of chunk: ColumnChunk, dataEnd: Int) -> Range<Int64> {
+        let start = min(max(chunk.offset, 0), dataEnd)
+        return Int64(start)..<Int64(min(start + chunk.compressedBytes + self.sizeToleranceBytes, dataEnd))
+    }
+
     /// Reads the next page header and skips the page's body.
     mutating func next() throws(QueryError) -> PageHeader {
         guard self.offset < self.end else { throw .damaged("the column chunk has fewer values than the footer states") }
-        var wanted = Self.windowBytes
+        var wanted = self.windowBytes
         while true {
             if let window = self.window, self.windowRange.contains(self.offset) {
                 var reader = ThriftReader(

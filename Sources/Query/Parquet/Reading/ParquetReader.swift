@@ -1,4 +1,5 @@
 internal import Columns
+internal import ConnectorKit
 
 /// A reader of the row groups of a ``ParquetTable``, which keeps at most one file open.
 final class ParquetReader: TableReader {
@@ -21,6 +22,7 @@ final class ParquetReader: TableReader {
 
     /// The buffers of each leaf, by the position of its column in the request and its position in that column.
     private var buffers: [[Int]: PageBuffers] = [:]
+    private var prefetcher = ChunkPrefetcher()
     private var list: NestedReader?
     private var current: (path: String, file: any ByteRangeFile, scan: FileScan)?
     private var pendingGroups = 0..<0
@@ -66,13 +68,18 @@ final class ParquetReader: TableReader {
     private func finishGroup() {
         self.finishedWeight = self.consumedBytes
         self.list = nil
+        self.prefetcher.finishGroup()
         (self.sources, self.rows, self.groupRowCount, self.groupWeight) = ([], 0..<0, 0, 0)
     }
 
     func advance() throws(QueryError) -> Int {
         while self.rows.upperBound == self.groupRowCount {
             self.finishGroup()
-            guard let scan = self.current?.scan, let group = self.pendingGroups.popFirst() else { return 0 }
+            guard let (path, _, scan) = self.current else { return 0 }
+            guard let group = self.pendingGroups.popFirst() else {
+                self.prefetcher.fill(from: path, of: self.table, self.request, isReading: false)
+                return 0
+            }
             guard scan.mayMatch(rowGroup: group) else {
                 self.finishedWeight += scan.weight(ofRowGroup: group)
                 continue
@@ -165,7 +172,11 @@ final class ParquetReader: TableReader {
     }
 
     private func chunks(_ leaves: [Int], for position: Int) throws(QueryError) -> [ChunkReader] {
-        guard let (_, file, scan) = self.current else { return [] }
+        guard let (path, file, scan) = self.current else { return [] }
+        if let remote = file.remote {
+            self.prefetcher.fetch(rowGroup: self.group, of: remote, scan)
+            self.prefetcher.fill(from: path, of: self.table, self.request, isReading: true)
+        }
         return try leaves.enumerated().map { index, leaf throws(QueryError) in
             let buffers = self.buffers[[position, index]] ?? PageBuffers()
             self.buffers[[position, index]] = buffers
@@ -174,7 +185,8 @@ final class ParquetReader: TableReader {
                 rowGroup: self.group,
                 in: (file, scan.footer),
                 self.workspace,
-                buffers
+                buffers,
+                readerCount: scan.leaves.count
             )
         }
     }

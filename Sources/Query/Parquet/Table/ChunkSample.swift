@@ -2,6 +2,9 @@ internal import Columns
 
 /// Column statistics estimated from the metadata and dictionary page header of one column chunk.
 struct ChunkSample {
+    /// The size of the read for the header of a dictionary page, which has no statistics.
+    static let windowBytes = 512
+
     let rowCount: Int
     private(set) var averageBytes: Double?
     private let valueCount: Double
@@ -15,6 +18,7 @@ struct ChunkSample {
         self.valueCount = max(Double(chunk.entryCount) - max(Double(chunk.statistics.nullCount ?? 0), 0), 1)
         // Ignore errors here. They are reported if a query reads the column.
         var pages = try? PageStream(chunk, in: file, dataEnd: footer.dataEnd)
+        pages?.windowBytes = Self.windowBytes
         let dictionary = (try? pages?.next()).flatMap { $0.kind == .dictionary && $0.entryCount > 0 ? $0 : nil }
         if let count = chunk.statistics.distinctCount, count > 0 {
             self.distinctCount = Double(count)

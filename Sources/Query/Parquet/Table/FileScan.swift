@@ -13,7 +13,7 @@ struct FileScan {
     private let storedFieldCount: Int
 
     /// The indexes of the leaf columns that store the requested columns.
-    private var leaves: [Int] = []
+    private(set) var leaves: [Int] = []
 
     init(_ footer: Footer, named name: String, of table: ParquetTable, _ request: ScanRequest) throws(QueryError) {
         let (schema, matches) = (footer.schema, footer.schema.match(table.storedFields.map(\.name)))

@@ -1,4 +1,5 @@
 package import Columns
+internal import ConnectorKit
 private import Synchronization
 
 /// A table that consists of Parquet files, whose columns are matched by name.
@@ -35,8 +36,11 @@ package final class ParquetTable: MemberTable {
     private let conflicts: [QueryError?]
     private let warn: Warn
     private let versions: [String: ParquetFileVersion]
-    private let opener: ByteRangeOpener
+    let opener: ByteRangeOpener
     private let cache: Mutex<FooterCache>
+
+    /// The check for the files that were not examined when the table was created, if there are any.
+    private let sample: SampledSchema?
 
     /// A footer cache that keeps the footers of the first files, up to its capacity, plus the most recently used
     /// footer.
@@ -64,19 +68,25 @@ package final class ParquetTable: MemberTable {
     /// Creates a table by reading the footers of all files.
     ///
     /// Throws if a file is not valid Parquet. Conflicting types of a column are reported only if it is scanned.
+    ///
+    /// If `isSampled` is true, only the first and the last file are read, so that a scan can skip most footers.
     package convenience init(
         files paths: [String],
         summary: String,
         readsNestedAsJSON: Bool = false,
+        isSampled: Bool = false,
         open: @escaping ByteRangeOpener,
         warn: @escaping Warn = { _, _ in }
     ) throws(QueryError) {
         var (table, cache) = (TableSummary(), FooterCache())
         var files = paths.map { ParquetFileVersion(path: $0) }
+        let examined = paths.indices.filter { !isSampled || $0 == 0 || $0 == paths.count - 1 }
         // The second pass is needed only if a file has column names that differ only in case.
         for pass in 0..<2 where pass == 0 || table.isStale {
             table = TableSummary(names: table.fields.map(\.name))
-            for (index, path) in paths.enumerated() {
+            table.samplesChunks = !readsNestedAsJSON
+            try Self.visit(examined.map { paths[$0] }, open: open) { position, _ throws(QueryError) in
+                let (index, path) = (examined[position], paths[examined[position]])
                 let file = try open(path)
                 let footer = try Self.footer(of: file, files[index], cached: cache[path])
                 table.add(footer, of: file)
@@ -87,10 +97,17 @@ package final class ParquetTable: MemberTable {
         guard !table.fields.isEmpty else {
             throw QueryError("no-columns", "cannot read \(summary): it has no columns", help: "check the path")
         }
-        let fields = table.fields.map {
+        var fields = table.fields.map {
             readsNestedAsJSON && $0.type.isNested ? Field($0.name, .json, isNullable: $0.isNullable) : $0
         }
-        self.init(files, summary, fields, table.statistics, open, cache, warn, conflicts: table.conflicts)
+        var statistics = table.statistics
+        let sample = examined.count < paths.count ? SampledSchema(table) : nil
+        if sample != nil {
+            let sizes = try paths.map { path throws(QueryError) in Double(try open(path).size) }
+            statistics.rowCount *= sizes.reduce(0, +) / examined.reduce(0) { $0 + sizes[$1] }
+            for index in fields.indices { (fields[index].isNullable, statistics.columns[index].range) = (true, nil) }
+        }
+        self.init(files, summary, fields, statistics, open, cache, warn, conflicts: table.conflicts, sample: sample)
     }
 
     /// Creates a table whose fields are known, without reading any file.
@@ -116,6 +133,7 @@ package final class ParquetTable: MemberTable {
         _ cache: FooterCache,
         _ warn: @escaping Warn,
         conflicts: [QueryError?],
+        sample: SampledSchema? = nil,
         members: MemberScan = MemberScan()
     ) {
         self.files = files
@@ -126,6 +144,7 @@ package final class ParquetTable: MemberTable {
         self.storedFields = fields
         self.members = members
         self.conflicts = conflicts
+        self.sample = sample
         self.warn = warn
         self.statistics = statistics
         self.opener = open
@@ -152,9 +171,12 @@ package final class ParquetTable: MemberTable {
             self.cache.withLock { $0 },
             self.warn,
             conflicts: self.conflicts,
+            sample: self.sample,
             members: scan
         )
     }
+
+    func hasFooter(of path: String) -> Bool { self.cache.withLock { $0[path] != nil } }
 
     func conflict(in field: Int) -> QueryError? { self.conflicts[field] }
 
@@ -176,7 +198,8 @@ package final class ParquetTable: MemberTable {
         rowGroup: Int,
         in opened: (file: any ByteRangeFile, footer: Footer),
         _ workspace: Workspace,
-        _ buffers: PageBuffers = PageBuffers()
+        _ buffers: PageBuffers = PageBuffers(),
+        readerCount: Int = 1
     ) throws(QueryError) -> ChunkReader {
         let (file, footer) = opened
         let chunk = footer.rowGroups[rowGroup].chunks[index]
@@ -187,7 +210,11 @@ package final class ParquetTable: MemberTable {
                 + "microseconds; to keep them, write the column as an integer or as text"
             leaf.reportRounding = { [warn = self.warn] in warn(text, name) }
         }
-        let pages = try PageStream(chunk, in: file, dataEnd: footer.dataEnd)
+        let end = PageStream.range(of: chunk, dataEnd: footer.dataEnd).upperBound
+        let view = file.remote.map {
+            ConnectorFile(name: file.name, file: $0.sequential(upTo: end, readerCount: readerCount))
+        }
+        let pages = try PageStream(chunk, in: view ?? file, dataEnd: footer.dataEnd)
         return ChunkReader(leaf, pages: pages, entryCount: chunk.entryCount, workspace: workspace, buffers: buffers)
     }
 
@@ -205,7 +232,11 @@ package final class ParquetTable: MemberTable {
     package func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit] {
         var splits: [TableSplit] = []
         var sampleCount = 0
-        for path in self.files.map(\.path) {
+        var sample = self.sample
+        let paths = self.files.map(\.path).filter { request.resources?.contains($0) ?? true }
+        try Self.visit(paths, open: self.opener, isCached: self.hasFooter) { position, version throws(QueryError) in
+            let path = paths[position]
+            try sample?.check(self.open(path), of: self, request, warn: self.warn)
             let footer =
                 if let footer = self.cache.withLock({ $0[path] }) { footer } else { try self.open(path).footer }
             let scan = try FileScan(footer, named: path, of: self, request)
@@ -227,7 +258,15 @@ package final class ParquetTable: MemberTable {
                     rowCount = 0
                 }
                 rowCount += footer.rowGroups[index].rowCount
-                splits.append(TableSplit(resource: path, start: start, end: Int64(index + 1), weightBytes: weight))
+                splits.append(
+                    TableSplit(
+                        resource: path,
+                        start: start,
+                        end: Int64(index + 1),
+                        weightBytes: weight,
+                        version: version
+                    )
+                )
                 splits[splits.count - 1].ranges = ranges
             }
         }
@@ -261,6 +300,10 @@ package final class ParquetTable: MemberTable {
         cached: Footer?
     ) throws(QueryError) -> Footer {
         guard version.size ?? file.size == file.size else { throw self.changed(file.name) }
+        // Each read of a remote file checks its version.
+        if let cached, let remote = file.remote, cached.source.version == remote.version { return cached }
+        let tail = file.remote.map { $0.prefetch([self.tail(of: $0)]) }
+        defer { extendLifetime(tail) }
         let bytes: FooterBytes
         do {
             bytes = try FooterBytes(file)

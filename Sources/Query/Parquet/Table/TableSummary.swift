@@ -1,4 +1,5 @@
 internal import Columns
+internal import ConnectorKit
 
 /// The fields and statistics of a table, which are accumulated from the footers of its files.
 struct TableSummary {
@@ -35,6 +36,10 @@ struct TableSummary {
 
     /// Whether the column matching for earlier files may be out of date, so that the summary must be rebuilt.
     private(set) var isStale = false
+
+    /// Whether page headers are read to estimate the number of distinct values.
+    var samplesChunks = true
+    private var sampledRowCount = 0
 
     init(names: [String] = []) { self.entries = names.map { Entry(name: $0) } }
 
@@ -81,6 +86,9 @@ struct TableSummary {
 
     mutating func add(_ footer: Footer, of file: any ByteRangeFile) {
         let schema = footer.schema
+        let headers = self.prefetchHeaders(footer, of: file)
+        defer { extendLifetime(headers) }
+        let sampled = self.samplesChunks && (file.remote == nil || headers != nil) ? file : nil
         var matches = schema.match(self.entries.map(\.name))
         let matched = Set(matches.compactMap { $0 })
         for column in schema.columns.indices where !matched.contains(column) {
@@ -100,10 +108,23 @@ struct TableSummary {
             where !leaf.isAlwaysNull {
                 self.entries[index].narrow[path] = leaf.narrow.common(self.entries[index].narrow[path] ?? leaf.narrow)
             }
-            Self.measure(&self.entries[index], column: column, footer, file)
+            Self.measure(&self.entries[index], column: column, footer, sampled)
         }
         self.rowCount += footer.rowGroups.reduce(0) { $0 + Double($1.rowCount) }
         self.hasFiles = true
+    }
+
+    /// Fetches the first page headers of a remote file's largest row group together, if it is worth sampling.
+    private mutating func prefetchHeaders(_ footer: Footer, of file: any ByteRangeFile) -> (any Prefetch)? {
+        guard self.samplesChunks, let remote = file.remote,
+            let group = footer.rowGroups.max(by: { $0.rowCount < $1.rowCount }),
+            group.rowCount > 2 * self.sampledRowCount
+        else { return nil }
+        self.sampledRowCount = group.rowCount
+        let chunks = footer.schema.columns.indices.compactMap(footer.schema.flatLeaf).map { group.chunks[$0] }
+        return remote.prefetch(
+            chunks.map { PageStream.range(of: $0, dataEnd: footer.dataEnd).prefix(ChunkSample.windowBytes) }
+        )
     }
 
     private static func widen(_ entry: inout Entry, to type: SQLType, in file: String) {
@@ -119,7 +140,7 @@ struct TableSummary {
         if common != entry.type { (entry.type, entry.typeFile, entry.typeInFile) = (common, file, type) }
     }
 
-    private static func measure(_ entry: inout Entry, column: Int, _ footer: Footer, _ file: any ByteRangeFile) {
+    private static func measure(_ entry: inout Entry, column: Int, _ footer: Footer, _ file: (any ByteRangeFile)?) {
         let (node, type) = (footer.schema.columns[column], footer.schema.type(ofColumn: column))
         guard let leaf = footer.schema.flatLeaf(ofColumn: column), type != .null else {
             entry.isNullable = entry.isNullable || node.definitionLevel > 0 || type == .null
@@ -142,7 +163,7 @@ struct TableSummary {
             if group.rowCount > largest.rowCount { largest = (index, group.rowCount, range) }
         }
         // Sampling requires a read, so replace an existing sample only with a much larger one.
-        if largest.rowCount > 2 * (entry.sample?.rowCount ?? 0) {
+        if let file, largest.rowCount > 2 * (entry.sample?.rowCount ?? 0) {
             entry.sample = ChunkSample(footer, leaf: leaf, rowGroup: largest.index, range: largest.range, file)
         }
     }

@@ -33,7 +33,7 @@ struct AvroFormat: TableFormat {
     ) throws(QueryError) -> any Table {
         let reader = try Self.schema(options)
         var (fields, seen, statistics) = (try reader?.fields(), Set<[UInt8]>(), TableStatistics(rowCount: 0))
-        for file in try input.files() where file.byteCount > 0 {
+        try input.visitHeads(of: input.files().filter { $0.byteCount > 0 }) { file throws(QueryError) in
             try AvroTable.reading(file.resource) { () throws(QueryError) in
                 let container = try AvroTable.open(file.resource, of: input)
                 statistics.rowCount += try container.estimatedRecordCount()

@@ -1,10 +1,11 @@
 internal import Columns
 internal import ConnectorKit
+internal import ObjectStorage
 internal import RecordCodecs
 internal import TableKit
 
 /// A table of Avro container files, whose splits are ranges of bytes that are aligned to sync markers when read.
-final class AvroTable: Table {
+final class AvroTable: RangedTable {
     private static let splitBytes: Int64 = 4 << 20
 
     let fields: [Field]
@@ -22,9 +23,19 @@ final class AvroTable: Table {
         try self.input.files().flatMap { file in
             stride(from: 0, to: file.byteCount, by: Int(Self.splitBytes)).map { start in
                 let end = min(start + Self.splitBytes, file.byteCount)
-                return TableSplit(resource: file.resource, start: start, end: end, weightBytes: end - start)
+                return TableSplit(
+                    resource: file.resource,
+                    start: start,
+                    end: end,
+                    weightBytes: end - start,
+                    version: file.first.version
+                )
             }
         }
+    }
+
+    func ranges(of split: TableSplit, for request: ScanRequest) -> [Range<Int64>] {
+        ReadAhead.ranges(ofRecordsFrom: split.start, to: split.end ?? split.start)
     }
 
     func makeReader(for request: ScanRequest) -> any TableReader {
@@ -36,7 +47,15 @@ final class AvroTable: Table {
     {
         guard let files = input.source as? any FileSource else { throw QueryError("unsupported", "it is not a file") }
         let file: any RandomAccessFile
-        do { file = try files.openFile(path) } catch { throw QueryError(error) }
+        do {
+            let opened = try files.openFile(path)
+            ReadAhead.current?.fillRecords(from: path, of: files)
+            file =
+                (opened as? any RemoteFile)?.sequential(upTo: listedBytes + ReadAhead.marginBytes, readerCount: 1)
+                ?? opened
+        } catch {
+            throw QueryError(error)
+        }
         guard file.byteCount >= listedBytes else {
             throw QueryError("file-changed", "it shrank while it was being read")
         }

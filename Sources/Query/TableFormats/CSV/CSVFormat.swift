@@ -150,10 +150,10 @@ struct CSVFormat: TableFormat {
     ) throws(QueryError) -> [String] {
         let window = TextWindow(blockBytes: CSVLayout.headBytes)
         var names: [String] = []
-        for sampled in try input.sampledFiles(isAll: isAll) {
+        try input.visitHeads(of: input.sampledFiles(isAll: isAll)) { sampled throws(QueryError) in
             try window.open(sampled.part(0, of: 1), of: input.source, framing: .stream)
             let file = try CSVFile(window, resource: sampled.resource, settings: settings)
-            guard !file.names.isEmpty else { continue }
+            guard !file.names.isEmpty else { return }
             if file.isHeaderDoubtful {
                 let text =
                     "the first line of '\(file.resource)' is read as data, because it contains numbers or dates; set "

@@ -1,6 +1,7 @@
 package import Columns
 package import ConnectorKit
 internal import CoreTypes
+internal import ObjectStorage
 package import SQLBinder
 package import TableKit
 internal import WireFormat
@@ -74,8 +75,11 @@ package struct FormatCatalog: TableResolver, Sendable {
         var writer = MessageWriter()
         writer.write(formatName)
         writer.write(folders) { field, writer in field.write(to: &writer) }
+        let samples = format.content == .bytes ? [] : try input.prefetchSamples()
+        defer { extendLifetime(samples) }
         let stored = try format.open(input, options: options, columns: paths.stored(of: columns), description: &writer)
-        return (try paths.table(stored, columns: columns, source: input.source), writer.bytes)
+        let files = try input.isFiles && input.hasRemotePartitions() ? input.files().map(\.resource) : []
+        return (try paths.table(stored, columns: columns, source: input.source, remoteFiles: files), writer.bytes)
     }
 
     /// Opens a table using the fields, statistics and dialect that another process has already inferred for it.
@@ -165,7 +169,7 @@ package struct FormatCatalog: TableResolver, Sendable {
         if paths.contains(where: { Self.formatName(ofPath: $0) == nil }) {
             let source = try self.source(of: reference)
             do throws(ConnectorError) {
-                let files = try source.enumerateSplits(framing: .stream, targetBytes: .max)
+                let files = try source.enumerateSplits(framing: .whole(lengthLimit: .max), targetBytes: .max)
                 paths = files.map(\.resource).filter { Self.formatName(ofPath: $0) != nil }
                 if paths.isEmpty { return try Self.detectFormat(of: files, in: source) }
             } catch {
@@ -178,6 +182,7 @@ package struct FormatCatalog: TableResolver, Sendable {
         guard let other = formats.firstIndex(where: { $0.names != formats[0].names }) else {
             return formats[0].names[0]
         }
+        paths = paths.map { ObjectURL($0)?.description ?? $0 }
         let message = "cannot read '\(paths[0])' and '\(paths[other])' as one table: they have different formats"
         throw QueryError("mixed-formats", message, help: "use a pattern such as '*.\(formats[0].extensions[0])'")
     }

@@ -19,7 +19,12 @@ struct PathColumns {
 
     /// Returns a table with the declared columns or, if none are declared, the file columns followed by the path
     /// columns.
-    func table(_ stored: any Table, columns: DeclaredColumns, source: any Source) throws(QueryError) -> any Table {
+    func table(
+        _ stored: any Table,
+        columns: DeclaredColumns,
+        source: any Source,
+        remoteFiles: [String] = []
+    ) throws(QueryError) -> any Table {
         var fields = stored.fields
         var origins = fields.indices.map { ProjectedTable.Origin.stored($0) }
         let taken = Set(fields.map { $0.name.lowercased() })
@@ -50,7 +55,8 @@ struct PathColumns {
             origins = places.map { origins[$0] } + (addsFileName ? [.fileName] : [])
         }
         return fields == stored.fields
-            ? stored : ProjectedTable(stored, fields: fields, origins: origins, source: source)
+            ? stored
+            : ProjectedTable(stored, fields: fields, origins: origins, source: source, remoteFiles: remoteFiles)
     }
 
     /// Returns the partition columns found in the directory names.

@@ -18,7 +18,10 @@ final class ProjectedTable: Table {
     fileprivate let stored: any Table
     private let source: any Source
 
-    init(_ stored: any Table, fields: [Field], origins: [Origin], source: any Source) {
+    /// The files that are pruned by their paths before they are opened.
+    private let remoteFiles: [String]
+
+    init(_ stored: any Table, fields: [Field], origins: [Origin], source: any Source, remoteFiles: [String]) {
         self.fields = zip(fields, origins).map { field, origin in
             guard case .stored(let index) = origin else { return field }
             var field = field
@@ -28,6 +31,7 @@ final class ProjectedTable: Table {
         self.origins = origins
         self.stored = stored
         self.source = source
+        self.remoteFiles = remoteFiles
     }
 
     var summary: String { self.stored.summary }
@@ -63,8 +67,25 @@ final class ProjectedTable: Table {
     }
 
     func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit] {
+        var stored = self.storedRequest(for: request)
+        stored.resources = request.resources
+        if stored.resources == nil, !self.remoteFiles.isEmpty {
+            stored.resources = Set(try self.partitions(for: request).map(\.resource))
+        }
+        return try self.pruned(self.stored.splits(for: stored), for: request)
+    }
+
+    func partitions(for request: ScanRequest) throws(QueryError) -> [TableSplit] {
+        try self.pruned(
+            self.remoteFiles.map { TableSplit(resource: $0, start: 0, end: nil, weightBytes: 0) },
+            for: request
+        )
+    }
+
+    /// Removes the splits whose paths violate a bound, and adds the values of the paths to the ranges of the others.
+    private func pruned(_ listed: [TableSplit], for request: ScanRequest) throws(QueryError) -> [TableSplit] {
         var splits: [TableSplit] = []
-        for var split in try self.stored.splits(for: self.storedRequest(for: request)) {
+        for var split in listed {
             var isRelevant = true
             for bound in request.bounds where isRelevant {
                 guard let value = try self.pathValue(of: bound.field, in: split.resource) else { continue }
@@ -129,7 +150,13 @@ extension ProjectedTable: MemberTable {
         let stored = (self.stored as? any MemberTable)?.adding(inner) ?? self.stored
         let added = self.stored.fields.count..<stored.fields.count
         let origins = self.origins + added.map { Origin.stored($0) }
-        return ProjectedTable(stored, fields: self.fields + stored.fields[added], origins: origins, source: self.source)
+        return ProjectedTable(
+            stored,
+            fields: self.fields + stored.fields[added],
+            origins: origins,
+            source: self.source,
+            remoteFiles: self.remoteFiles
+        )
     }
 }
 

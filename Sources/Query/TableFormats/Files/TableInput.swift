@@ -1,6 +1,7 @@
 internal import Columns
 internal import ConnectorKit
 internal import CoreTypes
+internal import ObjectStorage
 internal import Synchronization
 internal import TableKit
 
@@ -15,7 +16,7 @@ final class TableInput: Sendable {
 
         /// Whether reading can start in the middle of the file.
         var isDivisible: Bool
-        fileprivate let first: Split
+        let first: Split
 
         /// The estimated size after decompression, based on a typical compression ratio.
         var estimatedTextBytes: Double {
@@ -31,6 +32,7 @@ final class TableInput: Sendable {
             let edge = { (index: Int) in index == count ? self.byteCount : step * Int64(index) }
             let (start, end) = (edge(index), edge(index + 1))
             return Split(id: self.first.id, resource: self.resource, start: start, end: end, weightBytes: end - start)
+                .with(version: self.first.version)
         }
     }
 
@@ -96,6 +98,14 @@ final class TableInput: Sendable {
         return files
     }
 
+    /// Returns whether the files are in several partition folders of an object store.
+    func hasRemotePartitions() throws(QueryError) -> Bool {
+        let splits = try self.splits()
+        guard let first = splits.first, let last = splits.last, first.version != nil else { return false }
+        return self.source.folders(of: first.resource).map(\.value)
+            != self.source.folders(of: last.resource).map(\.value)
+    }
+
     /// Returns the files to sample for schema inference, spread evenly across the table.
     func sampledFiles(isAll: Bool) throws(QueryError) -> [File] {
         let files = try self.files()
@@ -104,6 +114,35 @@ final class TableInput: Sendable {
         guard !isAll, !self.examinesAllFiles, files.count > count else { return files }
         guard filled.count > count else { return filled }
         return (0..<count).map { filled[$0 * (filled.count - 1) / (count - 1)] }
+    }
+
+    /// Returns the parts of the files whose first records are sampled.
+    func sampledPlaces(isAll: Bool) throws(QueryError) -> [Split] {
+        let files = try self.sampledFiles(isAll: isAll)
+        return files.flatMap { file in
+            let count = isAll || !file.isDivisible ? 1 : max(1, TextSample.placeCount / files.count)
+            return (0..<count).map { file.part($0, of: count) }
+        }
+    }
+
+    /// Fetches the remote samples together, for all passes of schema inference.
+    func prefetchSamples() throws(QueryError) -> [any Prefetch] {
+        guard let files = self.source as? any FileSource, try self.splits().last?.version != nil else { return [] }
+        return try self.sampledPlaces(isAll: false).prefix(TextSample.placeCount).compactMap { place in
+            let ranges = ReadAhead.ranges(ofRecordsFrom: place.start, to: place.start + 1 << 20)
+            return (try? files.openFile(place.resource) as? any RemoteFile)?.prefetch(ranges)
+        }
+    }
+
+    /// Calls `body` for each file, while the first bytes of later remote files are being fetched.
+    func visitHeads(of files: [File], _ body: (File) throws(QueryError) -> Void) throws(QueryError) {
+        var rest = files[...]
+        if let source = self.source as? any FileSource {
+            try ReadAhead.visitHeads(files.map(\.first), of: source) { _ throws(QueryError) in
+                try body(rest.removeFirst())
+            }
+        }
+        for file in rest { try body(file) }
     }
 
     /// Converts a table split, which another process may have listed, to a connector split.
@@ -154,7 +193,9 @@ extension Split {
     }
 
     fileprivate var unlimited: Split {
-        Split(id: self.id, resource: self.resource, start: self.start, end: nil, weightBytes: self.weightBytes)
+        Split(id: self.id, resource: self.resource, start: self.start, end: nil, weightBytes: self.weightBytes).with(
+            version: self.version
+        )
     }
 }
 
@@ -171,6 +212,7 @@ struct FileName {
     let compression: String?
 
     init(_ path: String) {
+        let path = ObjectURL(path)?.isWeb == true ? path.prefix { $0 != "?" && $0 != "#" } : path[...]
         let name = path.split(separator: "/", omittingEmptySubsequences: false).last ?? ""
         var extensions = name.split(separator: ".", omittingEmptySubsequences: false).dropFirst().map {
             $0.lowercased()

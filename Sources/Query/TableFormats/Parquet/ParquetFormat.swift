@@ -27,12 +27,28 @@ struct ParquetFormat: TableFormat {
         description: inout MessageWriter
     ) throws(QueryError) -> any Table {
         let paths = try input.files().map(\.resource)
-        let table = try ParquetTable(
-            files: paths,
-            summary: input.summary,
-            open: Self.opener(input.source),
-            warn: Self.warn(input)
-        )
+        func open(isSampled: Bool) throws(QueryError) -> ParquetTable {
+            let opener = try Self.opener(input.source)
+            return try ParquetTable(
+                files: paths,
+                summary: input.summary,
+                isSampled: isSampled,
+                open: opener,
+                warn: Self.warn(input)
+            )
+        }
+        // The footers of remote partitions are read only if a scan needs them.
+        let isSampled =
+            try input.hasRemotePartitions() && options.flag("union_by_name") != true
+            && options.flag("hive_partitioning") != false
+        var table = try open(isSampled: isSampled)
+        let declared = ((columns.fields ?? []) + columns.types).map(\.name)
+        if isSampled,
+            table.fields.map(\.name).places(of: declared).contains(nil)
+                || table.fields.contains(where: { $0.type == .null })
+        {
+            table = try open(isSampled: false)
+        }
         description.write(table.files) { file, writer in
             writer.write(file.path)
             writer.write(file.size) { size, writer in writer.write(size) }
@@ -115,21 +131,4 @@ struct ParquetFormat: TableFormat {
     }
 }
 
-extension ParquetTable: NumberedTable {}
-
-/// An adapter that exposes a connector's file to the Parquet reader.
-private final class ConnectorFile: ByteRangeFile {
-    let name: String
-    private let file: any RandomAccessFile
-
-    init(name: String, file: any RandomAccessFile) {
-        self.name = name
-        self.file = file
-    }
-
-    var size: Int64 { self.file.byteCount }
-
-    func read(at offset: Int64, into buffer: UnsafeMutableRawBufferPointer) throws(QueryError) {
-        do { unsafe try self.file.read(at: offset, into: buffer) } catch { throw QueryError(error) }
-    }
-}
+extension ParquetTable: NumberedTable, RangedTable {}

@@ -45,16 +45,15 @@ struct TextSample {
     ) throws(QueryError) {
         let files = try input.sampledFiles(isAll: rowCount == nil)
         self.isComplete = try files.count == input.files().count
-        var places: [Split] = []
-        for file in files {
-            let count = rowCount == nil || !file.isDivisible ? 1 : max(1, Self.placeCount / files.count)
-            places += (0..<count).map { file.part($0, of: count) }
-        }
+        let places = try input.sampledPlaces(isAll: rowCount == nil)
         self.isSpread = places.count > 1
         let quota = rowCount.map { max(1, $0 / max(1, places.count)) } ?? .max
         let kept = max(1, Self.statisticsRowCount / max(1, places.count))
-        for place in places {
-            try reader.open(place)
+        let readAhead = ReadAhead()
+        readAhead.isSampling = rowCount != nil
+        for (index, place) in places.enumerated() {
+            readAhead.expect(places[index...])
+            try readAhead.run { () throws(QueryError) in try reader.open(place) }
             let start = reader.offset
             let byteLimit = rowCount == nil ? .max : max(Int64(min(quota, 1 << 40)) * Self.bytesPerRowLimit, 1 << 18)
             var taken = 0

@@ -92,7 +92,13 @@ final class TextTable: Table {
             self.input.warnings.report(doubt, about: "column \(column)")
         }
         return try self.input.splits().map {
-            TableSplit(resource: $0.resource, start: $0.start, end: $0.end, weightBytes: $0.weightBytes)
+            TableSplit(
+                resource: $0.resource,
+                start: $0.start,
+                end: $0.end,
+                weightBytes: $0.weightBytes,
+                version: $0.version
+            )
         }
     }
 

@@ -2,12 +2,19 @@ internal import CKernels
 internal import Columns
 internal import ConnectorKit
 internal import CoreTypes
+internal import ObjectStorage
+internal import Parquet
 internal import Synchronization
 internal import TableKit
 
 /// A table that knows the row numbers of its splits without reading them.
 protocol NumberedTable: Table {
     func rows(of split: TableSplit) throws(QueryError) -> Range<Int64>
+}
+
+/// A table that knows which bytes of a file a scan reads.
+protocol RangedTable: Table {
+    func ranges(of split: TableSplit, for request: ScanRequest) -> [Range<Int64>]
 }
 
 /// A source that delivers each row of typed files, or of a connector's table, as a JSON object on its own line.
@@ -31,6 +38,9 @@ struct TypedRecordSource: DecodingSource {
 
     /// The number of row numbers that are reserved for a split whose length is unknown.
     private static let reservedRows: Int64 = 1 << 26
+
+    /// The size up to which a remote file is fetched whole, before its columns are known.
+    private static let smallFileBytes: Int64 = 256 << 10
 
     let summary: String
     fileprivate let call: ConnectorSettings
@@ -95,7 +105,9 @@ struct TypedRecordSource: DecodingSource {
         try self.checkRequiredFields(in: files)
         guard !self.isStreamed else {
             return files.map {
-                Split(id: $0.id, resource: $0.resource, start: 0, end: nil, weightBytes: $0.weightBytes)
+                Split(id: $0.id, resource: $0.resource, start: 0, end: nil, weightBytes: $0.weightBytes).with(
+                    version: $0.version
+                )
             }
         }
         var splits: [Split] = []
@@ -104,7 +116,9 @@ struct TypedRecordSource: DecodingSource {
                 let weight = min(targetBytes, file.weightBytes - start)
                 let id = SplitID(rawValue: splits.count)
                 splits.append(
-                    Split(id: id, resource: file.resource, start: start, end: start + weight, weightBytes: weight)
+                    Split(id: id, resource: file.resource, start: start, end: start + weight, weightBytes: weight).with(
+                        version: file.version
+                    )
                 )
             }
         }
@@ -164,15 +178,16 @@ struct TypedRecordSource: DecodingSource {
                 start: $1.start,
                 end: $1.end,
                 weightBytes: $1.weightBytes
-            )
+            ).with(version: $1.version)
         }
         try self.checkRequiredFields(in: Array(splits.prefix(1)))
         return splits
     }
 
     func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
+        let size = try self.files?.openFile(split.resource).byteCount
         let table = try self.table(split.resource)
-        guard let size = try self.files?.openFile(split.resource).byteCount else {
+        guard let size else {
             let own = TableSplit(
                 resource: split.resource,
                 start: split.start,
@@ -188,11 +203,23 @@ struct TypedRecordSource: DecodingSource {
             )
         }
         let runs = try self.runs(of: table)
-        let owned = runs.indices.filter { index in
-            let place = Int64(Double(size) * Double(index) / Double(runs.count))
-            return place >= split.start && place < split.end ?? .max
+        func owned(by split: Split) -> [Run] {
+            runs.indices.filter { index in
+                let place = Int64(Double(size) * Double(index) / Double(runs.count))
+                return place >= split.start && place < split.end ?? .max
+            }.map { runs[$0] }
         }
-        return try TypedRecordReader(self, table, owned.map { runs[$0] }, weightBytes: split.weightBytes)
+        ReadAhead.current?.fill(from: split.resource) { next in
+            guard let file = try? self.files?.openFile(next.resource) as? any RemoteFile else { return nil }
+            guard file.byteCount > Self.smallFileBytes else { return .init(file, [0..<file.byteCount]) }
+            let metadata = table is ParquetTable ? ParquetTable.tail(of: file) : 0..<ReadAhead.headBytes
+            guard next.resource == split.resource, !self.isStreamed, let table = table as? any RangedTable else {
+                return .init(file, [metadata], isPreliminary: true)
+            }
+            let request = self.request(for: table)
+            return .init(file, [metadata] + owned(by: next).flatMap { table.ranges(of: $0.split, for: request) })
+        }
+        return try TypedRecordReader(self, table, owned(by: split), weightBytes: split.weightBytes)
     }
 
     func record(at position: Int64, in resource: String) throws(ConnectorError) -> (row: Int64, text: [UInt8])? {

@@ -69,7 +69,13 @@ struct JobEnds: Sendable {
         for (stage, splits) in stages {
             descriptors += splits.map { split in
                 let weight = max(split.weightBytes, 0)
-                return SplitDescriptor(id: split.id, weightBytes: weight, places: places(split.id, stage), stage: stage)
+                return SplitDescriptor(
+                    id: split.id,
+                    weightBytes: weight,
+                    places: places(split.id, stage),
+                    stage: stage,
+                    isRemote: split.version != nil
+                )
             }
         }
         return (ListedSplits(stages.flatMap(\.splits), placeholders: placeholders), .splitsEnumerated(descriptors))

@@ -171,10 +171,14 @@ final class FollowingReader: FileStreamReader {
     private func header(of file: DiskFile, at start: Int64, _ disk: DiskInspector) throws(ConnectorError) -> [UInt8] {
         guard let content = try disk.open(file, blockBytes: ContentReader.headBlockBytes) else { return [] }
         try content.seek(to: start)
+        return try Self.header { () throws(ConnectorError) in try content.read(count: ContentReader.headBlockBytes) }
+    }
+
+    static func header(reading next: () throws(ConnectorError) -> [UInt8]) throws(ConnectorError) -> [UInt8] {
         var header: [UInt8] = []
         var isQuoted = false
         while header.count < Self.headerLimit {
-            let bytes = try content.read(count: ContentReader.headBlockBytes)
+            let bytes = try next()
             if bytes.isEmpty { break }
             let end = bytes.firstIndex { byte in
                 if byte == UInt8(ascii: "\"") { isQuoted.toggle() }

@@ -58,12 +58,6 @@ struct FollowingSource: WarningSource {
         throw self.isEndless
     }
 
-    private var isEndless: ConnectorError {
-        let message =
-            "cannot follow '\(self.summary)' in a batch job; remove :follow, or use define-streaming-job"
-        return ConnectorError(.user, retry: .never, message)
-    }
-
     /// Checks that the directory of a pattern exists.
     ///
     /// Files may appear later, but a missing directory is an error.
@@ -78,5 +72,13 @@ struct FollowingSource: WarningSource {
         guard (try? FileStatus.ifExists(shown))?.kind != .directory else { return }
         let message = "cannot follow '\(text)': there is no directory '\(shown)'; create it, or check the path"
         throw ConnectorError(.user, retry: .never, message)
+    }
+}
+
+extension WarningSource {
+    /// The error for a batch job that reads a followed source.
+    var isEndless: ConnectorError {
+        let message = "cannot follow '\(self.summary)' in a batch job; remove :follow, or use define-streaming-job"
+        return ConnectorError(.user, retry: .never, message)
     }
 }

@@ -2,6 +2,7 @@ internal import FluentSyntax
 internal import JobExecution
 internal import JobPlan
 internal import JobsCore
+internal import ObjectStorage
 internal import PathCalls
 
 extension ProgramDefinition {
@@ -64,6 +65,7 @@ extension ConnectorCall {
     /// Returns the absolute form of a path, with `.` and `..` removed and symbolic links resolved as far as the path
     /// exists.
     private static func canonical(_ path: String) -> String {
+        if let url = ObjectURL(path) { return String("\(url.with(key: url.folderPrefix))".dropLast()) }
         var resolved = path.hasPrefix("/") ? "" : PathCalls.real(".") ?? "."
         for name in path.split(separator: "/") where name != "." {
             if name == ".." {

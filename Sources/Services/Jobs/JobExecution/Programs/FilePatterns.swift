@@ -1,4 +1,5 @@
 package import ConnectorKit
+internal import ObjectStorage
 internal import Platform
 
 /// The file patterns that a job reads, as sent between nodes.
@@ -24,7 +25,11 @@ package struct FilePatterns: Hashable, Sendable {
         // Resolve the home directory here, because it may differ between nodes.
         let home = ProcessEnvironment.value("HOME")
         self.patterns = call.arguments.compactMap { argument in
-            if case .string(let text) = argument { LocalPath.resolved(text, home: home) } else { nil }
+            if case .string(let text) = argument {
+                ObjectURL(text)?.description ?? LocalPath.resolved(text, home: home)
+            } else {
+                nil
+            }
         }
         if case .boolean(let value) = call.options[Self.recursionOption] { self.isRecursive = value }
     }
@@ -60,9 +65,9 @@ package struct FilePatterns: Hashable, Sendable {
     /// Splits a path into components, so that equivalent paths compare equal.
     private static func names(of path: String) -> [Substring] { path.split(separator: "/").filter { $0 != "." } }
 
-    /// The patterns, each wrapped in its own `FilePatterns` value.
+    /// The patterns whose files depend on the node, each wrapped in its own `FilePatterns` value.
     package var parts: [FilePatterns] {
-        self.patterns.map { pattern in
+        self.patterns.filter { ObjectURL($0) == nil }.map { pattern in
             var part = self
             part.patterns = [pattern]
             return part

@@ -28,6 +28,14 @@ extension StreamRunner {
         )
     }
 
+    /// Loads the lookup tables, in the background if an object store may delay them.
+    func readTables() throws(ConnectorError) -> [LookupTable] {
+        let (tables, limit) = (self.job.endpoints.tables, self.job.stream.tableBytesLimit)
+        let read = { @Sendable () throws(ConnectorError) in try TableSource.read(tables, bytesLimit: limit) }
+        guard let place = tables.lazy.compactMap(\.remoteSummary).first else { return try read() }
+        return try self.job.waiting(for: place, read)
+    }
+
     /// Prepares the sinks for a new or resumed run.
     func prepare() throws(ConnectorError) {
         if self.recovery.start.state == nil { try self.warnOfExistingEntries() }

@@ -88,10 +88,7 @@ struct StreamRunner {
             // List the input first, so that existing output is replaced only if there is something to read.
             let splits = try self.findSplits()
             try self.refuseDiscardedState(splits)
-            let tables = try TableSource.read(
-                self.job.endpoints.tables,
-                bytesLimit: self.job.stream.tableBytesLimit
-            )
+            let tables = try self.readTables()
             try self.prepare()
             isPrepared = true
             Failpoint.sinksResumed.reach()

@@ -78,6 +78,12 @@ struct ClusterFiles: SpreadSource {
         targetBytes: Int64,
         noting note: (String) -> Void
     ) throws(ConnectorError) -> [Split] {
+        guard self.input.parts.count == self.input.patterns.count else {
+            let message =
+                "cannot read '\(self.input.summary)' on a cluster: it mixes the nodes' own files with remote ones; copy "
+                + "the files to the bucket, or use two sources in a dataflow"
+            throw ConnectorError(.user, retry: .never, message)
+        }
         let listing = FileListing(input: self.input, framing: framing, targetBytes: targetBytes)
         let nodes = self.waitForNodes(noting: note)
         var lists: [UnitedFiles.List] = []

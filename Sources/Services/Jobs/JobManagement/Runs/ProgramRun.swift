@@ -340,7 +340,7 @@ final class ProgramRun: ManagedRun {
         cluster.outputID = "job-\(self.job.id)-\(self.job.program.submittedAt ?? 0)"
         cluster.streams = self.streams
         cluster.files = { [needs, parameters] call, source, outputs, readerCount in
-            guard let input = FilePatterns(call) else { return nil }
+            guard let input = FilePatterns(call), !input.parts.isEmpty else { return nil }
             let workers = self.makeWorkers(on: needs, count: workerCount, readerCount: readerCount)
             let source = ClusterFiles(
                 input,

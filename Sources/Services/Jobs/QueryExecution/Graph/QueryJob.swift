@@ -128,6 +128,8 @@ package final class QueryJob: GraphJob {
             .joined(separator: ", ")
     }
 
+    package var memoryBytes: Int64 { Int64(self.memory.poolBytes) }
+
     package var exchangeBytes: Int64 {
         let range = Self.exchangeBytesRange
         return min(max(Int64(self.memory.poolBytes / 8), range.lowerBound), range.upperBound)
@@ -143,7 +145,7 @@ package final class QueryJob: GraphJob {
                     start: split.start,
                     end: split.end,
                     weightBytes: split.weightBytes
-                )
+                ).with(version: split.version)
             }
         } catch {
             throw self.failure(error)

@@ -77,7 +77,13 @@ final class RecordTable: Table {
             if isCSV { splits = TableParts.withWholeTables(splits) }
             try (self.source as? InferringSource)?.infer(splits, isCancelled: { false }, noting: self.note)
             return splits.map {
-                TableSplit(resource: $0.resource, start: $0.start, end: $0.end, weightBytes: $0.weightBytes)
+                TableSplit(
+                    resource: $0.resource,
+                    start: $0.start,
+                    end: $0.end,
+                    weightBytes: $0.weightBytes,
+                    version: $0.version
+                )
             }
         } catch {
             throw self.failure(.connector(error))

@@ -25,6 +25,7 @@ package struct BatchWork: Sendable {
     /// The index of the last consumer of each stage, or nil for a stage without consumers.
     let lastConsumers: [Int?]
     let exchangeBytes: Int64
+    let memoryBytes: Int64
 
     /// The index of a map-reduce job's dead-letter sink.
     package static let deadLetterSink = 1
@@ -38,6 +39,7 @@ package struct BatchWork: Sendable {
         self.isRepeatable = job.isRepeatable && endpoints.deadLetters == nil
         self.lastConsumers = self.stages.lastConsumers
         self.exchangeBytes = job.graph.memory.exchangeBytes
+        self.memoryBytes = job.graph.memory.limitBytes
     }
 
     package init(_ job: any GraphJob) {
@@ -48,6 +50,7 @@ package struct BatchWork: Sendable {
         self.isRepeatable = job.isRepeatable
         self.lastConsumers = self.stages.lastConsumers
         self.exchangeBytes = job.exchangeBytes
+        self.memoryBytes = job.memoryBytes
         precondition(
             self.stages.compactMap(\.sink).allSatisfy(self.sinks.indices.contains),
             "a stage writes one of the job's sinks"

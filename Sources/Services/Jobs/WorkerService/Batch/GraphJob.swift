@@ -34,6 +34,9 @@ package protocol GraphJob: Sendable {
     /// The memory that one stage may use for batches that are in transit between processes.
     var exchangeBytes: Int64 { get }
 
+    /// The memory budget of this process, a part of which is used to read remote files ahead.
+    var memoryBytes: Int64 { get }
+
     /// The sinks, which are committed or aborted together at the end of the job.
     ///
     /// Stages that write to the same sink must use different partitions. In a worker process, these are the sinks that
@@ -68,6 +71,7 @@ package protocol GraphJob: Sendable {
 }
 
 extension GraphJob {
+    package var memoryBytes: Int64 { 8 * self.exchangeBytes }
 }
 
 /// The work that one subtask attempt performs in a ``GraphJob``.

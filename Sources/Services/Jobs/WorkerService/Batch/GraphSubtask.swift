@@ -120,6 +120,7 @@ final class GraphSubtask: Subtask {
     }
 
     private func takeNextWork() throws(JobFailure) -> SubtaskStep {
+        ReadAhead.current?.expect(self.splits)
         if let split = self.splits.first {
             guard split.id.position != SplitID.placeholderPosition else {
                 self.endWork()

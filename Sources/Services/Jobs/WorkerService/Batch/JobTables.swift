@@ -1,6 +1,7 @@
 package import ConnectorKit
 package import Engine
 internal import JobPlan
+internal import ObjectStorage
 internal import Synchronization
 
 /// The lookup tables of a batch job.
@@ -25,6 +26,8 @@ package final class JobTables: Sendable {
     package func read() throws(ConnectorError) -> [LookupTable] {
         try self.outcome.withLock { outcome in
             let known = outcome ?? self.readNow()
+            // A cancelled attempt must not make the next one fail.
+            if case .failure(let error) = known, error.objectFailure == .cancelled { return known }
             outcome = known
             return known
         }.get()

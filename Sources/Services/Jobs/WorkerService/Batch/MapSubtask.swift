@@ -114,6 +114,7 @@ final class MapSubtask: Subtask {
     }
 
     private func openNextSplit() throws(EngineError) -> SubtaskStep {
+        ReadAhead.current?.expect(self.splits)
         guard !self.splits.isEmpty else {
             if !self.hasRequested {
                 self.hasRequested = true

@@ -52,9 +52,14 @@ package struct TableScan: Sendable {
     private func work(on splits: [Split], _ progress: Progress) {
         let block = SourceBlock(capacity: Self.blockBytes)
         var evidence = TableEvidence()
+        let (readAhead, outer) = (ReadAhead(), ConnectorCaller.current)
+        let caller = ConnectorCaller(warn: outer?.warn) { self.isCancelled() || outer?.isCancelled() == true }
         do throws(ConnectorError) {
             while case let index = progress.next.add(1, ordering: .relaxed).oldValue, index < splits.count {
-                evidence.merge(try self.evidence(of: splits[index], block))
+                // The threads share the bytes of the splits that several of them expect.
+                readAhead.expect(splits[index...])
+                let read = { () throws(ConnectorError) in try self.evidence(of: splits[index], block) }
+                evidence.merge(try caller.run { () throws(ConnectorError) in try readAhead.run(read) })
             }
         } catch {
             progress.next.store(splits.count, ordering: .relaxed)

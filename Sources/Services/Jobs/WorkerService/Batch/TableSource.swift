@@ -1,6 +1,7 @@
 package import ConnectorKit
 package import Engine
 package import JobPlan
+internal import ObjectStorage
 internal import Platform
 
 /// The source of one lookup table.
@@ -24,6 +25,12 @@ package struct TableSource: Sendable {
     /// Whether the table has a memory limit of its own.
     var hasOwnLimit: Bool {
         if case .records(let table) = self.origin { table.definition.memoryBytes != nil } else { false }
+    }
+
+    /// The name of the table's input if it is in an object store.
+    package var remoteSummary: String? {
+        guard case .records(let table) = self.origin, ObjectURL(table.source.summary) != nil else { return nil }
+        return table.source.summary
     }
 
     /// Loads all tables, blocking on I/O.
@@ -73,7 +80,9 @@ private struct RecordTable: Sendable {
         }
         let block = SourceBlock(capacity: Self.blockBytes)
         // Read whole files in name order, so that the last record with a given key wins.
-        for split in try self.source.enumerateSplits(framing: self.framing, targetBytes: .max) {
+        let splits = try self.source.enumerateSplits(framing: self.framing, targetBytes: .max)
+        let readAhead = ReadAhead()
+        try readAhead.visit(splits) { split throws(ConnectorError) in
             try self.read(split, into: &builder, block)
         }
         return builder.finish()

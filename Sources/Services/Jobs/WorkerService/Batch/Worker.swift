@@ -4,6 +4,7 @@ package import CoreTypes
 package import Engine
 package import Environment
 internal import JobPlan
+internal import ObjectStorage
 internal import Platform
 internal import Synchronization
 
@@ -133,6 +134,7 @@ package final class Worker: Sendable {
 
         /// The counters for the subtask's busy time, if it is measured.
         var counters: WorkerCounters?
+        var readAhead: ReadAhead?
     }
 
     func hasSubtasks(on thread: Int) -> Bool { !self.members[thread].isEmpty }
@@ -161,7 +163,9 @@ package final class Worker: Sendable {
     }
 
     private func stepOrCancel(_ member: Member) -> SubtaskStep {
-        guard member.mailbox?.isCancelled == true else { return self.step(member) }
+        guard member.mailbox?.isCancelled == true else {
+            return member.readAhead?.run { self.step(member) } ?? self.step(member)
+        }
         self.cancel(member)
         return .ended
     }
@@ -195,7 +199,8 @@ package final class Worker: Sendable {
                         subtask: subtask,
                         attempt: attempt,
                         mailbox: self.mailboxes[attempt.subtask],
-                        counters: self.share.isTimed ? self.counters(attempt) : nil
+                        counters: self.share.isTimed ? self.counters(attempt) : nil,
+                        readAhead: self.makeReadAhead(for: attempt)
                     )
                 )
             } catch {
@@ -204,6 +209,11 @@ package final class Worker: Sendable {
         }
         if let server = self.makeServer(thread: thread) { members.append(Member(subtask: server)) }
         return members
+    }
+
+    private func makeReadAhead(for attempt: SubtaskAttempt) -> ReadAhead? {
+        let stage = self.work.stages[attempt.subtask.stage.rawValue]
+        return stage.readsSplits ? ReadAhead(memoryBytes: self.work.memoryBytes, readerCount: stage.parallelism) : nil
     }
 
     /// The size of one read.
@@ -269,7 +279,9 @@ package final class Worker: Sendable {
         let index = attempt.subtask.index
         let tables: [LookupTable]
         do {
-            tables = try endpoints.tables?.read() ?? []
+            tables = try ConnectorCaller(isCancelled: wiring.isCancelled).run { () throws(ConnectorError) in
+                try endpoints.tables?.read() ?? []
+            }
         } catch {
             throw .connector(error)
         }

@@ -285,19 +285,24 @@ extension [Split] {
 extension Split {
     package func write(to writer: inout MessageWriter) {
         writer.write(Int64(self.id.rawValue))
-        writer.write(self.resource)
+        // Earlier releases cannot read remote objects, and no local path contains a NUL.
+        writer.write(self.version.map { "\0\($0)\0\(self.resource)" } ?? self.resource)
         writer.write(self.start)
         writer.write(self.end) { end, writer in writer.write(end) }
         writer.write(self.weightBytes)
     }
 
     package init(from reader: inout MessageReader) throws(MessageError) {
+        let (id, text) = (SplitID(rawValue: try reader.readCount()), try reader.readText())
+        let fields =
+            text.utf8.first == 0 ? text.utf8.split(separator: 0, maxSplits: 2, omittingEmptySubsequences: false) : []
         self.init(
-            id: SplitID(rawValue: try reader.readCount()),
-            resource: try reader.readText(),
+            id: id,
+            resource: fields.count == 3 ? String(decoding: fields[2], as: UTF8.self) : text,
             start: Int64(try reader.readCount()),
             end: try reader.readOptional { reader throws(MessageError) in Int64(try reader.readCount()) },
             weightBytes: try reader.read()
         )
+        if fields.count == 3 { self = self.with(version: String(decoding: fields[1], as: UTF8.self)) }
     }
 }

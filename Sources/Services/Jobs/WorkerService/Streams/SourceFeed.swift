@@ -76,10 +76,20 @@ final class SourceFeed {
         if self.isSequenced { try self.advance() }
     }
 
+    /// Continues to add remote splits, and returns whether all have been added.
+    func finishAdding() throws(EngineError) -> Bool {
+        guard self.input.isAdding else { return true }
+        try self.input.resumeAdding(to: self.stage)
+        if self.isSequenced { try self.advance() }
+        return !self.input.isAdding
+    }
+
     func tick(_ now: Int64) {
         self.input.findIdle(self.stage, now: now, idleAfter: self.idleAfter)
         (self.now, self.startedAt) = (now, self.startedAt ?? now)
-        if self.advancesWhenIdle, self.isIdle { self.stage.clock.passNewest(by: self.input.quietMilliseconds) }
+        if self.advancesWhenIdle, !self.input.isAdding, self.isIdle {
+            self.stage.clock.passNewest(by: self.input.quietMilliseconds)
+        }
         self.setHorizon()
         self.stage.refillProbe()
         self.isForced = true
@@ -94,6 +104,7 @@ final class SourceFeed {
 
     /// Sends the watermark downstream if the next stage needs it or a processing-time tick has arrived.
     func advance() throws(EngineError) {
+        guard !self.input.isAdding else { return }
         self.collect()
         let age = self.now - (self.startedAt ?? self.now)
         self.stage.clock.expectsSplit = age < self.idleAfter && self.input.expectsSplit

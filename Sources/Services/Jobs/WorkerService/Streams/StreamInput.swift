@@ -1,6 +1,7 @@
 internal import ConnectorKit
 internal import CoreTypes
 internal import Engine
+internal import ObjectStorage
 
 /// The input of a source subtask, which supplies either file blocks or stream messages.
 ///
@@ -8,6 +9,12 @@ internal import Engine
 protocol StreamInput: AnyObject {
     /// Adds splits to this input and registers them with the stage.
     func add(_ splits: [AssignedSplit], to stage: any SourceStage) throws(EngineError)
+
+    /// Whether the first event times of some added splits are still being fetched, so that no watermark is known.
+    var isAdding: Bool { get }
+
+    /// Continues to add the splits whose first event times were being fetched.
+    func resumeAdding(to stage: any SourceStage) throws(EngineError)
 
     /// Returns the largest timestamp seen in the slowest unfinished split, or nil if there is no such split.
     func latest(_ clock: WatermarkTracker) -> Int64?
@@ -68,6 +75,8 @@ protocol StreamInput: AnyObject {
 }
 
 extension StreamInput {
+    var isAdding: Bool { false }
+    func resumeAdding(to stage: any SourceStage) throws(EngineError) {}
     var silent: SilentSplits { SilentSplits() }
     var quietMilliseconds: Int64 { .max }
     var expectsSplit: Bool { false }
@@ -85,6 +94,8 @@ enum InputPoll {
     case progressed
     /// No data is available now.
     case nothing
+    /// The next block is being fetched, and other inputs must not overtake it.
+    case fetching
     /// Every split has been read to its end.
     case finished
 }
@@ -104,6 +115,7 @@ final class FileStreamInput: StreamInput {
         var position: Int64
         var reader: (any SourceReader)?
         var isFinished = false
+        var wasOpened = false
 
         init(name: String, split: Split, number: Int, place: Int, position: Int64) {
             self.name = name
@@ -112,6 +124,15 @@ final class FileStreamInput: StreamInput {
             self.place = place
             self.position = position
         }
+    }
+
+    /// The result of polling a split.
+    private struct Read {
+        let reader: any SourceReader
+        let poll: SourcePoll
+
+        /// Whether the split was opened at its start, although reading resumes at a later position.
+        let isRewound: Bool
     }
 
     private let source: any Source
@@ -141,12 +162,33 @@ final class FileStreamInput: StreamInput {
     /// that block is late.
     var scannedCount = 0
 
-    var isFinished: Bool { self.times.indexOfSmallest == nil }
+    /// The splits that the stage does not know yet.
+    private var unadded: ArraySlice<AssignedSplit> = []
+
+    /// The thread that reads remote splits, and the split that it is reading.
+    private var reads: BackgroundReads<Read>?
+    private var fetched: FileSplit?
+
+    /// The small remote splits in the order in which they will first be opened.
+    private var upcoming: ArraySlice<FileSplit> = []
+
+    /// The size up to which a split is fetched whole; larger ones may be read in turns, so they share the budget.
+    private static let smallSplitBytes: Int64 = 1 << 20
+
+    var isAdding: Bool { !self.unadded.isEmpty }
+    var isFinished: Bool { self.times.indexOfSmallest == nil && !self.isAdding }
 
     /// The limit on open files, which is enforced by temporarily closing the file that is furthest ahead in event time.
     private static let openLimit = 128
 
-    init(source: any Source, framing: Framing, block: SourceBlock, isOrdered: Bool = false) {
+    init(
+        source: any Source,
+        framing: Framing,
+        block: SourceBlock,
+        isOrdered: Bool = false,
+        wake: @escaping @Sendable () -> Void = {}
+    ) {
+        self.reads = BackgroundReads(ReadAhead.current ?? ReadAhead(), wake: wake)
         self.isOrdered = isOrdered
         self.source = source
         self.framing = framing
@@ -156,11 +198,36 @@ final class FileStreamInput: StreamInput {
     }
 
     func add(_ assigned: [AssignedSplit], to stage: any SourceStage) throws(EngineError) {
-        for item in assigned {
+        for item in assigned where item.position > 0 {
+            guard let split = item.split, let mark = item.recordTime, mark != Self.mark(of: split) else { continue }
+            let message =
+                "cannot resume reading '\(split.resource)': the object has changed since the checkpoint; restore it, or "
+                + "start again with another --state"
+            throw .connector(ConnectorError(.user, retry: .never, message))
+        }
+        self.unadded += assigned
+        try self.resumeAdding(to: stage)
+    }
+
+    /// Returns the FNV-1a hash of a remote split's version, which checkpoints store instead of a record's time.
+    private static func mark(of split: Split) -> Int64? {
+        guard let version = split.version else { return nil }
+        var hash: UInt64 = 0xCBF2_9CE4_8422_2325
+        for byte in version.utf8 { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01B3 }
+        return Int64(hash >> 16)
+    }
+
+    func resumeAdding(to stage: any SourceStage) throws(EngineError) {
+        guard self.isAdding else { return }
+        while let item = self.unadded.first {
             guard let split = item.split else { preconditionFailure("a file source must be assigned file splits") }
             var latest = item.latest
             let origin = SplitOrigin(sourceName: item.sourceName, place: self.source.place(of: split))
-            if latest == WatermarkTracker.none { latest = try self.firstTime(of: split, origin, stage) ?? latest }
+            if latest == WatermarkTracker.none {
+                guard let first = try self.firstTime(of: split, origin, stage) else { return }
+                latest = first
+            }
+            self.unadded.removeFirst()
             let number = stage.addSplit(named: split.resource, latest: latest, origin: origin, isOfMessages: false)
             if !self.isCut(split) { stage.skipRecords(before: item.position, of: number) }
             let place = self.splits.count
@@ -169,6 +236,8 @@ final class FileStreamInput: StreamInput {
             )
             self.times.append(self.turn(at: stage.clock.latest(of: number)))
         }
+        let small = self.splits.filter { $0.split.version != nil && $0.split.weightBytes <= Self.smallSplitBytes }
+        self.upcoming = ArraySlice(small.sorted { self.times[$0.place] < self.times[$1.place] })
     }
 
     /// Clamps an event time so that the tournament tree never mistakes an unfinished split for an empty slot.
@@ -182,18 +251,29 @@ final class FileStreamInput: StreamInput {
     }
 
     /// Returns the timestamp of the split's first record, which caps the watermark until the split is read.
+    ///
+    /// The result is nil while that record is being fetched.
     private func firstTime(
         of split: Split,
         _ origin: SplitOrigin,
         _ stage: any SourceStage
     ) throws(EngineError) -> Int64? {
-        do {
-            let reader = try self.source.makeReader(for: split, framing: self.framing)
-            defer { reader.close() }
+        do throws(ConnectorError) {
             let isScanned = split.id.rawValue < self.scannedCount
             let block = isScanned ? self.block : self.firstBlock
-            guard try reader.poll(into: block) == .block else { return nil }
+            let expected = { self.unadded.prefix(ReadAhead.splitLimit).compactMap(\.split) }
+            guard
+                let read = try self.perform(
+                    self.opening(split, at: 0, into: block),
+                    on: split,
+                    isSampling: true,
+                    expected
+                )
+            else { return nil }
+            defer { read.reader.close() }
+            guard read.poll == .block else { return WatermarkTracker.none }
             return stage.firstTime(of: block, split: split, origin: origin, isEarliest: isScanned)
+                ?? WatermarkTracker.none
         } catch {
             throw .connector(error)
         }
@@ -205,7 +285,7 @@ final class FileStreamInput: StreamInput {
 
     func poll(_ stage: any SourceStage) throws(EngineError) -> InputPoll {
         if let last, !last.isFinished { self.times[last.place] = self.turn(at: stage.clock.latest(of: last.number)) }
-        guard let place = self.times.indexOfSmallest else { return .finished }
+        guard let place = self.fetched?.place ?? self.times.indexOfSmallest else { return .finished }
         let next = self.splits[place]
         self.last = next
         // All other splits are even further ahead in event time.
@@ -215,9 +295,8 @@ final class FileStreamInput: StreamInput {
         }
         self.heldCount = 0
         do {
-            let reader = try self.reader(of: next, stage)
-            self.block.consumedBytes = 0
-            if try reader.poll(into: self.block) == .end {
+            guard let poll = try self.read(next, stage) else { return .fetching }
+            if poll == .end {
                 self.bytes += self.block.consumedBytes
                 self.close(next)
                 next.isFinished = true
@@ -238,40 +317,76 @@ final class FileStreamInput: StreamInput {
         return .block
     }
 
-    private func reader(
-        of split: FileSplit,
-        _ stage: any SourceStage
-    ) throws(ConnectorError) -> any SourceReader {
-        if let reader = split.reader { return reader }
-        let clock = stage.clock
-        if self.open.count >= Self.openLimit {
-            let ahead = self.open
-                .filter { self.isCut($0.split) }
-                .max { clock.latest(of: $0.number) < clock.latest(of: $1.number) }
-            if let ahead { self.close(ahead) }
-        }
-        var place = split.split
-        if self.isCut(place), split.position > place.start {
-            if try (self.source as? JSONDocumentSource)?.layout(of: place) == .document {
-                stage.skipRecords(before: split.position, of: split.number)
-                return try self.makeReader(at: place, for: split)
+    /// Polls a split, or returns nil while its block is being fetched.
+    private func read(_ split: FileSplit, _ stage: any SourceStage) throws(ConnectorError) -> SourcePoll? {
+        if split.reader == nil, self.fetched == nil {
+            let clock = stage.clock
+            if self.open.count >= Self.openLimit {
+                let ahead = self.open
+                    .filter { self.isCut($0.split) }
+                    .max { clock.latest(of: $0.number) < clock.latest(of: $1.number) }
+                if let ahead { self.close(ahead) }
             }
-            place = Split(
-                id: place.id,
-                resource: place.resource,
-                start: split.position,
-                end: place.end,
-                weightBytes: place.weightBytes
-            )
+            self.open.append(split)
+            split.wasOpened = true
+            self.upcoming = self.upcoming.drop(while: \.wasOpened)
         }
-        return try self.makeReader(at: place, for: split)
+        let reader = split.reader.take()
+        let body = self.opening(split.split, at: split.position, into: self.block, unless: reader)
+        let read = try self.perform(body, on: split.split, isSampling: split.split.weightBytes > Self.smallSplitBytes) {
+            reader == nil ? [split.split] + self.upcoming.prefix(ReadAhead.splitLimit).map(\.split) : []
+        }
+        (split.reader, self.fetched) = (read?.reader, read == nil ? split : nil)
+        if read?.isRewound == true { stage.skipRecords(before: split.position, of: split.number) }
+        return read?.poll
     }
 
-    private func makeReader(at place: Split, for split: FileSplit) throws(ConnectorError) -> any SourceReader {
-        let reader = try self.source.makeReader(for: place, framing: self.framing)
-        split.reader = reader
-        self.open.append(split)
-        return reader
+    /// Returns a function that opens a split unless it has a reader, and polls it; the function may run on any thread.
+    private func opening(
+        _ split: Split,
+        at position: Int64,
+        into block: SourceBlock,
+        unless open: (any SourceReader)? = nil
+    ) -> () throws(ConnectorError) -> Read {
+        let resumes = open == nil && self.isCut(split) && position > split.start
+        return { [source = self.source, framing = self.framing] () throws(ConnectorError) in
+            var (place, isRewound) = (split, false)
+            if resumes { isRewound = try (source as? JSONDocumentSource)?.layout(of: split) == .document }
+            if resumes, !isRewound {
+                place = Split(
+                    id: split.id,
+                    resource: split.resource,
+                    start: position,
+                    end: split.end,
+                    weightBytes: split.weightBytes
+                )
+            }
+            let reader = if let open { open } else { try source.makeReader(for: place, framing: framing) }
+            block.consumedBytes = 0
+            do throws(ConnectorError) {
+                return Read(reader: reader, poll: try reader.poll(into: block), isRewound: isRewound)
+            } catch {
+                reader.close()
+                throw error
+            }
+        }
+    }
+
+    /// Reads a local split directly, and a remote one in the background, returning nil until that read has ended.
+    private func perform(
+        _ read: @escaping () throws(ConnectorError) -> Read,
+        on split: Split,
+        isSampling: Bool,
+        _ expected: () -> [Split]
+    ) throws(ConnectorError) -> Read? {
+        guard split.version != nil, let reads = self.reads else { return try read() }
+        guard !reads.isBusy else { return try reads.take() }
+        try reads.start { [splits = expected(), openCount = self.open.count] readAhead throws(ConnectorError) in
+            (readAhead.isSampling, readAhead.openCount) = (isSampling, openCount)
+            if !splits.isEmpty { readAhead.expect(splits) }
+            return try read()
+        }
+        return nil
     }
 
     private func close(_ split: FileSplit) {
@@ -314,28 +429,40 @@ final class FileStreamInput: StreamInput {
 
     /// The read progress of the splits.
     ///
-    /// All splits are reported as caught up, because files are always available and a file stream is bounded.
+    /// A split is caught up unless it is being fetched, because a file stream is bounded.
     var advances: SplitAdvances {
-        SplitAdvances(replyCount: self.splits.count, caughtUpCount: self.splits.count)
+        SplitAdvances(replyCount: self.splits.count, caughtUpCount: self.splits.count - (self.fetched == nil ? 0 : 1))
     }
 
     func progress(_ stage: any SourceStage) -> [SplitProgress] {
-        self.splits.map { split in
-            let isOpen = split === self.current
-            return SplitProgress(
-                name: split.name,
-                position: isOpen ? self.position(in: split, stage) : split.position,
-                latest: stage.clock.latest(of: split.number),
-                isFinished: split.isFinished
+        let waiting = self.unadded.map {
+            SplitProgress(
+                name: $0.name,
+                position: $0.position,
+                latest: $0.latest,
+                isFinished: false,
+                recordTime: $0.recordTime
             )
         }
+        return waiting
+            + self.splits.map { split in
+                let isOpen = split === self.current
+                return SplitProgress(
+                    name: split.name,
+                    position: isOpen ? self.position(in: split, stage) : split.position,
+                    latest: stage.clock.latest(of: split.number),
+                    isFinished: split.isFinished,
+                    recordTime: Self.mark(of: split.split)
+                )
+            }
     }
 
     func publish(_ progress: [SplitProgress]) {}
 
-    var warning: String? { nil }
+    var warning: String? { self.reads?.warning }
 
     func close() {
         for split in self.splits { self.close(split) }
+        self.reads = nil
     }
 }

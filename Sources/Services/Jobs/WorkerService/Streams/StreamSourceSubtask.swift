@@ -211,6 +211,9 @@ final class StreamSourceSubtask: StreamSubtask {
 
     private func poll() throws(EngineError) -> SubtaskStep {
         guard self.isAssigned else { return .waiting }
+        var isAdding = false
+        for feed in self.feeds where try !feed.finishAdding() { isAdding = true }
+        guard !isAdding else { return try self.waitForFetch(of: self.feeds[0]) }
         var isFinished = true
         var hasTicked = false
         for feed in self.pollOrder() {
@@ -223,6 +226,10 @@ final class StreamSourceSubtask: StreamSubtask {
                 try feed.checkOrder()
                 try self.advance(feed)
                 return .progressed
+            case .fetching:
+                // A source transaction must end before the next checkpoint, so it cannot wait for the store.
+                guard self.isInTransaction else { return try self.waitForFetch(of: feed) }
+                isFinished = false
             case .nothing:
                 isFinished = false
                 hasTicked = hasTicked || feed.isForced
@@ -233,6 +240,11 @@ final class StreamSourceSubtask: StreamSubtask {
         if isFinished, self.isComplete { return try self.finish() }
         if hasTicked { self.publish() }
         return hasTicked || self.feeds.contains { !$0.channels.isEmpty } ? .progressed : .waiting
+    }
+
+    private func waitForFetch(of feed: SourceFeed) throws(EngineError) -> SubtaskStep {
+        if self.clockTime != nil { try self.advance(feed) }
+        return self.feeds.contains { !$0.channels.isEmpty } ? .progressed : .waiting
     }
 
     /// Returns the source feeds in polling order, starting with the one that is furthest behind in event time, which

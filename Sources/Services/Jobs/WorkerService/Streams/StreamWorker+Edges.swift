@@ -1,6 +1,7 @@
 internal import ConnectorKit
 internal import Engine
 internal import JobPlan
+internal import ObjectStorage
 internal import Platform
 
 /// Methods that create the inputs and outputs connecting a stream's subtasks.
@@ -86,7 +87,11 @@ extension StreamWorker {
         let parts = self.endpoints.sources.parts[source.parts]
         var inputs: [any StreamInput] = []
         for part in source.parts {
-            inputs.append(try self.makeInput(parts[part].source, of: number, readers[part], self.wakeup(index)))
+            let readerCount = self.stream.parallelism * self.endpoints.sources.parts.count
+            let readAhead = ReadAhead(memoryBytes: 4 * self.stream.tableBytesLimit, readerCount: readerCount)
+            try readAhead.run { () throws(ConnectorError) in
+                inputs.append(try self.makeInput(parts[part].source, of: number, readers[part], self.wakeup(index)))
+            }
         }
         let feed = SourceFeed(
             source,
@@ -127,7 +132,8 @@ extension StreamWorker {
             source: self.stream.recordSource(connector, of: source),
             framing: self.stream.framing(of: source),
             block: SourceBlock(capacity: Self.blockBytes),
-            isOrdered: self.stream.graph.sources[source].isOrdered
+            isOrdered: self.stream.graph.sources[source].isOrdered,
+            wake: { wakeup.signal() }
         )
     }
 

@@ -35,6 +35,12 @@ final class UnionStreamInput: StreamInput {
         }
     }
 
+    var isAdding: Bool { self.inputs.contains { $0.isAdding } }
+
+    func resumeAdding(to stage: any SourceStage) throws(EngineError) {
+        for input in self.inputs { try input.resumeAdding(to: stage) }
+    }
+
     func latest(_ clock: WatermarkTracker) -> Int64? { self.inputs.lazy.compactMap { $0.latest(clock) }.min() }
 
     func poll(_ stage: any SourceStage) throws(EngineError) -> InputPoll {
@@ -46,7 +52,8 @@ final class UnionStreamInput: StreamInput {
                 self.turn = (index, self.turn.input == index ? self.turn.count + 1 : 1)
                 return .block
             case .progressed: return .progressed
-            case .nothing: isFinished = false
+            case .fetching where !self.isInTransaction: return .fetching
+            case .nothing, .fetching: isFinished = false
             case .finished: continue
             }
         }

@@ -1,5 +1,6 @@
 internal import ConnectorKit
 private import Glibc
+internal import ObjectStorage
 internal import PathCalls
 internal import Platform
 internal import SQLBinder
@@ -26,6 +27,7 @@ extension TableReference {
 
     /// Returns the components of the absolute path, with symbolic links resolved in its existing prefix.
     private static func components(of path: String) -> [String] {
+        if let url = ObjectURL(path) { return "\(url)".split(separator: "/").map { String($0) } }
         let path = LocalPath.resolved(path, home: ProcessEnvironment.value("HOME"))
         let names = path.split(separator: "/").filter { $0 != "." }.map { String($0) }
         for count in (0...names.count).reversed() {

@@ -1,0 +1,178 @@
+internal import ConnectorKit
+internal import CoreTypes
+internal import ObjectStorage
+
+/// A reader of followed objects, which reads them one at a time in the order of their discovery.
+final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
+    private struct Progress {
+        let bookmark: ObjectBookmark
+
+        /// The split's names before and after its last record.
+        let names: (open: String, done: String)
+
+        /// The offset of the last delivered record plus one.
+        var position: Int64
+        var finishedAt: ContinuousClock.Instant?
+        var isPaused = false
+    }
+
+    /// An open object, and its header if reading starts after that line.
+    private struct Content {
+        let reader: any SourceReader
+        var header: [UInt8]?
+    }
+
+    private static let blockBytes = 256 << 10
+
+    private let source: FollowedObjects
+    private let cutter: RecordCutter
+    private var reads: BackgroundReads<Content>?
+    private let bytes = SourceBlock(capacity: FollowedObjectReader.blockBytes)
+    private var splits: [Progress] = []
+
+    /// The unfinished splits in reading order.
+    private var queue: ArraySlice<Int> = []
+    private var current: (index: Int, reader: (any SourceReader)?)?
+
+    /// The part of `bytes` that the cutter has not received.
+    private var unread = 0..<0
+    private var isAtEnd = false
+    private var confirmedAt: ContinuousClock.Instant?
+
+    init(_ source: FollowedObjects, wake: @escaping @Sendable () -> Void) {
+        self.source = source
+        self.cutter = RecordCutter(source.files.ends)
+        self.reads = BackgroundReads(ReadAhead.current ?? ReadAhead(), wake: wake)
+        self.bytes.keepsHoles = true
+    }
+
+    var warning: String? { self.source.problem }
+
+    func add(_ splits: [StreamSplit]) throws(ConnectorError) {
+        for split in splits {
+            guard var bookmark = ObjectBookmark(name: split.name) else {
+                throw ConnectorError(.internal, retry: .never, "the split '\(split.name)' does not name an object")
+            }
+            let isDone = exchange(&bookmark.state, with: .done) == .done
+            if !isDone { self.queue.append(self.splits.count) }
+            let names = (split.name, bookmark.name)
+            self.splits.append(
+                Progress(bookmark: bookmark, names: names, position: split.position, finishedAt: isDone ? .now : nil)
+            )
+        }
+    }
+
+    func setPaused(_ split: Int, _ isPaused: Bool) { self.splits[split].isPaused = isPaused }
+
+    func poll(into block: MessageBlock) throws(ConnectorError) {
+        block.removeAll()
+        self.cutter.startBlock()
+        while block.count == 0, try self.receive() {
+            if self.current.map({ self.splits[$0.index].isPaused }) ?? true {
+                return try self.openNext()
+            }
+            guard let (index, reader) = self.current, let reader else { return }
+            self.cutter.cut(into: block, split: index, isAtEnd: self.isAtEnd, isLast: self.isAtEnd)
+            if block.count > 0 { self.splits[index].position = block[block.count - 1].position + 1 }
+            if self.isAtEnd, block.count == 0 || !self.cutter.hasRest {
+                self.splits[index].finishedAt = .now
+                if self.queue.first == index { self.queue.removeFirst() } else { self.queue.removeAll { $0 == index } }
+                self.current.take()?.reader?.close()
+            } else if block.count == 0, self.unread.isEmpty {
+                try self.reads?.start { [bytes = self.bytes] _ throws(ConnectorError) in
+                    _ = try reader.poll(into: bytes)
+                    return Content(reader: reader)
+                }
+            } else if block.count == 0 {
+                try self.feed(from: self.splits[index].bookmark.path)
+            }
+        }
+    }
+
+    private func feed(from path: String) throws(ConnectorError) {
+        let space = try unsafe self.cutter.space(of: path)
+        let count = min(space.count, self.unread.count)
+        unsafe space.copyMemory(
+            from: UnsafeRawBufferPointer(start: self.bytes.base + self.unread.lowerBound, count: count)
+        )
+        self.unread = self.unread.dropFirst(count)
+        self.isAtEnd = self.unread.isEmpty && self.bytes.count < Self.blockBytes
+        self.cutter.add(count)
+        try self.cutter.checkIsLineDelimited(path)
+    }
+
+    /// Takes the result of the running read, and returns false if it has not ended.
+    private func receive() throws(ConnectorError) -> Bool {
+        guard let reads = self.reads, reads.isBusy, let index = self.current?.index else { return true }
+        guard let content = try reads.take() else { return false }
+        if let header = content.header {
+            self.cutter.begin(at: ReadCursor(position: self.splits[index].position), header: header)
+        }
+        (self.current, self.unread, self.isAtEnd) = (
+            (index, content.reader), 0..<self.bytes.count, self.bytes.count == 0
+        )
+        return true
+    }
+
+    /// Opens the first split that is not paused, if there is one.
+    private func openNext() throws(ConnectorError) {
+        let next = Array(self.queue.lazy.filter { !self.splits[$0].isPaused }.prefix(ReadAhead.splitLimit))
+        guard let index = next.first else { return }
+        self.current?.reader?.close()
+        self.current = (index, nil)
+        let expected = next.map { self.splits[$0].bookmark.split(from: max(self.splits[$0].position - 1, 0)) }
+        let (files, bytes) = (self.source.files, self.bytes)
+        let head = self.cutter.wantsHeader && expected[0].start > 0 ? self.splits[index].bookmark.split(from: 0) : nil
+        try self.reads?.start { readAhead throws(ConnectorError) in
+            readAhead.expect(expected)
+            var header: [UInt8] = []
+            if let head {
+                let reader = try files.makeReader(for: head, framing: .stream)
+                defer { reader.close() }
+                header = try FollowingReader.header { () throws(ConnectorError) in
+                    _ = try reader.poll(into: bytes)
+                    return unsafe Array(UnsafeRawBufferPointer(start: bytes.base, count: bytes.count))
+                }
+            }
+            let reader = try files.makeReader(for: expected[0], framing: .stream)
+            _ = try reader.poll(into: bytes)
+            return Content(reader: reader, header: header)
+        }
+    }
+
+    func checkpointName(of split: Int, at position: Int64) -> String {
+        self.endPosition(of: split) == position ? self.splits[split].names.done : self.splits[split].names.open
+    }
+
+    func place(of split: Int) -> SplitPlace {
+        let path = self.splits[split].bookmark.path
+        return self.source.files.readsFolders ? FolderFields.place(of: path) : SplitPlace(file: path)
+    }
+
+    /// Retires each finished object but the newest, which holds back event time for its successors until it is idle.
+    func isRetired(_ split: Int) -> Bool { self.splits[split].finishedAt != nil && split < self.splits.count - 1 }
+
+    var expectsSplit: Bool { false }
+
+    func endPosition(of split: Int) -> Int64? { self.splits[split].finishedAt.map { _ in self.splits[split].position } }
+
+    /// Reports an object as caught up only after a later listing, so that an idle timeout cannot miss its successor.
+    func advance(of split: Int) -> SplitAdvance {
+        guard let finishedAt = self.splits[split].finishedAt, let confirmedAt = self.confirmedAt else {
+            return .reading
+        }
+        return confirmedAt >= finishedAt ? .caughtUp : .reading
+    }
+
+    func confirmEnds() -> Int64? {
+        self.confirmedAt = self.source.confirmation()
+        return self.confirmedAt.map { Int64((.now - $0) / .milliseconds(1)) }
+    }
+
+    func gap(of split: Int) -> Int64 { 0 }
+
+    /// Does nothing, because objects have no consumer offsets to publish.
+    func publish(_ positions: [StreamSplit]) {}
+
+    func close() { (self.reads, self.current, self.queue) = (nil, nil, []) }
+}

@@ -1,0 +1,165 @@
+internal import ConnectorKit
+internal import ObjectStorage
+internal import Synchronization
+
+/// The source for `distributed-files` with `:follow true` in a bucket, where each version of an object is a split.
+///
+/// Isolation: any thread.
+final class FollowedObjects: WarningSource {
+    private struct State {
+        /// The name under which each object is known to the stream, by ``ObjectBookmark/identity``.
+        var names: [String: String] = [:]
+        var paths: Set<[UInt8]> = []
+
+        /// The objects that an earlier run had not finished, until a listing shows whether they still exist.
+        var unfinished: [ObjectBookmark] = []
+        var log: (@Sendable (String) -> Void)?
+        var notes: Set<String> = []
+        var failure: String?
+
+        /// The size of the last listing, or nil if another process lists the objects.
+        var objectCount: Int?
+
+        /// The start of the last listing, and of the one before it, whose objects have reached their readers.
+        var listedAt: ContinuousClock.Instant?
+        var confirmedAt: ContinuousClock.Instant?
+        var probes: (start: ContinuousClock.Instant, pages: [Pending<ObjectPage>])?
+
+        mutating func confirm(_ start: ContinuousClock.Instant) {
+            (self.confirmedAt, self.listedAt, self.failure) = (self.listedAt, start, nil)
+        }
+    }
+
+    private static let intervalMilliseconds: ClosedRange<Int64> = 1_000...60_000
+
+    let files: FilesSource
+    private let input: RemoteInput
+    private let startsAtEnd: Bool
+    private let state = Mutex(State())
+
+    init(_ files: FilesSource, _ input: RemoteInput, startsAtEnd: Bool) {
+        (self.files, self.input, self.startsAtEnd) = (files, input, startsAtEnd)
+    }
+
+    var summary: String { self.files.summary }
+
+    /// The interval, which allows about one request a second, because a page has 1,000 objects.
+    var discoveryMilliseconds: Int64 {
+        let (count, range) = (Int64(self.state.withLock { $0.objectCount ?? 0 }), Self.intervalMilliseconds)
+        return min(max(count, range.lowerBound), range.upperBound)
+    }
+
+    func title(ofSplit name: String) -> String { ObjectBookmark(name: name)?.path ?? name }
+
+    func logWarnings(to log: @escaping @Sendable (String) -> Void) {
+        // A stream that restarts in the same process must not remember the objects of its earlier run.
+        self.state.withLock { $0 = State(log: log) }
+    }
+
+    func recall(_ splits: [StreamSplit]) {
+        // The unnamed sources of a union also receive each other's splits.
+        let prefixes = self.input.patterns.map { KeyPattern($0.name, isRecursive: nil).prefix }
+        let own = splits.compactMap { ObjectBookmark(name: $0.name) }.filter { bookmark in
+            prefixes.contains { bookmark.path.utf8.starts(with: $0.utf8) }
+        }
+        self.state.withLock { state in
+            for bookmark in own { state.names[bookmark.identity] = bookmark.name }
+            state.paths.formUnion(own.filter { !$0.version.isEmpty }.map { Array($0.path.utf8) })
+            state.unfinished = own.filter { $0.state == .open }
+        }
+        self.isResumed.store(!own.isEmpty, ordering: .relaxed)
+    }
+
+    private let isResumed = Atomic(false)
+
+    func discoverSplits() throws(ConnectorError) -> [StreamSplit] {
+        let isNew = !self.isResumed.load(ordering: .relaxed)
+        if isNew { self.state.withLock { ($0.names, $0.paths) = ([:], []) } }
+        let splits = try self.discover(skips: self.startsAtEnd && isNew)
+        // This split waits like an empty partition, and records in checkpoints that the source has started.
+        let empty = ObjectBookmark(state: .done, path: self.input.patterns[0].name, version: "")
+        return splits.isEmpty ? [StreamSplit(name: empty.name, position: 0)] : splits
+    }
+
+    func discoverLaterSplits() throws(ConnectorError) -> [StreamSplit] { try self.discover(skips: false) }
+
+    private func discover(skips: Bool) throws(ConnectorError) -> [StreamSplit] {
+        let start = ContinuousClock.now
+        var notes: [String] = []
+        defer { self.warn(notes) }
+        let files: [FileFinder.File]
+        do { files = try self.input.list(noting: { notes.append($0) }) } catch {
+            // The failure of the first listing fails the stream, so it needs no warning.
+            if self.state.withLock({ $0.failure == nil && $0.objectCount != nil }) { notes.append(error.message) }
+            self.state.withLock { $0.failure = error.message }
+            throw error
+        }
+        let found = files.sorted { $0.modifiedNanoseconds < $1.modifiedNanoseconds }
+            .map { ObjectBookmark(state: skips ? .done : .open, path: $0.path, version: $0.version ?? "") }
+        let identities = found.map(\.identity)
+        return self.state.withLock { state in
+            for (bookmark, identity) in zip(found, identities) where state.names[identity] == nil {
+                state.names[identity] = bookmark.name
+                guard !state.paths.insert(Array(bookmark.path.utf8)).inserted else { continue }
+                notes.append("'\(bookmark.path)' was replaced, so all records of its new version are read")
+            }
+            let present = Set(state.unfinished.isEmpty ? [] : identities)
+            notes += state.unfinished.filter { !present.contains($0.identity) }.map(Self.loss)
+            (state.unfinished, state.objectCount) = ([], found.count)
+            state.confirm(start)
+            return identities.compactMap { state.names[$0] }.map { StreamSplit(name: $0, position: 0) }
+        }
+    }
+
+    private static func loss(of bookmark: ObjectBookmark) -> String {
+        "'\(bookmark.path)' was removed or replaced before it was read completely, so its remaining records are lost"
+    }
+
+    private func warn(_ notes: [String]) {
+        let (log, new) = self.state.withLock { state in (state.log, notes.filter { state.notes.insert($0).inserted }) }
+        for note in new { log?(note) }
+    }
+
+    /// The reason why new objects cannot be found at present.
+    var problem: String? {
+        self.input.patterns.lazy.compactMap { try? self.input.stores.store(for: $0.url).problem }.first
+            ?? self.state.withLock { $0.failure }
+    }
+
+    /// Returns the time up to which all objects are known, or nil during an outage.
+    func confirmation() -> ContinuousClock.Instant? {
+        let time = self.state.withLock { state in
+            if state.objectCount == nil { self.probe(&state) }
+            return state.confirmedAt
+        }
+        return self.problem == nil ? time : nil
+    }
+
+    /// Checks that the bucket can be listed, so that a worker process does not mistake an outage for a silence.
+    private func probe(_ state: inout State) {
+        if let (start, pages) = state.probes {
+            let results = pages.compactMap(\.result)
+            guard results.count == pages.count, .now - start >= .milliseconds(Self.intervalMilliseconds.lowerBound)
+            else { return }
+            state.confirm(start)
+            for case .failure(let error) in results { state.failure = error.message }
+        }
+        let pages = self.input.patterns.compactMap { _, url in
+            let prefix = url.with(key: KeyPattern(url.key, isRecursive: nil).prefix).folderPrefix + "_weir-probe"
+            return try? self.input.stores.store(for: url).list(prefix: prefix, isRecursive: false, after: nil)
+        }
+        state.probes = (.now, pages)
+    }
+
+    func makeStreamReader(wake: @escaping @Sendable () -> Void) -> any StreamReader {
+        FollowedObjectReader(self, wake: wake)
+    }
+
+    func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {
+        throw self.isEndless
+    }
+
+    func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
+        throw self.isEndless
+    }
+}
