@@ -150,6 +150,16 @@ bench-nexmark: build sql-tools ## Check the Nexmark streams against DuckDB and m
 bench-postgres: build test-broker ## Compare reading, appending and upserting PostgreSQL rows with psql
 	scripts/bench-postgres $(WEIR)
 
+.PHONY: check-iceberg bench-iceberg chaos-iceberg
+check-iceberg: build test-broker sql-tools ## Compare reading and writing Iceberg tables with pyiceberg
+	WEIR=$(abspath $(WEIR)) PYTHONPATH=scripts $(SQL_PYTHON) Tests/EndToEnd/iceberg_peer.py
+
+bench-iceberg: build test-broker sql-tools ## Compare reading one partition among 10,000 files with pyiceberg
+	$(SQL_PYTHON) scripts/bench-iceberg $(WEIR)
+
+chaos-iceberg: build test-broker sql-tools ## Kill nodes KILLS=200 times while a topic is written to an Iceberg table
+	$(SQL_PYTHON) scripts/chaos-iceberg $(WEIR) --kills $(KILLS)
+
 .PHONY: bench-postgres-changes chaos-postgres demo-postgres
 bench-postgres-changes: build test-broker ## Compare reading PostgreSQL's changes with pg_recvlogical, and check the memory bound
 	scripts/bench-postgres-changes $(WEIR) --filter '$(FILTER)'
@@ -177,7 +187,7 @@ layers:          ## Check that imports respect the layers
 NIGHT_FUZZ := History Messages
 
 # The commit selects the part that `make verify` runs, so successive commits cover all parts and a rerun repeats one.
-PARTS := simulation cluster actors data streams savepoints jobs dashboard soak store sql sql-streams connectors
+PARTS := simulation cluster actors data streams savepoints jobs dashboard soak store iceberg sql sql-streams connectors
 COMMIT_NUMBER := 0x$(shell git rev-parse --short=7 HEAD 2>/dev/null || echo 0)
 PART ?= $(word $(shell echo $$(($(COMMIT_NUMBER) % $(words $(PARTS)) + 1))),$(PARTS))
 
@@ -255,6 +265,10 @@ verify-part-store:
 	scripts/chaos-store $(WEIR)
 	scripts/chaos-postgres $(WEIR) --seed 1
 	scripts/bench-postgres-changes $(WEIR) --filter memory
+
+verify-part-iceberg: check-iceberg
+	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k IcebergCommits
+	$(SQL_PYTHON) scripts/chaos-iceberg $(WEIR) --seed 1
 
 verify-part-sql: sql-tools
 	$(SQL_PYTHON) scripts/check-sql $(WEIR) --suites $(SUITES) --only generated

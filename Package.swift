@@ -422,7 +422,7 @@ let programs: [Target] = [
         [
             "SchemaRegistry",
             "ConnectorKit", "FilesConnector", "StdoutConnector", "GeneratorConnector", "KafkaConnector",
-            "PostgresConnector",
+            "PostgresConnector", "IcebergConnector",
             "HTTPConnector", "HTTPCalls", "HTTPCore", "StreamFormats", "TableFormats", "TableKit",
         ],
         isCold: true
@@ -464,6 +464,15 @@ let connectors: [Target] =
         "postgres",
         "PostgresConnector",
         ["CPostgres", "Columns", "Environment", "PathCalls", "Platform", "TableKit", "WireFormat"],
+        testKit: ["SeedKit"]
+    )
+    + connector(
+        "iceberg",
+        "IcebergConnector",
+        [
+            "Calendars", "Columns", "Compression", "ObjectStorage", "Parquet", "PathCalls", "Platform", "QueryEngine",
+            "RecordCodecs", "TableFormats", "TableKit", "WireFormat",
+        ],
         testKit: ["SeedKit"]
     )
     + connector("generator", "GeneratorConnector")
@@ -735,6 +744,7 @@ let fuzzTargets: [Target] =
         fuzz("Nested", ["Columns"]),
         fuzz("Avro", ["Columns", "RecordCodecs"]),
         fuzz("Protobuf", ["Columns", "RecordCodecs"]),
+        fuzz("Iceberg", ["Columns", "IcebergConnector", "ObjectStorage", "Parquet", "RecordCodecs", "WireFormat"]),
         fuzz("Parquet", ["Columns", "Parquet"]),
         fuzz("TextTables", ["Columns", "ConnectorKit", "CoreTypes", "SQLBinder", "TableFormats"]),
         fuzz(

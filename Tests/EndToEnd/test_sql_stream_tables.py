@@ -147,7 +147,7 @@ class Formats(WithTopics):
             (f"CREATE TABLE u (k INT) WITH ({kafka}, 'scan.startup.mode' = 'timestamp'); FROM u", "timestamp-millis"),
             (f"CREATE TABLE u (v INT) WITH ({kafka}, exactly_once = 'maybe'); INSERT INTO u SELECT v FROM e", "exactly-once"),
             ("COPY (FROM e) TO 'out' (format = 'json', colour = 'red')", "colour"),
-            ("CREATE TABLE u (k INT) WITH (connector = 'datagen'); FROM u", "'http', 'kafka', 'map'"),
+            ("CREATE TABLE u (k INT) WITH (connector = 'datagen'); FROM u", "'http', 'iceberg', 'kafka', 'map'"),
             ("CREATE TABLE u WITH (path = 'x') LIKE t", "list the columns"),
             ("SELECT lag(v, 2) IGNORE NULLS OVER (ORDER BY ts) FROM e", "cannot compute lag"),
             ("FROM t QUALIFY row_number() OVER (PARTITION BY v ORDER BY PROCTIME()) = 1", "cannot follow the changes"),

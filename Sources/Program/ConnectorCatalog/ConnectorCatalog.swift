@@ -2,6 +2,7 @@ package import ConnectorKit
 internal import FilesConnector
 internal import GeneratorConnector
 internal import HTTPConnector
+internal import IcebergConnector
 internal import KafkaConnector
 internal import PostgresConnector
 internal import SchemaRegistry
@@ -41,6 +42,7 @@ package struct ConnectorCatalog: ListingResolver {
             FilesConnector(adding: FormatCatalog.typedFormats),
             GeneratorConnector(),
             HTTPConnector(isForSubmittedProgram: context.isRestricted),
+            IcebergConnector(context, stores: stores),
             KafkaConnector(defaults: defaults, formats: formats),
             FormatProvider(formats),
             PostgresConnector(context),

@@ -14,20 +14,34 @@ internal import WireFormat
 package final class IcebergConnector: TableConnector {
     private static let traits = ConnectorTraits(sqlNames: ["iceberg"]) {
         ($0.hasTypedRows, $0.argumentOption) = (true, "table_name")
-        $0.aliases = ["table-name": "table_name", "uri": "catalog", "snapshot_from_id": "snapshot", "snapshot_from_timestamp": "as_of"]
+        $0.aliases = [
+            "table-name": "table_name", "uri": "catalog", "snapshot_from_id": "snapshot",
+            "snapshot_from_timestamp": "as_of",
+        ]
     }
 
-    private static let readOptions = OptionDeclaration.typedValues + [
-        OptionDeclaration("allow-moved-paths", .boolean),
-        OptionDeclaration("as-of", .either([.text("a timestamp"), .integer(0...Int64.max, noun: "milliseconds since 1970")])),
-        OptionDeclaration("snapshot", .either([.text("a tag or a branch"), .integer(Int64.min...Int64.max, noun: "a snapshot ID")])),
-    ]
+    private static let readOptions =
+        OptionDeclaration.typedValues + [
+            OptionDeclaration("allow-moved-paths", .boolean),
+            OptionDeclaration(
+                "as-of",
+                .either([.text("a timestamp"), .integer(0...Int64.max, noun: "milliseconds since 1970")])
+            ),
+            OptionDeclaration(
+                "snapshot",
+                .either([.text("a tag or a branch"), .integer(0...Int64.max, noun: "a snapshot ID")])
+            ),
+        ]
 
     private static let writeOptions = [
         OptionDeclaration("columns", OutputColumn.rule), OptionDeclaration("commit-interval", .duration),
-        OptionDeclaration("exactly-once", .boolean), OptionDeclaration("location", .text("the location of a new table")),
+        OptionDeclaration("exactly-once", .boolean),
+        OptionDeclaration("location", .text("the location of a new table")),
         OptionDeclaration("partition-by", .texts("a column or a transform such as \"day(time)\"")),
-        OptionDeclaration("properties", .map(example: "{\"write.parquet.compression-codec\" \"snappy\"}") { _, _ in nil }),
+        OptionDeclaration(
+            "properties",
+            .map(example: "{\"write.parquet.compression-codec\" \"snappy\"}") { _, _ in nil }
+        ),
     ]
 
     package let declarations = [
@@ -40,7 +54,9 @@ package final class IcebergConnector: TableConnector {
     private let stores: any ObjectStores
     private let sessions = Mutex<[[String: String]: CatalogSession]>([:])
 
-    package init(_ context: ConnectorContext, stores: any ObjectStores) { (self.defaults, self.stores) = (context.defaults, stores) }
+    package init(_ context: ConnectorContext, stores: any ObjectStores) {
+        (self.defaults, self.stores) = (context.defaults, stores)
+    }
 
     private static func declaration(as roles: [ConnectorRole], _ options: [OptionDeclaration]) -> ConnectorDeclaration {
         ConnectorDeclaration(
@@ -57,28 +73,46 @@ package final class IcebergConnector: TableConnector {
         let summary = "Iceberg table \(ObjectURL(name)?.description ?? name)"
         if call.text("catalog") == nil, name.contains("/") || FolderCatalog.isFile(name) {
             let path = ObjectURL(name) == nil ? LocalPath.resolved(name, home: ProcessEnvironment.value("HOME")) : name
-            let catalog = FolderCatalog(path: path.withoutFinalSlash, files: TableFiles(stores: self.stores), allowsMove: call.boolean("allow-moved-paths") == true)
+            let catalog = FolderCatalog(
+                path: path.withoutFinalSlash,
+                files: TableFiles(stores: self.stores),
+                allowsMove: call.boolean("allow-moved-paths") == true
+            )
             return TableAddress(call: call, catalog: catalog, description: summary)
         }
         var settings: [String: String] = [:]
-        for option in CatalogSession.textOptions.keys { settings[option] = call.text(option) ?? self.defaults["iceberg." + option] }
+        for option in CatalogSession.textOptions.keys {
+            settings[option] = call.text(option) ?? self.defaults["iceberg." + option]
+        }
         guard settings["catalog"].flatMap({ ObjectURL($0) })?.isWeb == true else {
             let help = "set the option catalog or -D iceberg.catalog, or write a folder as './\(name)'"
             throw QueryError("missing-option", "the \(summary) needs the HTTP or HTTPS URL of a catalog", help: help)
         }
         var levels = name.split(separator: ".").map(String.init)
         guard let last = levels.popLast(), !levels.isEmpty else {
-            throw QueryError("option-value", "the \(summary) has no namespace", help: "write a name such as 'shop.events'")
+            throw QueryError(
+                "option-value",
+                "the \(summary) has no namespace",
+                help: "write a name such as 'shop.events'"
+            )
         }
         let session = self.sessions.withLock { [settings] sessions in
             let session = sessions[settings] ?? CatalogSession(settings, self.stores)
             sessions[settings] = session
             return session
         }
-        return TableAddress(call: call, catalog: RESTCatalog(session: session, namespace: levels, name: last, location: call.text("location")), description: summary)
+        return TableAddress(
+            call: call,
+            catalog: RESTCatalog(session: session, namespace: levels, name: last, location: call.text("location")),
+            description: summary
+        )
     }
 
-    package func schema(of call: ConnectorSettings, declared: RowSchema?, isWritten: Bool) throws(QueryError) -> RowSchema {
+    package func schema(
+        of call: ConnectorSettings,
+        declared: RowSchema?,
+        isWritten: Bool
+    ) throws(QueryError) -> RowSchema {
         let address = try self.address(call, as: isWritten ? .streamSink : .batchSource)
         return try explaining("cannot \(isWritten ? "write to" : "read") the \(address)") { () throws(QueryError) in
             guard isWritten else {
@@ -87,33 +121,58 @@ package final class IcebergConnector: TableConnector {
                 return declared ?? RowSchema(fields: columns.map(\.field))
             }
             let table = try address.catalog.load()
-            guard let fields = declared?.fields ?? TypedRecords.columns(of: call) ?? table?.metadata.schema.columns.map(\.field) else {
-                throw QueryError("unknown-table", "it does not exist", help: "to create it, declare its columns in CREATE TABLE or with :columns")
+            guard
+                let fields = declared?.fields ?? TypedRecords.columns(of: call)
+                    ?? table?.metadata.schema.columns.map(\.field)
+            else {
+                throw QueryError(
+                    "unknown-table",
+                    "it does not exist",
+                    help: "to create it, declare its columns in CREATE TABLE or with :columns"
+                )
             }
             _ = try SinkTarget(address, fields: fields).check(table)
             return declared ?? RowSchema(fields: fields)
         }
     }
 
-    package func open(_ call: ConnectorSettings, as schema: RowSchema) throws(QueryError) -> (table: any Table, description: [UInt8]) {
+    package func open(
+        _ call: ConnectorSettings,
+        as schema: RowSchema
+    ) throws(QueryError) -> (table: any Table, description: [UInt8]) {
         let address = try self.address(call, as: .batchSource)
-        return try explaining("cannot read the \(address)") { () throws(QueryError) -> (table: any Table, description: [UInt8]) in
+        return try explaining("cannot read the \(address)") {
+            () throws(QueryError) -> (table: any Table, description: [UInt8]) in
             let table = try address.catalog.table()
             let description = try ScanDescription(table, address.version(in: table.metadata))
-            return (try ScannedTable(description, summary: address.description, fields: schema.fields), try description.encoded())
+            return (
+                try ScannedTable(description, summary: address.description, fields: schema.fields),
+                try description.encoded()
+            )
         }
     }
 
-    package func reopen(_ call: ConnectorSettings, as schema: RowSchema, from description: [UInt8]) throws(QueryError) -> any Table {
+    package func reopen(
+        _ call: ConnectorSettings,
+        as schema: RowSchema,
+        from description: [UInt8]
+    ) throws(QueryError) -> any Table {
         let address = try self.address(call, as: .batchSource)
-        return try ScannedTable(ScanDescription(description, of: address.catalog, stores: self.stores), summary: address.description, fields: schema.fields)
+        return try ScannedTable(
+            ScanDescription(description, of: address.catalog, stores: self.stores),
+            summary: address.description,
+            fields: schema.fields
+        )
     }
 
     package func makeSink(_ call: ConnectorSettings, writing schema: RowSchema) throws(QueryError) -> any RowSink {
         IcebergBatchSink(target: SinkTarget(try self.address(call, as: .batchSink), fields: schema.fields))
     }
 
-    package func makeStreamSink(_ call: ConnectorSettings, writing schema: RowSchema) throws(QueryError) -> any RowStreamSink {
+    package func makeStreamSink(
+        _ call: ConnectorSettings,
+        writing schema: RowSchema
+    ) throws(QueryError) -> any RowStreamSink {
         IcebergStreamSink(SinkTarget(try self.address(call, as: .streamSink), fields: schema.fields))
     }
 }

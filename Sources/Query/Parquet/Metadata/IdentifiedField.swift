@@ -27,7 +27,7 @@ package struct IdentifiedField: Hashable, Sendable {
     }
 
     /// The column as a ``ParquetTable`` reads it, with its members named by ID because names match regardless of case.
-    package var scannedField: Field {
+    var scannedField: Field {
         var field = self.field
         let types = self.children.map(\.scannedField.type)
         switch self.type {
@@ -39,7 +39,9 @@ package struct IdentifiedField: Hashable, Sendable {
         return field
     }
 
-    private var narrowTypes: [NarrowType] { self.children.isEmpty ? [self.narrow] : self.children.flatMap(\.narrowTypes) }
+    private var narrowTypes: [NarrowType] {
+        self.children.isEmpty ? [self.narrow] : self.children.flatMap(\.narrowTypes)
+    }
 }
 
 /// A reader that reports what row-level deletions need to know about its file.
@@ -66,7 +68,11 @@ struct FieldMatcher {
     }
 
     /// Returns those nodes that store one of the fields.
-    mutating func members(_ nodes: [SchemaNode], as fields: [IdentifiedField], isNested: Bool) throws(QueryError) -> [SchemaNode] {
+    mutating func members(
+        _ nodes: [SchemaNode],
+        as fields: [IdentifiedField],
+        isNested: Bool
+    ) throws(QueryError) -> [SchemaNode] {
         let identified = Dictionary(nodes.map { ($0.fieldID, $0) }) { first, _ in first }
         var result: [SchemaNode] = []
         for field in fields {

@@ -314,7 +314,7 @@ package final class ParquetTable: MemberTable {
             throw self.changed(file.name)
         }
         if let cached, cached.source.fileSize == bytes.fileSize { return cached }
-        return try Footer(bytes, fileName: file.name)
+        return try Footer(bytes, fileName: file.name, layout: (file as? IdentifiedFile)?.layout)
     }
 
     static func changed(_ name: String) -> QueryError {

@@ -192,7 +192,8 @@ struct TypedRecordSource: DecodingSource {
                 resource: split.resource,
                 start: split.start,
                 end: split.end,
-                weightBytes: split.weightBytes
+                weightBytes: split.weightBytes,
+                version: split.version
             )
             let first = Int64(split.id.rawValue) * Self.reservedRows
             return try TypedRecordReader(
