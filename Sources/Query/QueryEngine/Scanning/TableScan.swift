@@ -42,10 +42,14 @@ final class TableScan {
         for case (let hint, let filter?) in zip(step.keyFilters, keyFilters) {
             hasNoKeys = hasNoKeys || filter.range.isEmpty
             guard !filter.range.isEmpty else { continue }
-            conditions.append(ScanCondition(.keys(filter), columns: [hint.position], cost: filter.isHashed ? 4 : 1))
+            if hint.comparison == .equal {
+                conditions.append(ScanCondition(.keys(filter), columns: [hint.position], cost: filter.isHashed ? 4 : 1))
+            }
             guard !filter.isHashed else { continue }
-            let (field, range) = (request.columns[hint.position], filter.range)
-            request.bounds.append(ColumnBound(field: field, lower: .int64(range.lower), upper: .int64(range.upper)))
+            let lower: Scalar? = [.less, .lessOrEqual].contains(hint.comparison) ? nil : .int64(filter.range.lower)
+            let upper: Scalar? =
+                [.greater, .greaterOrEqual].contains(hint.comparison) ? nil : .int64(filter.range.upper)
+            request.bounds.append(ColumnBound(field: request.columns[hint.position], lower: lower, upper: upper))
         }
         var filters = try ScanCondition.filters(of: step)
         self.filters = filters

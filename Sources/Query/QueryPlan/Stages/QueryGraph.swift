@@ -168,7 +168,13 @@ package struct KeyFilterStep: Hashable, Sendable {
     /// The index of the join key column in the earlier stage's output.
     package var key: Int
 
-    package init(position: Int, edge: Edge, key: Int) {
+    /// How the column must compare with some key.
+    ///
+    /// An inequality only bounds the scan, and requires `int64` storage.
+    package var comparison: Expression.Comparison
+
+    package init(position: Int, edge: Edge, key: Int, comparison: Expression.Comparison = .equal) {
+        self.comparison = comparison
         self.position = position
         self.edge = edge
         self.key = key

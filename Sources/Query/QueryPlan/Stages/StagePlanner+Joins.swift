@@ -43,13 +43,18 @@ extension StagePlanner {
         let read = needed.union(plan.readColumnIDs)
         let inherited = Self.inheritedHints(hints, kind: kind, left: plan.input, conditions: condition.conjuncts)
         var build = self.fragment(join.build, needed: read, hints: inherited)
-        let buildKeys = self.project(&build, keeping: kept, adding: join.keys.map(\.build))
+        let limits = self.limits(of: join)
+        let added = self.project(&build, keeping: kept, adding: join.keys.map(\.build) + limits.map(\.value))
+        let buildKeys = Array(added.prefix(join.keys.count))
         let count = self.partitionCount(for: join, build: build)
         let buildEdge = self.close(build, keys: buildKeys, partitionCount: count ?? 1)
+        let bounding = zip(limits, added.suffix(limits.count)).map {
+            KeyHint(column: $0.column, edge: buildEdge, key: $1, buildRows: 1, comparison: $0.comparison)
+        }
         var probe = self.fragment(
             join.probe,
             needed: read,
-            hints: inherited + self.hints(of: join, buildEdge, buildKeys)
+            hints: inherited + bounding + self.hints(of: join, buildEdge, buildKeys)
         )
         let probeKeys = self.project(&probe, keeping: kept, adding: join.keys.map(\.probe))
 
@@ -175,6 +180,25 @@ extension StagePlanner {
                 key: position,
                 buildRows: self.hasKeyFilter(edge) ? 0 : self.rows(of: join.build)
             )
+        }
+    }
+
+    /// Returns the inequalities between a probe column and a single build row, such as that of a scalar subquery.
+    private func limits(of join: OrientedJoin) -> [(column: Int, comparison: Expression.Comparison, value: Expression)]
+    {
+        guard self.options.uses(.joinFilters), self.options.uses(.statistics), join.dropsUnmatchedProbeRows,
+            join.build.hasAtMostOneRow
+        else { return [] }
+        let (probeIDs, buildIDs) = (join.probe.columnIDs, join.build.columnIDs)
+        return join.residual.compactMap { test in
+            // Another condition may guard a fallible one.
+            guard case .compare(let comparison) = test.kind, comparison != .equal, comparison != .notEqual,
+                test.arguments.allSatisfy({ $0.type.storage == .int64 }), !test.isVolatile,
+                !test.canFail || (join.residual.count == 1 && join.keys.isEmpty),
+                let side = test.arguments.firstIndex(where: { $0.columnID.map(probeIDs.contains) == true }),
+                let column = test.arguments[side].columnID, test.arguments[1 - side].readsOnly(buildIDs)
+            else { return nil }
+            return (column, side == 0 ? comparison : comparison.mirrored, test.arguments[1 - side])
         }
     }
 

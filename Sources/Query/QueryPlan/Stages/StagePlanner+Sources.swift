@@ -73,8 +73,11 @@ extension StagePlanner {
         if !filters.isEmpty { label += " where \(self.text(self.ordered(filters), separator: " AND "))" }
         for hint in hints.sorted(by: { $0.buildRows < $1.buildRows }) where hint.buildRows < rows {
             guard let position = columns.firstIndex(where: { $0.id == hint.column }) else { continue }
-            step.keyFilters.append(KeyFilterStep(position: position, edge: hint.edge, key: hint.key))
-            label += ", \(self.identifiers.names[hint.column]) among the keys of \(hint.edge.text)"
+            step.keyFilters.append(
+                KeyFilterStep(position: position, edge: hint.edge, key: hint.key, comparison: hint.comparison)
+            )
+            let relation = hint.comparison == .equal ? "among the keys" : "\(hint.comparison.rawValue) the value"
+            label += ", \(self.identifiers.names[hint.column]) \(relation) of \(hint.edge.text)"
         }
         let parallelism = self.rows(of: plan) < Self.smallRowLimit ? 1 : self.options.parallelism
         return Fragment(.scan(step), label, layout: output.map { columns[$0] }, parallelism: parallelism, rows: rows)

@@ -9,6 +9,7 @@ final class StagePlanner {
         let edge: Edge
         let key: Int
         let buildRows: Double
+        var comparison = Expression.Comparison.equal
     }
 
     private(set) var stages: [QueryStage] = []
@@ -289,7 +290,10 @@ final class StagePlanner {
     private static func renaming(_ hints: [KeyHint], by definitions: [(PlanColumn, Expression)]) -> [KeyHint] {
         hints.compactMap { hint in
             guard let value = definitions.first(where: { $0.0.id == hint.column })?.1 else { return hint }
-            return value.columnID.map { KeyHint(column: $0, edge: hint.edge, key: hint.key, buildRows: hint.buildRows) }
+            guard let column = value.columnID else { return nil }
+            var hint = hint
+            hint.column = column
+            return hint
         }
     }
 
