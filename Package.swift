@@ -322,7 +322,7 @@ let services: [Target] = [
         ]
     ),
     target(
-        "Services/Jobs/QueryExecution",
+        "Services/SQL/QueryExecution",
         [
             "CoreTypes", "JobsCore", "ConnectorKit", "Engine", "WorkerService", "Columns", "Environment", "Expressions",
             "FluentSyntax", "JobExecution", "PathCalls", "Platform", "QueryEngine", "QueryPlan", "SQLBinder",
@@ -331,7 +331,7 @@ let services: [Target] = [
         ]
     ),
     target(
-        "Services/Jobs/StreamingSQL",
+        "Services/SQL/StreamingSQL",
         [
             "Columns", "ConnectorKit", "Engine", "Environment", "Expressions", "FluentSyntax", "JobPlan", "Platform",
             "QueryEngine", "QueryExecution", "QueryPlan", "RowState", "StreamFormats", "StreamOperators",
