@@ -51,6 +51,9 @@ final class LogCursor {
                 since = .now
                 continue
             }
+            if ConnectorCaller.current?.isCancelled() == true {
+                throw ConnectorError(.external, retry: .never, "the job was cancelled")
+            }
             let silence = Int64((.now - since) / .milliseconds(1))
             if silence >= Self.warningMilliseconds, !hasWarned, let reason = self.reader.warning {
                 self.warn("the job waits to read '\(self.ranges[first].name)': \(reason)")

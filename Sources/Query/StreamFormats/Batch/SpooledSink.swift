@@ -56,7 +56,9 @@ final class SpooledSink: Sink {
     }
 
     private func deliver(_ parts: [Part], to sink: any ExactlyOnceSink) throws(ConnectorError) {
-        let name = "weir-batch-" + String(UInt64.random(in: 0...UInt64.max), radix: 36)
+        // A job that restarts after its commit has the same output ID, so it finds its marker.
+        let id = ConnectorCaller.current?.outputID ?? String(UInt64.random(in: 0...UInt64.max), radix: 36)
+        let name = "weir-batch-" + id
         let delivery = try sink.makeDelivery(DeliveryIdentity(transactionalID: name, markerGroup: name))
         defer { delivery.close() }
         for attempt in 1...Self.attemptLimit {
@@ -64,7 +66,8 @@ final class SpooledSink: Sink {
                 _ = try delivery.deliver(checkpoint: 1, recorded: nil, records: try self.blocks(of: parts))
                 return
             } catch {
-                guard error.retry != .never, attempt < Self.attemptLimit else { throw error }
+                guard error.retry != .never, attempt < Self.attemptLimit, ConnectorCaller.current?.isCancelled() != true
+                else { throw error }
                 Wakeup().wait(milliseconds: Self.pauseMilliseconds)
             }
         }
