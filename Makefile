@@ -177,7 +177,7 @@ layers:          ## Check that imports respect the layers
 NIGHT_FUZZ := History Messages
 
 # The commit selects the part that `make verify` runs, so successive commits cover all parts and a rerun repeats one.
-PARTS := simulation cluster actors data streams savepoints jobs dashboard soak store sql sql-streams connectors
+PARTS := simulation cluster actors data streams savepoints jobs dashboard soak store sql sql-streams connectors postgres
 COMMIT_NUMBER := 0x$(shell git rev-parse --short=7 HEAD 2>/dev/null || echo 0)
 PART ?= $(word $(shell echo $$(($(COMMIT_NUMBER) % $(words $(PARTS)) + 1))),$(PARTS))
 
@@ -197,6 +197,7 @@ verify-full: DEPTH = 3
 verify-full: lint layers test test-custom verify-binary test-jobs check-sql check-avro check-sql-memory chaos-sql $(PARTS:%=verify-part-%) ## Run all tests and all long checks on the release build
 	scripts/simulate $(SIMULATE) --first $$(date +%s%N) --seconds $(FRESH_SECONDS) --seeds 1000000
 	scripts/test-replacement $(WEIR)
+	scripts/bench-postgres-changes $(WEIR) --filter memory
 	@FUZZ_BUILD=debug FUZZ_SKIP='$(NIGHT_FUZZ)' $(MAKE) --no-print-directory fuzz
 
 # Each commit has its own range of seeds, and a rerun starts with the same seeds.
@@ -253,8 +254,9 @@ verify-part-soak:
 
 verify-part-store:
 	scripts/chaos-store $(WEIR)
+
+verify-part-postgres:
 	scripts/chaos-postgres $(WEIR) --seed 1
-	scripts/bench-postgres-changes $(WEIR) --filter memory
 
 verify-part-sql: sql-tools
 	$(SQL_PYTHON) scripts/check-sql $(WEIR) --suites $(SUITES) --only generated

@@ -5,6 +5,8 @@ import subprocess
 
 import broker
 import harness
+import nodes
+from serving import eventually
 from test_sql_stream_tables import ONCE, WithTopics, lines
 
 START = 1_700_000_000_000
@@ -164,3 +166,21 @@ class BatchPrograms(WithCommands):
         self.lisp("""(define-dataflow high (source bids (kafka-topic "bids" :until 'latest))
             (flow large bids (filter (lambda (bid) (> (get bid :n) 1)))) (sink large (kafka-topic "high")))""")
         self.assertEqual(self.messages("high"), ['y|{"key":"y","n":2}'])
+
+
+class OnNode(WithCommands, harness.WithCluster):
+    @classmethod
+    def start_nodes(cls):
+        return nodes.start_cluster(harness.WEIR, cls.directory / "cluster", 1)
+
+    def test_a_restarted_job_does_not_repeat_its_commits(self):
+        text = f"""CREATE TABLE t (n INT) WITH ({self.topic('once')}); INSERT INTO t VALUES (1); INSERT INTO t VALUES (1);
+            SELECT count(*) FROM range(1000000000000) r(i) JOIN 'size.csv' ON i = n WHERE n > 0"""
+        size = self.write("size.csv", "n\n1\n")
+        job = self.submit("once.sql", text.replace("size.csv", str(size)))
+        eventually(lambda: len(self.messages("once")) == 2, "two statements have committed", 60)
+        self.nodes[0].kill()
+        self.write("size.csv", "n\n0\n")
+        self.nodes[0].start()
+        eventually(lambda: self.job(job).get("state") == "finished", "the job finishes", 60)
+        self.assertEqual(self.messages("once", "%s"), ['{"n":1}'] * 2)
