@@ -30,11 +30,21 @@ package enum Secret {
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    /// Returns the ranges of `user:password` in a URL, and of the value of each `password=` in a connection string.
+    /// The query fields that mark a presigned URL.
+    private static let signatureFields = ["Signature=", "-signature=", "?sig=", "&sig=", "?token=", "&token="]
+
+    /// Returns the ranges of `user:password` in a URL, of the query of a presigned URL, and of the value of each
+    /// `password=` in a connection string.
     package static func credentials(in bytes: [UInt8]) -> [Range<Int>] {
         let scheme = Self.index(of: "://", in: bytes)
         var ranges = scheme.flatMap { Self.userInformation(in: bytes, schemeEnd: $0) }.map { [$0] } ?? []
         var rest = bytes[(ranges.last?.upperBound ?? 0)...]
+        if scheme != nil, let mark = rest.firstIndex(of: UInt8(ascii: "?")),
+            Self.signatureFields.contains(where: { rest[mark...].firstRange(of: $0.utf8) != nil })
+        {
+            let end = rest.last == UInt8(ascii: "\"") ? rest.endIndex - 1 : rest.endIndex
+            return Self.credentials(in: Array(bytes[..<mark])) + [(mark + 1)..<end]
+        }
         let (space, quote) = (UInt8(ascii: " "), UInt8(ascii: "'"))
         while let word = rest.firstRange(of: "password".utf8) {
             rest = rest[word.upperBound...].drop { $0 == space }
