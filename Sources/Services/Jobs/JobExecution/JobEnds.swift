@@ -15,6 +15,9 @@ struct JobEnds: Sendable {
     /// The callback that receives non-fatal warnings.
     let note: @Sendable (String) -> Void
 
+    /// The retries that the workers report.
+    let retries = RetryBoard()
+
     var sight: RecordExcerpt { RecordExcerpt(self.work.mapReduce.map { [$0.endpoints.source] } ?? []) }
 
     private var inputSummary: String {
@@ -227,6 +230,7 @@ struct JobEnds: Sendable {
         status.rejectedRecords = totals.rejectedRecords
         status.restartCount = Int64(progress.restartCount)
         status.operators = meter.operators(metrics, of: self.work)
+        status.retryProblem = self.retries.problem
         snapshot.batch = status
         return snapshot
     }

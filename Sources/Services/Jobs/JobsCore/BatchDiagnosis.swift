@@ -12,6 +12,7 @@ package struct BatchDiagnosis: Hashable, Sendable {
         /// The given number of bytes did not fit in memory and spilled to disk.
         case spilling(bytes: Int64)
         case rejectedRecords(Int64)
+        case retrying(String)
         case noProblems
     }
 
@@ -27,11 +28,12 @@ package struct BatchDiagnosis: Hashable, Sendable {
     private static let warmingMilliseconds: Int64 = 5_000
 
     package init(_ status: BatchStatus) {
+        var found: [Verdict] = status.retryProblem.map { [.retrying($0)] } ?? []
         guard status.inputRecords > 0 || status.rejectedRecords > 0 else {
-            self.verdicts = [.starting]
+            self.verdicts = found + [.starting]
             return
         }
-        var found: [Verdict] = status.rejectedRecords > 0 ? [.rejectedRecords(status.rejectedRecords)] : []
+        if status.rejectedRecords > 0 { found.append(.rejectedRecords(status.rejectedRecords)) }
         // Do not check the readers for skew: splits are assigned dynamically, whereas each key is bound to one subtask.
         for known in status.operators.dropFirst() where known.readsSplits != true {
             guard let uneven = known.uneven, let count = known.subtaskCount else { continue }
@@ -59,7 +61,7 @@ extension BatchDiagnosis.Verdict: CustomStringConvertible {
         switch self {
         case .noProblems: .none
         case .starting, .spilling: .note
-        case .uneven, .slowInput: .warning
+        case .uneven, .slowInput, .retrying: .warning
         case .rejectedRecords: .problem
         }
     }
@@ -80,6 +82,7 @@ extension BatchDiagnosis.Verdict: CustomStringConvertible {
         case .spilling(let bytes):
             "\(Quantity.bytes(bytes)) did not fit in memory and spilled to disk; increase :memory to speed the job up"
         case .rejectedRecords(let count): StreamDiagnosis.Verdict.text(ofRejected: count, by: [])
+        case .retrying(let reason): reason
         case .noProblems: "no problems found"
         }
     }

@@ -40,6 +40,9 @@ package struct BatchStatus: Hashable, Sendable, Codable {
     /// The number of subtask restarts caused by lost workers.
     package var restartCount: Int64 = 0
 
+    /// The reason why requests to an external system are being retried.
+    package var retryProblem: String?
+
     /// The status of each stage, in stage order.
     package var operators: [OperatorStatus] = []
 

@@ -22,6 +22,7 @@ extension StreamDiagnosis.Verdict: CustomStringConvertible {
         case .ended(state: "failing"), .ended(state: "failed"): .problem
         case .ended, .stopping, .driftLimit, .idleSplits, .noData: .note
         case .checkpointOverdue, .slowSink, .slowDelivery, .slowWindows, .slowSubtask, .splitHoldsTime, .lag: .warning
+        case .retrying: .warning
         case .notRunning, .sourceUnavailable, .checkpointsFailing, .readingStalled: .problem
         case .sinkUnavailable, .restarting, .lateRecords, .rejectedRecords: .problem
         }
@@ -90,7 +91,7 @@ extension StreamDiagnosis.Verdict: CustomStringConvertible {
         case .lag(let records, let seconds):
             "\(Quantity.exact(records)) records are waiting to be read"
                 + (seconds.map { ", about \(Self.span($0 * 1_000)) at the current rate" } ?? "")
-        case .dropsEverything(let text), .finding(let text), .restarting(let text): text
+        case .dropsEverything(let text), .finding(let text), .restarting(let text), .retrying(let text): text
         case .noProblems: "no problems found"
         }
     }

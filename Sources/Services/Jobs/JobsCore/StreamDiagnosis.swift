@@ -15,6 +15,8 @@ package struct StreamDiagnosis: Hashable, Sendable {
         case sourceUnavailable(reason: String)
         case sinkUnavailable(reason: String)
         case restarting(String)
+        /// Requests to an external system are being retried.
+        case retrying(String)
         /// Records were dropped as late, in this run or before a restart.
         case lateRecords(Int64, cause: String?)
         /// The given sources and operators skipped records because of errors, in this run or before a restart.
@@ -90,8 +92,10 @@ package struct StreamDiagnosis: Hashable, Sendable {
         }
         let age = now - (status.writtenAt ?? 0)
         guard age <= Self.staleMilliseconds else { return [.notRunning(age: age)] + Self.losses(status) }
-        guard !isStarting else { return [.starting(reason: status.warning)] + Self.losses(status) }
+        let retries: [Verdict] = status.retryProblem.map { [.retrying($0)] } ?? []
+        guard !isStarting else { return retries + [.starting(reason: status.warning)] + Self.losses(status) }
         var found: [Verdict] = status.state == "stopping" ? [.stopping] : []
+        if status.retryProblem != status.warning { found += retries }
         if let warning = status.warning, warning != status.deliveryProblem {
             found.append(.sourceUnavailable(reason: warning))
         }
@@ -107,7 +111,7 @@ package struct StreamDiagnosis: Hashable, Sendable {
             found += Self.time(status) + Self.input(status)
         }
         // A source that reports a problem may have records that the stream cannot see.
-        return status.warning == nil ? found : found.filter { !$0.isAboutSilence }
+        return status.warning == nil && retries.isEmpty ? found : found.filter { !$0.isAboutSilence }
     }
 
     private static func losses(_ status: StreamStatus) -> [Verdict] {

@@ -23,6 +23,9 @@ package struct StreamStatus: Hashable, Sendable {
     /// A description of the failures that have recently restarted the stream.
     package var restartProblem: String?
 
+    /// The reason why requests to an external system are being retried.
+    package var retryProblem: String?
+
     /// A description of the sources of the late records and of the possible remedies.
     package var lateCause: String?
 
@@ -166,6 +169,7 @@ package struct StreamStatus: Hashable, Sendable {
             ("warning", \.warning), ("checkpoint-problem", \.checkpointProblem), ("slowest-split", \.slowestSplit),
             ("input", \.input), ("output", \.output), ("dropping-operator", \.droppingOperator),
             ("delivery-problem", \.deliveryProblem), ("restart-problem", \.restartProblem),
+            ("retry-problem", \.retryProblem),
             ("late-cause", \.lateCause),
             ("missing-fields", \.missingFields), ("event-time-hint", \.eventTimeHint), ("nil-keys", \.nilKeys),
             ("changed-definitions", \.changedDefinitions),

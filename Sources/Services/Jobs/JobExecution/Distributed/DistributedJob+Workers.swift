@@ -86,6 +86,7 @@ extension DistributedJob {
         let isRight = self.state.withLock { $0.take(message, from: worker) }
         switch message {
         case .refused(let reason): self.drop(worker, because: "cannot run the job: \(reason)", cause: .permanent)
+        case .note(let text) where self.ends.retries.accept(note: text): break
         case .note(let text) where self.ends.work.warnings?.accept(note: text) == true: break
         case .note(let text): self.ends.note("worker \(worker.place): \(text)")
         case .output(let attempt, let result): self.complete(result, of: attempt, on: worker)

@@ -137,6 +137,7 @@ extension StreamJob {
     private func addHistory(_ state: State, to status: inout StreamStatus) {
         let totals = self.totals(state)
         (status.graph, status.lateCause) = (totals.vertices, totals.lateCause(self.endpoints.sources))
+        status.retryProblem = RetryBoard.process.problem
         status.restoredCheckpoint = state.restored?.number
         if state.checkpoint == nil, state.phase != .finished { status.restartProblem = state.restartProblem }
     }

@@ -86,6 +86,7 @@ final class ProgramRun: ManagedRun {
     private let isOnTrial: Bool
     private let state = Mutex(State())
     private let wakeup = Wakeup()
+    private let retries = RetryBoard()
     private let clock = SystemMonotonicClock()
 
     init(
@@ -126,8 +127,12 @@ final class ProgramRun: ManagedRun {
         }
         let want = self.workers.want(of: self.job.id).map { "; a worker is waiting for \($0)" } ?? ""
         let problem = self.state.withLock { $0.problem }.map { "is retrying after a failure: \($0)" }
-        let situation = problem ?? (report.situation + want)
-        return JobProgressReport(situation: situation, streams: [], batches: report.batches, startup: startup)
+        var batches = report.batches
+        let retry = self.retries.problem
+        for index in batches.indices where retry != nil { batches[index].retryProblem = retry }
+        var situation = problem ?? (report.situation + want)
+        if batches.isEmpty, let retry { situation += "; \(retry)" }
+        return JobProgressReport(situation: situation, streams: [], batches: batches, startup: startup)
     }
 
     /// The reason why the program has not started yet, or nil once it has started or the run has ended.
@@ -294,7 +299,7 @@ final class ProgramRun: ManagedRun {
     private func run(_ program: Program?, _ attempt: ProgramAttempt, _ report: ProgramReport) -> RunOutcome {
         let directory = self.catalog.node.configuration.directory
         PrintedOutput.removeOldest(in: directory)
-        let connectors = self.runner.connectors(for: self.job.program.runParameters)
+        let connectors = self.retries.run { self.runner.connectors(for: self.job.program.runParameters) }
         let printing = PrintedOutput(connectors, of: self.job.id, in: directory)
         let local =
             program.map { self.runner.prepare($0, attempt, connectors: printing, observer: report) }

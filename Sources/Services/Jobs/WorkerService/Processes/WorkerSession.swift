@@ -218,6 +218,9 @@ package final class WorkerSession: Sendable {
         _ description: JobDescription,
         _ prepare: (JobDescription) throws(WorkerRefusal) -> PreparedWork
     ) {
+        self.transport.every(milliseconds: RetryBoard.noteMilliseconds) { [weak self] in
+            if let note = RetryBoard.process.note { self?.send(.note(note)) }
+        }
         do {
             var found: [StoredOutput] = []
             switch try prepare(description) {

@@ -323,6 +323,7 @@ package final class DistributedStream: StreamExecution {
         case .refused(let reason):
             self.events.fail(JobFailure(.permanent, message: "worker \(worker.place) cannot run the stream: \(reason)"))
             self.lose(worker.place, "cannot run the stream: \(reason)")
+        case .note(let text) where RetryBoard.process.accept(note: text): break
         case .note(let text): self.events.note("worker \(worker.place): \(text)")
         case .stream(let event): self.receive(event, from: worker.place)
         case .join, .opened, .report, .stored, .lost, .reading, .output, .piece, .metrics:
