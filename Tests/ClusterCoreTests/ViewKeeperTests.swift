@@ -155,13 +155,25 @@ import Testing
         #expect(world.statuses == [1: .up, 2: .left, 3: .down])
     }
 
-    @Test func `a group never exceeds its limit on learners`() {
-        var world = World(nodes: 60)
+    @Test func `every node that does not vote is a learner`() {
+        var world = World(nodes: 500)
 
         world.settle(now: 0)
 
         #expect(world.voters == [1, 2, 3])
-        #expect(world.learners.count == 24)
+        #expect(world.learners.count == 497)
+    }
+
+    @Test func `a superseded voter is replaced without delay, but only if it is down`() {
+        var world = World(nodes: 5)
+        world.settle(now: 0)
+        world.superseded = [2, 3]
+        world.unreachable = [3]
+
+        world.settle(now: 1)
+
+        #expect(world.voters == [1, 2, 4])
+        #expect(world.statuses[3] == .left)
     }
 
     @Test func `the only voter cannot leave`() {
@@ -193,6 +205,7 @@ private struct World {
 
     /// The leader: by default, the first reachable voter.
     var leader: UInt32 { self.leads ?? self.voters.first { !self.unreachable.contains($0) } ?? 1 }
+    var superseded: [UInt32] = []
     var leads: UInt32?
     var voters: [UInt32] = [1]
     var learners: [UInt32] = []
@@ -214,13 +227,14 @@ private struct World {
                 since: .zero
             )
         }
-        let view = ViewKeeper.View(
+        var view = ViewKeeper.View(
             nodes: nodes,
             unreachable: Set(Self.ids(self.unreachable.sorted())),
             voters: Self.ids(self.voters),
             learners: Self.ids(self.learners),
             leader: ReplicaID(node: self.leader)
         )
+        view.superseded = Set(Self.ids(self.superseded))
         return self.keeper.inspect(at: view, now: now)
     }
 

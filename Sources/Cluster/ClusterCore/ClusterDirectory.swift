@@ -88,6 +88,14 @@ package struct ClusterDirectory: StateMachine {
         self.groups.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
     }
 
+    /// The members that have the same address as a newer member that is up.
+    package var supersededNodes: [Node] {
+        let nodes = self.sortedNodes
+        var newest: [String: ReplicaID] = [:]
+        for node in nodes where node.status == .up { newest[node.address] = node.id }
+        return nodes.filter { $0.status != .left && $0.id < newest[$0.address, default: $0.id] }
+    }
+
     // MARK: Commands
 
     package mutating func apply(_ bytes: [UInt8], at index: LogIndex) throws(UnreadableCommand) -> [UInt8] {

@@ -17,9 +17,6 @@ package struct ViewKeeper: Sendable {
         /// left.
         package var replacementDelay: Int64 = 60_000
 
-        /// The maximum number of learners, chosen to leave room in a group for a few more voters.
-        package var learnersLimit = 24
-
         package init() {}
     }
 
@@ -38,6 +35,9 @@ package struct ViewKeeper: Sendable {
 
         /// The leader of the metadata group, which runs this policy and is therefore alive.
         package var leader: ReplicaID
+
+        /// The nodes that have lost their disks and rejoined as new members, which are removed once they are down.
+        package var superseded: Set<ReplicaID> = []
 
         package init(
             nodes: [ClusterDirectory.Node],
@@ -89,7 +89,7 @@ package struct ViewKeeper: Sendable {
             decisions.append(.judge(node.id, .left))
         }
         let voters = self.voters(in: view, now)
-        let others = self.followers(in: view, voters)
+        let others = view.nodes.filter { $0.status != .left && !voters.contains($0.id) }.map(\.id)
         let change = Self.step(
             from: (view.voters, view.learners),
             to: (voters, others)
@@ -102,6 +102,7 @@ package struct ViewKeeper: Sendable {
     private static func status(of node: ClusterDirectory.Node, in view: View) -> ClusterDirectory.Node.Status? {
         let isUnreachable = view.unreachable.contains(node.id)
         return switch node.status {
+        case .down where isUnreachable && view.superseded.contains(node.id): .left
         case .up, .down: isUnreachable ? .down : .up
         // A leaving node exits by itself once it is no longer a voter.
         case .leaving: isUnreachable && !view.voters.contains(node.id) ? .left : .leaving
@@ -132,14 +133,6 @@ package struct ViewKeeper: Sendable {
 
     private func isLongDown(_ node: ReplicaID, _ now: Int64) -> Bool {
         self.downSince[node].map { now - $0 >= self.configuration.replacementDelay } ?? false
-    }
-
-    /// Returns the nodes that should be learners, preferring those that are not down and have a role.
-    private func followers(in view: View, _ voters: [ReplicaID]) -> [ReplicaID] {
-        let nodes = view.nodes.filter { $0.status != .left && !voters.contains($0.id) }
-        let isUseful = { (node: ClusterDirectory.Node) in node.status != .down && !node.roles.isEmpty }
-        let inOrder = nodes.filter(isUseful) + nodes.filter { !isUseful($0) }
-        return inOrder.prefix(self.configuration.learnersLimit).map(\.id).sorted()
     }
 
     /// Returns the nodes that should vote.

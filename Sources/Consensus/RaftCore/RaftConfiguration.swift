@@ -74,8 +74,8 @@ package struct RaftConfiguration: Hashable, Sendable {
 
     /// The maximum number of voters and learners in a group.
     ///
-    /// A change that exceeds it is refused.
-    package var membersLimit = 31
+    /// A change that exceeds it is refused. All releases can read a membership of this size from their logs.
+    package var membersLimit = 4_096
 
     /// The maximum number of entries by which a replica may lag when it becomes a voter.
     ///

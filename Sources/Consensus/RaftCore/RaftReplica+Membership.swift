@@ -64,9 +64,9 @@ extension RaftReplica {
     ///
     /// Existing members keep their progress, and a new member starts a new session.
     mutating func updateFollowers() {
-        let old = self.leadership.followers
+        let old = Dictionary(uniqueKeysWithValues: self.leadership.followers.map { ($0.id, $0) })
         self.leadership.followers = self.membership.members.filter { $0 != self.id }.map { member in
-            old.first { $0.id == member } ?? self.makeProgress(of: member)
+            old[member] ?? self.makeProgress(of: member)
         }
     }
 

@@ -79,11 +79,9 @@ struct ScaleCluster {
     /// Whether every running node considers the newest node unreachable.
     var isNewestLost: Bool { self.nodes.dropLast().allSatisfy { $0.unreachable.contains(self.newest.id) } }
 
-    /// Whether the newest node has joined: all nodes gossip about it, and its replica has caught up if it gets one.
+    /// Whether the newest node has joined: all nodes gossip about it, and all replicas have caught up.
     var hasNewestJoined: Bool {
-        let limits = ViewKeeper.Configuration()
-        let hasReplica = self.count <= limits.voterCount + limits.learnersLimit
-        return (!hasReplica || self.newest.directory.nodes.count == self.count)
+        self.nodes.allSatisfy { $0.directory.nodes.count == self.count }
             && self.nodes.allSatisfy { $0.gossip.members.count == self.count - 1 }
     }
 
