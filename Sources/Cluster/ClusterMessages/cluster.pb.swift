@@ -176,6 +176,8 @@ package struct Weir_Cluster_JoinRequest: ProtobufMessage {
     package var certificateRequest: [UInt8] = []
     package var clusterName: String = ""
     package var labels: String = ""
+    package var isProbe: Bool = false
+    package var signature: [UInt8] = []
 
     package init() {}
 
@@ -190,6 +192,8 @@ package struct Weir_Cluster_JoinRequest: ProtobufMessage {
         case 58: self.certificateRequest = try reader.readBytes()
         case 66: self.clusterName = try reader.readString()
         case 74: self.labels = try reader.readString()
+        case 80: self.isProbe = try reader.readVarint() != 0
+        case 90: self.signature = try reader.readBytes()
         default: return false
         }
         return true
@@ -205,6 +209,8 @@ package struct Weir_Cluster_JoinRequest: ProtobufMessage {
         if self.certificateRequest != [] { writer.write(bytes: self.certificateRequest, tag: 58) }
         if self.clusterName != "" { writer.write(string: self.clusterName, tag: 66) }
         if self.labels != "" { writer.write(string: self.labels, tag: 74) }
+        if self.isProbe != false { writer.write(varint: self.isProbe ? 1 : 0, tag: 80) }
+        if self.signature != [] { writer.write(bytes: self.signature, tag: 90) }
     }
 }
 
@@ -221,6 +227,12 @@ package struct Weir_Cluster_JoinReply: ProtobufMessage {
     package var authority: [UInt8] = []
     package var certificate: [UInt8] = []
     package var clusterName: String = ""
+    private var storedProbe: Weir_Cluster_ProbeReply?
+    package var hasProbe: Bool { self.storedProbe != nil }
+    package var probe: Weir_Cluster_ProbeReply {
+        get { self.storedProbe ?? Weir_Cluster_ProbeReply() }
+        set { self.storedProbe = newValue }
+    }
 
     package init() {}
 
@@ -233,6 +245,7 @@ package struct Weir_Cluster_JoinReply: ProtobufMessage {
         case 42: self.authority = try reader.readBytes()
         case 50: self.certificate = try reader.readBytes()
         case 58: self.clusterName = try reader.readString()
+        case 66: self.probe = try reader.readMessage(into: self.probe)
         default: return false
         }
         return true
@@ -246,6 +259,34 @@ package struct Weir_Cluster_JoinReply: ProtobufMessage {
         if self.authority != [] { writer.write(bytes: self.authority, tag: 42) }
         if self.certificate != [] { writer.write(bytes: self.certificate, tag: 50) }
         if self.clusterName != "" { writer.write(string: self.clusterName, tag: 58) }
+        if let value = self.storedProbe { writer.write(message: value, tag: 66) }
+    }
+}
+
+package struct Weir_Cluster_ProbeReply: ProtobufMessage {
+    package var address: String = ""
+    package var peers: [Weir_Cluster_NodeAddress] = []
+    package var isEmpty: Bool = false
+    package var epoch: UInt64 = 0
+
+    package init() {}
+
+    package mutating func read(tag: UInt64, from reader: inout ProtobufReader) throws(ProtobufError) -> Bool {
+        switch tag {
+        case 10: self.address = try reader.readString()
+        case 18: self.peers.append(try reader.readMessage(into: Weir_Cluster_NodeAddress()))
+        case 24: self.isEmpty = try reader.readVarint() != 0
+        case 32: self.epoch = try reader.readVarint()
+        default: return false
+        }
+        return true
+    }
+
+    package func write(to writer: inout ProtobufWriter) {
+        if self.address != "" { writer.write(string: self.address, tag: 10) }
+        for value in self.peers { writer.write(message: value, tag: 18) }
+        if self.isEmpty != false { writer.write(varint: self.isEmpty ? 1 : 0, tag: 24) }
+        if self.epoch != 0 { writer.write(varint: self.epoch, tag: 32) }
     }
 }
 

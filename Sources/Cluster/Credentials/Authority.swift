@@ -101,8 +101,11 @@ package struct Authority: Sendable {
     ///
     /// `time` is in milliseconds since 1970.
     package static func make(at time: Int64) throws(CertificateError) -> Authority {
-        let key = PrivateKey.random()
-        let name = NodeIdentity.uri(of: .random())
+        try self.make(.random(), key: .random(), at: time)
+    }
+
+    static func make(_ cluster: ClusterID, key: PrivateKey, at time: Int64) throws(CertificateError) -> Authority {
+        let name = NodeIdentity.uri(of: cluster)
         let validity = Self.validity(from: time, days: Self.authorityDays)
         let content = CertificateContent(key: key.publicKey, name: name, validity: validity, isAuthority: true)
         let certificate = try AuthorityCertificate(bytes: key.certify(content, issuer: name))

@@ -18,6 +18,9 @@ internal import Platform
 package struct CredentialsStore: Sendable {
     package let directory: String
 
+    /// The secret from which the authority's key is derived, so that the key is not stored on the disk.
+    package var secret: ClusterSecret?
+
     /// The maximum size of every file except the token file.
     private static let byteLimit = 4_096
 
@@ -53,7 +56,10 @@ package struct CredentialsStore: Sendable {
     /// Returns the cluster's authority, or nil if this node does not have its key and therefore cannot admit other
     /// nodes.
     package func loadAuthority() throws(CredentialsError) -> Authority? {
-        guard let key = try self.key("authority-key.der") else { return nil }
+        guard let key = try self.key("authority-key.der") else {
+            guard let secret = self.secret, let certificate = try self.authorityCertificate() else { return nil }
+            return secret.authority(of: certificate)
+        }
         guard let certificate = try self.authorityCertificate(),
             let authority = Authority(certificate: certificate, key: key)
         else { throw .incomplete(directory: self.directory) }
@@ -115,6 +121,13 @@ package struct CredentialsStore: Sendable {
             }
             guard authority.fingerprint == token.authority else { throw .certificate(.otherAuthority) }
             return try self.save(authority, certificate: certificate, key: key, at: time)
+        }
+    }
+
+    /// Stores the credentials of a node that is not a member yet, and replaces any that an earlier attempt has left.
+    package func install(_ own: NodeCredentials, at time: Int64) throws(CredentialsError) {
+        _ = try self.locked { () throws(CredentialsError) in
+            try self.save(own.authority, certificate: own.certificate.bytes, key: own.key, at: time)
         }
     }
 

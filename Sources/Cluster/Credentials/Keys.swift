@@ -37,7 +37,7 @@ package struct PrivateKey: Sendable, CustomStringConvertible, CustomReflectable 
         return key
     }
 
-    private init?(bytes: some Collection<UInt8>) {
+    init?(bytes: some Collection<UInt8>) {
         guard bytes.count == PublicKey.byteCount else { return nil }
         self.bytes = Array(bytes)
         var publicBytes = [UInt8](repeating: 0, count: PublicKey.byteCount)

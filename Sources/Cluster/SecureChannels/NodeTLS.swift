@@ -82,14 +82,31 @@ package struct NodeTLS: Sendable {
 
 /// The TLS configuration for a join request.
 ///
-/// The joining machine presents no certificate, and authenticates the cluster with its join token.
+/// The joining machine presents no certificate, and authenticates the cluster with its join token or secret.
 package struct JoiningTLS: Sendable {
-    private let token: JoinToken
+    private let isTrusted: @Sendable (_ authority: [UInt8]) -> Bool
+    private let refusal: PeerRefusal
     private let clock: any WallClock
     private let client: TLSContext
 
     package init(_ token: JoinToken, clock: any WallClock) throws(PeerRefusal) {
-        self.token = token
+        try self.init(clock: clock, refusal: .otherCluster) { Digest(of: $0) == token.authority }
+    }
+
+    package init(secret: ClusterSecret, clock: any WallClock) throws(PeerRefusal) {
+        try self.init(clock: clock, refusal: .otherSecret) { bytes in
+            guard let certificate = try? AuthorityCertificate(bytes: bytes) else { return false }
+            return secret.authority(of: certificate) != nil
+        }
+    }
+
+    private init(
+        clock: any WallClock,
+        refusal: PeerRefusal,
+        isTrusted: @escaping @Sendable ([UInt8]) -> Bool
+    ) throws(PeerRefusal) {
+        self.isTrusted = isTrusted
+        self.refusal = refusal
         self.clock = clock
         do {
             self.client = try .node(isServer: false, nil)
@@ -106,10 +123,9 @@ package struct JoiningTLS: Sendable {
         try channel.pipeline.secure(self.client, authentication)
     }
 
-    /// Verifies that the chain ends with the authority named in the join token, and that this authority issued the
-    /// peer's certificate.
+    /// Verifies that the chain ends with a trusted authority, and that this authority issued the peer's certificate.
     private func judge(_ chain: [[UInt8]]) throws(PeerRefusal) -> NodeCertificate {
-        guard let bytes = chain.last, Digest(of: bytes) == self.token.authority else { throw .otherCluster }
+        guard let bytes = chain.last, self.isTrusted(bytes) else { throw self.refusal }
         do {
             let authority = try AuthorityCertificate(bytes: bytes)
             return try authority.verify(chain[0], at: self.clock.millisecondsSince1970)

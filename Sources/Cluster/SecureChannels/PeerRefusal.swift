@@ -6,6 +6,8 @@ package enum PeerRefusal: Error, Hashable, Sendable, CustomStringConvertible {
     case certificate(CertificateError)
     /// The peer does not belong to the cluster that issued the join token.
     case otherCluster
+    /// The peer's authority was not derived from this node's cluster secret.
+    case otherSecret
     /// The peer that connected has no certificate.
     case noCertificate
     /// A different node of the cluster is listening at this address.
@@ -25,6 +27,7 @@ package enum PeerRefusal: Error, Hashable, Sendable, CustomStringConvertible {
         case .otherCluster:
             "cannot join: the node at that address does not belong to the cluster that issued the token; check the "
                 + "address, or get a token for that node's cluster with 'weir cluster token'"
+        case .otherSecret: "the node has a different cluster secret; give all nodes the same --cluster-secret file"
         case .noCertificate:
             "cannot accept the connection: the peer has no certificate; join it to the cluster first, with a token "
                 + "from 'weir cluster token'"
