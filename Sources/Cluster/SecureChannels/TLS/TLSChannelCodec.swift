@@ -20,6 +20,9 @@ final class TLSChannelCodec: ChannelDuplexHandler {
     private let connection: TLSConnection
     private let checksServerName: Bool
 
+    /// The IP address that the certificate must name, which differs from the peer's in a tunnel through a proxy.
+    var serverAddress: String?
+
     /// Whether the codec leaves the connection to a ``TLSSocket`` as soon as the handshake is complete.
     var stopsAfterHandshake = false
     private var state = State.idle
@@ -104,7 +107,7 @@ final class TLSChannelCodec: ChannelDuplexHandler {
     }
 
     private func checkServerName(_ context: ChannelHandlerContext) throws(TLSError) {
-        let address = context.remoteAddress?.ipAddress
+        let address = self.serverAddress ?? context.remoteAddress?.ipAddress
         guard self.checksServerName, !self.connection.peerMatches(address: address) else { return }
         throw TLSError(kind: .wrongHost, description: "its certificate was issued for another host name or address")
     }

@@ -78,6 +78,7 @@ package import NIOCore
         // RFC 6066 does not allow an IP address as the server name.
         let name = (try? SocketAddress(ipAddress: host, port: 0)) == nil ? host : nil
         let codec = TLSChannelCodec(try TLSConnection(self, serverName: name), checksServerName: true)
+        if name == nil { codec.serverAddress = host }
         try channel.pipeline.syncOperations.addHandler(codec)
     }
 }
