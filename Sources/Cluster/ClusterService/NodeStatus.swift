@@ -54,6 +54,9 @@ package struct NodeStatus: Codable, Hashable, Sendable {
     /// The problem that keeps the queried node from participating in the cluster, or nil if there is none.
     package var problem: String?
 
+    /// The reason why the cluster's scheduled backups are failing, or nil if they are not.
+    package var backupProblem: String?
+
     /// The status of a standalone process, which is the only node of its cluster and accepts no connections.
     package static let ofOne = NodeStatus(
         cluster: "",
