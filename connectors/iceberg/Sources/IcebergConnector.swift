@@ -52,6 +52,7 @@ package final class IcebergConnector: TableConnector {
     package let hasDefaults = false
     private let defaults: [String: String]
     private let stores: any ObjectStores
+    private let board = RetryBoard.current
     private let sessions = Mutex<[[String: String]: CatalogSession]>([:])
 
     package init(_ context: ConnectorContext, stores: any ObjectStores) {
@@ -97,7 +98,7 @@ package final class IcebergConnector: TableConnector {
             )
         }
         let session = self.sessions.withLock { [settings] sessions in
-            let session = sessions[settings] ?? CatalogSession(settings, self.stores)
+            let session = sessions[settings] ?? CatalogSession(settings, self.stores, board: self.board)
             sessions[settings] = session
             return session
         }

@@ -1,6 +1,7 @@
 internal import Columns
 internal import ConnectorKit
 internal import ObjectStorage
+internal import Platform
 internal import RecordCodecs
 internal import Synchronization
 internal import WireFormat
@@ -61,10 +62,15 @@ struct RESTCatalog: Catalog {
         let response: ServiceResponse
         do { response = try self.session.send(self.resource, body, isRepeatable: false) } catch {
             guard error.cause == .transient else { throw error }
-            return .unknown(error)
+            return self.unknown(error)
         }
         if response.isSuccess { return .committed }
-        return response.status == 409 ? .conflict : response.error.cause == .transient ? .unknown(response.error) : .refused(response.error)
+        return response.status == 409 ? .conflict : response.error.cause == .transient ? self.unknown(response.error) : .refused(response.error)
+    }
+
+    private func unknown(_ error: QueryError) -> CommitOutcome {
+        self.session.board.report("the commit to the Iceberg table \(self.name) failed: \(error.message)")
+        return .unknown(error)
     }
 }
 
@@ -86,12 +92,14 @@ final class CatalogSession: Sendable {
         var vended: (settings: [String: String], stores: any ObjectStores)?
     }
 
+    fileprivate let board: RetryBoard
     private let settings: [String: String]
     private let own: any ObjectStores
     private let root: String
     private let state = Mutex(State())
 
-    init(_ settings: [String: String], _ stores: any ObjectStores) {
+    init(_ settings: [String: String], _ stores: any ObjectStores, board: RetryBoard) {
+        self.board = board
         let url = settings["catalog", default: ""].withoutFinalSlash
         (self.settings, self.own, self.root) = (settings, stores, url.hasSuffix("/v1") ? url : url + "/v1")
     }

@@ -8,7 +8,7 @@ internal import WireFormat
 struct StagedFiles: Sendable {
     /// The number of attempts after which a commit fails.
     private static let attemptLimit = 100
-    private static let pauseMillisecondsLimit: Int64 = 5_000
+    private static let pauseMillisecondsLimit: Int64 = 2_500
 
     let tableUUID: String
     let snapshotID: Int
