@@ -159,7 +159,9 @@ struct Schema: Sendable {
     /// Returns the schema node for a field, wrapped in a list if the field is repeated.
     private static func node(_ tree: Tree) -> SchemaNode {
         var node = self.value(tree)
-        if tree.element.repetition == .repeated { node = self.collection(.list, named: node.name, repeated: tree, [node]) }
+        if tree.element.repetition == .repeated {
+            node = self.collection(.list, named: node.name, repeated: tree, [node])
+        }
         node.fieldID = tree.element.fieldID
         return node
     }

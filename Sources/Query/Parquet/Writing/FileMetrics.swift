@@ -24,8 +24,12 @@ package struct FileMetrics {
             let added = chunk.statistics
             limits.nullCount += added.nullCount
             limits.nanCount += added.nanCount
-            if limits.minimum == .null || Scalar.isLess(added.minimum, limits.minimum) { limits.minimum = added.minimum }
-            if limits.maximum == .null || Scalar.isLess(limits.maximum, added.maximum) { limits.maximum = added.maximum }
+            if limits.minimum == .null || Scalar.isLess(added.minimum, limits.minimum) {
+                limits.minimum = added.minimum
+            }
+            if limits.maximum == .null || Scalar.isLess(limits.maximum, added.maximum) {
+                limits.maximum = added.maximum
+            }
             self.columns[id] = limits
         }
     }

@@ -97,7 +97,9 @@ package final class ParquetEncoder: TableEncoder {
                 help: "use a size from 1 to \(Int32.max)"
             )
         }
-        self.columns = fields.enumerated().map { WrittenNode($1, options.layout?[$0], isLegacy: options.hasLegacyTypes) }
+        self.columns = fields.enumerated().map {
+            WrittenNode($1, options.layout?[$0], isLegacy: options.hasLegacyTypes)
+        }
         self.options = options
         self.pageWriter = PageWriter(options)
     }

@@ -43,7 +43,11 @@ struct WrittenNode {
         self.repetitionLevel = levels.repetition
         // A required column cannot have the type NULL, which the keys of an empty map have.
         let leafType = type.isNested ? .json : isKey && type == .null ? .text : type
-        self.stored = StoredType(leafType, narrow: children.isEmpty ? narrow.popFirst() ?? .wide : .wide, fixedLength: identity?.fixedLength ?? 0)
+        self.stored = StoredType(
+            leafType,
+            narrow: children.isEmpty ? narrow.popFirst() ?? .wide : .wide,
+            fixedLength: identity?.fixedLength ?? 0
+        )
         let step = type.members == nil ? 1 : 0
         let inner = (self.definitionLevel + step, self.repetitionLevel + step)
         let names: [[String]] =
@@ -51,7 +55,16 @@ struct WrittenNode {
             ?? (type.isMap ? [["key_value", "key"], ["key_value", "value"]] : [["list", "element"]])
         for (index, child) in children.enumerated() {
             let isKey = type.isMap && index == 0
-            self.children.append(WrittenNode(child, identity?.children[index], path: path + names[index], levels: inner, isKey: isKey, &narrow))
+            self.children.append(
+                WrittenNode(
+                    child,
+                    identity?.children[index],
+                    path: path + names[index],
+                    levels: inner,
+                    isKey: isKey,
+                    &narrow
+                )
+            )
         }
     }
 

@@ -45,7 +45,10 @@ package final class AvroFileWriter: TableEncoder {
         self.encoder = try AvroEncoder(schema, fields: fields)
         self.codec = codec
         self.compressor = codec.methods.map { BlockCompressor($0.write) }
-        let entries = metadata.merging(["avro.schema": schema.document.text, "avro.codec": codec.rawValue]) { given, _ in given }
+        let entries = metadata.merging(["avro.schema": schema.document.text, "avro.codec": codec.rawValue]) {
+            given,
+            _ in given
+        }
         for byte in AvroFileReader.magic { self.pending.append(byte: byte) }
         self.pending.append(zigzag: entries.count)
         for (key, value) in entries.sorted(by: <) {

@@ -54,11 +54,21 @@ struct TableUpdate {
     /// Returns the body of the request to a REST catalog.
     func request(for metadata: TableMetadata) -> JSONValue {
         let parent = metadata.currentSnapshotID.map { JSONValue.count($0) } ?? .null
-        var requirements = [JSONValue(["type": .string("assert-ref-snapshot-id"), "ref": .string("main"), "snapshot-id": parent])]
-        if !metadata.uuid.isEmpty { requirements.append(JSONValue(["type": .string("assert-table-uuid"), "uuid": .string(metadata.uuid)])) }
-        var updates = [JSONValue(["action": .string("set-properties"), "updates": JSONValue(properties: self.properties)])]
+        var requirements = [
+            JSONValue(["type": .string("assert-ref-snapshot-id"), "ref": .string("main"), "snapshot-id": parent])
+        ]
+        if !metadata.uuid.isEmpty {
+            requirements.append(JSONValue(["type": .string("assert-table-uuid"), "uuid": .string(metadata.uuid)]))
+        }
+        var updates = [
+            JSONValue(["action": .string("set-properties"), "updates": JSONValue(properties: self.properties)])
+        ]
         if !self.removals.isEmpty {
-            updates.append(JSONValue(["action": .string("remove-properties"), "removals": .array(self.removals.map(JSONValue.string))]))
+            updates.append(
+                JSONValue([
+                    "action": .string("remove-properties"), "removals": .array(self.removals.map(JSONValue.string)),
+                ])
+            )
         }
         if let snapshot = self.snapshot {
             var branch = self.branch(of: metadata)

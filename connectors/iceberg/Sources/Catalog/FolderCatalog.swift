@@ -20,25 +20,34 @@ struct FolderCatalog: Catalog {
     let files: TableFiles
     let allowsMove: Bool
 
-    static func isFile(_ path: String) -> Bool { [".json", ".json.gz"].contains { path.prefix { $0 != "?" }.hasSuffix($0) } }
+    static func isFile(_ path: String) -> Bool {
+        [".json", ".json.gz"].contains { path.prefix { $0 != "?" }.hasSuffix($0) }
+    }
 
     private var folder: String { self.path + "/metadata/" }
     private var hint: String { self.folder + "version-hint.text" }
 
     private static func version(of path: String) -> Int? {
-        guard let name = path.split(separator: "/").last, name.hasPrefix("v"), name.hasSuffix(Self.suffixes[0]) else { return nil }
+        guard let name = path.split(separator: "/").last, name.hasPrefix("v"), name.hasSuffix(Self.suffixes[0]) else {
+            return nil
+        }
         return Int32(name.dropFirst().prefix { $0 != "." }).map { Int($0) }
     }
 
     func load() throws(QueryError) -> LoadedTable? {
-        guard let path = try Self.isFile(self.path) ? self.path : self.newest(), let file = try self.files.get(path).value() else { return nil }
+        guard let path = try Self.isFile(self.path) ? self.path : self.newest(),
+            let file = try self.files.get(path).value()
+        else { return nil }
         let document: JSONValue
         do { document = try JSONValue(parsing: Self.decompressed(file.bytes)) } catch { throw .damaged(error.message) }
         let metadata = try TableMetadata(document)
         var files = self.files
         if self.allowsMove {
             let parts = path.split(separator: "/", omittingEmptySubsequences: false)
-            files.move = (metadata.location, parts.count > 2 ? parts.dropLast(2).joined(separator: "/") : parts.count == 2 ? "." : "..")
+            files.move = (
+                metadata.location,
+                parts.count > 2 ? parts.dropLast(2).joined(separator: "/") : parts.count == 2 ? "." : ".."
+            )
         }
         return LoadedTable(metadata: metadata, path: path, files: files)
     }
@@ -50,7 +59,11 @@ struct FolderCatalog: Catalog {
         let (input, output) = (Buffer(copying: bytes), Buffer(byteCount: min(size, TableFiles.bytesLimit)))
         defer { extendLifetime((input, output)) }
         do {
-            let count = unsafe try BlockDecompressor().decompress(.gzip, input.bytes.raw, into: .init(mutating: output.bytes.raw))
+            let count = unsafe try BlockDecompressor().decompress(
+                .gzip,
+                input.bytes.raw,
+                into: .init(mutating: output.bytes.raw)
+            )
             return output.bytes[0..<count].array
         } catch {
             throw QueryError("compression", "it cannot be decompressed: \(error)")
@@ -58,13 +71,18 @@ struct FolderCatalog: Catalog {
     }
 
     private func file(_ stem: String) throws(QueryError) -> String? {
-        for suffix in Self.suffixes where try self.files.exists(self.folder + stem + suffix) { return self.folder + stem + suffix }
+        for suffix in Self.suffixes where try self.files.exists(self.folder + stem + suffix) {
+            return self.folder + stem + suffix
+        }
         return nil
     }
 
     /// Finds the current metadata file; the hint may be behind, because it is written after the commit.
     private func newest() throws(QueryError) -> String? {
-        let hint = String(decoding: try self.files.get(self.hint).value()?.bytes.prefix(200).filter { $0 > 32 } ?? [], as: UTF8.self)
+        let hint = String(
+            decoding: try self.files.get(self.hint).value()?.bytes.prefix(200).filter { $0 > 32 } ?? [],
+            as: UTF8.self
+        )
         if let number = Int32(hint), var newest = try self.file("v\(number)") {
             for step in 1...Self.probeLimit {
                 guard let next = try self.file("v\(Int(number) + step)") else { return newest }
@@ -76,7 +94,8 @@ struct FolderCatalog: Catalog {
         let (store, prefix) = try self.files.locate(self.folder)
         let objects: [ObjectVersion]
         do { objects = try store.listAll(prefix: prefix, isRecursive: false).objects } catch { throw QueryError(error) }
-        let paths = objects.compactMap { $0.key.split(separator: "/").last }.filter { $0.hasSuffix(Self.suffixes[0]) }.map { self.folder + $0 }
+        let paths = objects.compactMap { $0.key.split(separator: "/").last }.filter { $0.hasSuffix(Self.suffixes[0]) }
+            .map { self.folder + $0 }
         if let managed = paths.last(where: { Self.version(of: $0) == nil }) {
             let help = "set the option catalog, or name a metadata file such as '\(try self.files.url(of: managed))'"
             throw QueryError("missing-option", "only its catalog knows which metadata file is current", help: help)
@@ -90,33 +109,44 @@ struct FolderCatalog: Catalog {
     }
 
     func checkWritable(_ table: LoadedTable?) throws(QueryError) {
-        guard !Self.isFile(self.path), try !self.files.url(of: self.path).isWeb, table.map({ Self.version(of: $0.path) != nil }) != false else {
+        guard !Self.isFile(self.path), try !self.files.url(of: self.path).isWeb,
+            table.map({ Self.version(of: $0.path) != nil }) != false
+        else {
             throw QueryError("unsupported", "it can only be read at this path", help: "name the table in its catalog")
         }
         if let table, try self.canonical(table.metadata.location) != self.canonical(self.path) {
-            throw QueryError("unsupported", "it has been moved or copied from '\(table.metadata.location)'", help: "copy its rows to a new table")
+            throw QueryError(
+                "unsupported",
+                "it has been moved or copied from '\(table.metadata.location)'",
+                help: "copy its rows to a new table"
+            )
         }
     }
 
     /// Throws if the store would let two writers create the same version.
     private func checkConditions() throws(QueryError) {
         let probe = self.folder + ".weir-conditions"
-        guard try self.files.put([10], at: probe, if: .absent), try self.files.put([10, 10], at: probe, if: .absent) else { return }
+        guard try self.files.put([10], at: probe, if: .absent), try self.files.put([10, 10], at: probe, if: .absent)
+        else { return }
         throw QueryError("unsupported", "its store ignores conditional writes", help: "use a catalog")
     }
 
     func create(_ schema: TableSchema, _ spec: PartitionSpec, properties: [String: String]) throws(QueryError) {
-        guard properties["format-version", default: "2"] == "2" else { throw .unsupported("creating a table of that format version without a catalog") }
+        guard properties["format-version", default: "2"] == "2" else {
+            throw .unsupported("creating a table of that format version without a catalog")
+        }
         // This also creates a local folder, whose absolute path is needed below.
         try self.checkConditions()
         let (zero, location) = (JSONValue.integer(0), try self.canonical(self.path))
         let document = JSONValue([
             "format-version": .integer(2), "table-uuid": .string(.randomUUID()), "location": .string(location),
             "last-sequence-number": zero, "last-updated-ms": .integer(SystemWallClock().millisecondsSince1970),
-            "last-column-id": .count(schema.fieldIDs.count), "current-schema-id": zero, "schemas": .array([schema.document]),
+            "last-column-id": .count(schema.fieldIDs.count), "current-schema-id": zero,
+            "schemas": .array([schema.document]),
             "default-spec-id": zero, "partition-specs": .array([spec.document]),
             "last-partition-id": .count(PartitionSpec.firstFieldID + spec.fields.count - 1),
-            "default-sort-order-id": zero, "sort-orders": .array([JSONValue(["order-id": zero, "fields": .array([])])]),
+            "default-sort-order-id": zero,
+            "sort-orders": .array([JSONValue(["order-id": zero, "fields": .array([])])]),
             "properties": JSONValue(properties: properties.filter { $0.key != "format-version" }),
             "current-snapshot-id": .integer(-1), "snapshots": .array([]),
         ])
@@ -127,7 +157,10 @@ struct FolderCatalog: Catalog {
         try self.checkWritable(table)
         try self.checkConditions()
         let version = Self.version(of: table.path) ?? 0
-        return try self.publish(update.applied(to: table.metadata, at: self.canonical(table.path)), version: version + 1)
+        return try self.publish(
+            update.applied(to: table.metadata, at: self.canonical(table.path)),
+            version: version + 1
+        )
     }
 
     private func publish(_ document: JSONValue, version: Int) throws(QueryError) -> CommitOutcome {
@@ -135,7 +168,13 @@ struct FolderCatalog: Catalog {
         guard document["properties"]?["write.metadata.compression-codec"] ?? .string("none") == .string("none") else {
             throw .unsupported("writing compressed metadata without a catalog")
         }
-        guard try self.files.put(Array(document.text.utf8), at: "\(self.folder)v\(version)\(Self.suffixes[0])", if: .absent) else { return .conflict }
+        guard
+            try self.files.put(
+                Array(document.text.utf8),
+                at: "\(self.folder)v\(version)\(Self.suffixes[0])",
+                if: .absent
+            )
+        else { return .conflict }
         _ = try? self.files.put(Array(String(version).utf8), at: self.hint)
         return .committed
     }

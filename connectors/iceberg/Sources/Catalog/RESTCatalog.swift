@@ -8,7 +8,9 @@ internal import WireFormat
 
 /// A table in a catalog that implements Iceberg's REST protocol.
 struct RESTCatalog: Catalog {
-    private static let storeSettings = ["access-key-id", "secret-access-key", "session-token", "endpoint", "region", "path-style-access"].map { "s3." + $0 }
+    private static let storeSettings = [
+        "access-key-id", "secret-access-key", "session-token", "endpoint", "region", "path-style-access",
+    ].map { "s3." + $0 }
 
     let session: CatalogSession
     let namespace: [String]
@@ -41,12 +43,18 @@ struct RESTCatalog: Catalog {
     func create(_ schema: TableSchema, _ spec: PartitionSpec, properties: [String: String]) throws(QueryError) {
         let body = JSONValue([
             "name": .string(self.name), "location": self.location.map(JSONValue.string), "schema": schema.document,
-            "partition-spec": spec.document, "stage-create": .boolean(false), "properties": JSONValue(properties: properties),
+            "partition-spec": spec.document, "stage-create": .boolean(false),
+            "properties": JSONValue(properties: properties),
         ])
         for count in 1...self.namespace.count {
             let levels = self.namespace.prefix(count)
-            guard try self.session.send("namespaces/" + levels.joined(separator: "\u{1F}").percentEncoded()).status == 404 else { continue }
-            try self.create("namespaces", JSONValue(["namespace": .array(levels.map(JSONValue.string)), "properties": .object([])]))
+            guard
+                try self.session.send("namespaces/" + levels.joined(separator: "\u{1F}").percentEncoded()).status == 404
+            else { continue }
+            try self.create(
+                "namespaces",
+                JSONValue(["namespace": .array(levels.map(JSONValue.string)), "properties": .object([])])
+            )
         }
         try self.create(self.tables, body)
     }
@@ -58,14 +66,17 @@ struct RESTCatalog: Catalog {
 
     func commit(_ update: TableUpdate, to table: LoadedTable) throws(QueryError) -> CommitOutcome {
         var body = update.request(for: table.metadata)
-        body["identifier"] = JSONValue(["namespace": .array(self.namespace.map(JSONValue.string)), "name": .string(self.name)])
+        body["identifier"] = JSONValue([
+            "namespace": .array(self.namespace.map(JSONValue.string)), "name": .string(self.name),
+        ])
         let response: ServiceResponse
         do { response = try self.session.send(self.resource, body, isRepeatable: false) } catch {
             guard error.cause == .transient else { throw error }
             return self.unknown(error)
         }
         if response.isSuccess { return .committed }
-        return response.status == 409 ? .conflict : response.error.cause == .transient ? self.unknown(response.error) : .refused(response.error)
+        return response.status == 409
+            ? .conflict : response.error.cause == .transient ? self.unknown(response.error) : .refused(response.error)
     }
 
     private func unknown(_ error: QueryError) -> CommitOutcome {
@@ -113,7 +124,11 @@ final class CatalogSession: Sendable {
     }
 
     /// Gets a resource, or posts a body to it.
-    fileprivate func send(_ resource: String, _ body: JSONValue? = nil, isRepeatable: Bool = true) throws(QueryError) -> ServiceResponse {
+    fileprivate func send(
+        _ resource: String,
+        _ body: JSONValue? = nil,
+        isRepeatable: Bool = true
+    ) throws(QueryError) -> ServiceResponse {
         var request = ServiceRequest(body == nil ? "GET" : "POST", "\(try self.base())/\(resource)")
         (request.body, request.isRepeatable) = (body.map { Array($0.text.utf8) }, isRepeatable)
         if body != nil { request.headers["Content-Type"] = "application/json" }
@@ -136,10 +151,14 @@ final class CatalogSession: Sendable {
 
     private func authorised(_ request: ServiceRequest, mayRenew: Bool = true) throws(QueryError) -> ServiceResponse {
         var request = request
-        (request.signingService, request.signingRegion) = (self.settings["signing-name"], self.settings["signing-region"])
+        (request.signingService, request.signingRegion) = (
+            self.settings["signing-name"], self.settings["signing-region"]
+        )
         if request.signingService == nil { request.headers["Authorization"] = try self.token().map { "Bearer " + $0 } }
         let response = try self.own.send(request).value()
-        guard [401, 419].contains(response.status), mayRenew, self.settings["credential"] != nil else { return response }
+        guard [401, 419].contains(response.status), mayRenew, self.settings["credential"] != nil else {
+            return response
+        }
         self.state.withLock { $0.token = nil }
         return try self.authorised(request, mayRenew: false)
     }
@@ -154,7 +173,9 @@ final class CatalogSession: Sendable {
         (request.headers, request.body) = (["Content-Type": "application/x-www-form-urlencoded"], Array(form.utf8))
         return try explaining("cannot obtain an OAuth token") { () throws(QueryError) in
             let grant = try self.own.send(request).value().document()
-            let (token, seconds) = try (grant.string("access_token"), min(max(grant.int("expires_in", or: 3_600), 0), 86_400))
+            let (token, seconds) = try (
+                grant.string("access_token"), min(max(grant.int("expires_in", or: 3_600), 0), 86_400)
+            )
             self.state.withLock { $0.token = (token, .now + .seconds(seconds * 9 / 10)) }
             return token
         }
@@ -166,16 +187,27 @@ extension ServiceResponse {
 
     fileprivate var error: QueryError {
         let json = try? JSONValue(parsing: self.body)
-        let reasons: [JSONValue?] = [json?["error"]?["message"], json?["error_description"], json?["message"], json?["error"]]
+        let reasons: [JSONValue?] = [
+            json?["error"]?["message"], json?["error_description"], json?["message"], json?["error"],
+        ]
         let reason = reasons.compactMap { $0?.stringValue }.first.map { " (\($0.prefix(400)))" } ?? ""
-        let help = [401, 403].contains(self.status) ? "check the option token, credential or signing_name, and its permissions" : ""
+        let help =
+            [401, 403].contains(self.status)
+            ? "check the option token, credential or signing_name, and its permissions" : ""
         let isTransient = self.status >= 500 && self.status != 501 || [408, 429].contains(self.status)
-        return QueryError("connector", "the server returned the status \(self.status)\(reason)", help: help, cause: isTransient ? .transient : .permanent)
+        return QueryError(
+            "connector",
+            "the server returned the status \(self.status)\(reason)",
+            help: help,
+            cause: isTransient ? .transient : .permanent
+        )
     }
 
     fileprivate func document() throws(QueryError) -> JSONValue {
         guard self.isSuccess else { throw self.error }
-        return try explaining("the server's response is invalid") { () throws(QueryError) in try JSONValue(parsing: self.body) }
+        return try explaining("the server's response is invalid") { () throws(QueryError) in
+            try JSONValue(parsing: self.body)
+        }
     }
 }
 

@@ -24,7 +24,9 @@ struct TableFiles: Sendable {
         if let move = self.move, path.hasPrefix(move.from + "/") { path = move.to + path.dropFirst(move.from.count) }
         if let url = ObjectURL(path) { return url }
         if let scheme = ["file://", "file:"].first(where: { path.hasPrefix($0) }) { path.removeFirst(scheme.count) }
-        guard !path.contains("://") else { throw .unsupported("locations that start with '\(path.prefix { $0 != "/" })'") }
+        guard !path.contains("://") else {
+            throw .unsupported("locations that start with '\(path.prefix { $0 != "/" })'")
+        }
         guard !path.isEmpty, !path.utf8.contains(0) else { throw .damaged("a location is invalid") }
         return ObjectURL(localPath: path)
     }
@@ -45,7 +47,11 @@ struct TableFiles: Sendable {
     }
 
     /// Writes a file, and returns false if the condition does not hold.
-    @discardableResult func put(_ bytes: [UInt8], at location: String, if condition: WriteCondition = .always) throws(QueryError) -> Bool {
+    @discardableResult func put(
+        _ bytes: [UInt8],
+        at location: String,
+        if condition: WriteCondition = .always
+    ) throws(QueryError) -> Bool {
         let (store, key) = try self.locate(location)
         do { _ = try store.put(key, bytes, if: condition).wait() } catch {
             guard error.objectFailure == .conflict, condition != .always else { throw QueryError(error) }
@@ -55,7 +61,11 @@ struct TableFiles: Sendable {
     }
 
     /// Fetches files concurrently, and calls `body` with the index and the content of each in order.
-    func read(_ locations: [String], sizes: [Int]? = nil, _ body: (Int, [UInt8]) throws(QueryError) -> Void) throws(QueryError) {
+    func read(
+        _ locations: [String],
+        sizes: [Int]? = nil,
+        _ body: (Int, [UInt8]) throws(QueryError) -> Void
+    ) throws(QueryError) {
         var running: [(file: Pending<StoredObject?>, size: Int)] = []
         for index in locations.indices {
             while case let next = index + running.count, next < locations.count, running.count < Self.readAhead.count,

@@ -19,7 +19,9 @@ struct AvroField: Sendable {
 
     init(_ id: Int, _ name: String, _ type: SQLType, versions: ClosedRange<Int> = 1...2) {
         (self.id, self.key, self.name, self.type, self.versions) = (id, id, name, type, versions)
-        let names: [SQLType: String] = [.boolean: "boolean", .integer: "int", .bigint: "long", .double: "double", .text: "string"]
+        let names: [SQLType: String] = [
+            .boolean: "boolean", .integer: "int", .bigint: "long", .double: "double", .text: "string",
+        ]
         self.schema = .string(names[type] ?? "bytes")
     }
 
@@ -37,7 +39,10 @@ struct AvroField: Sendable {
     /// Creates a map from field IDs to values, whose own ID follows `keyID`.
     init(_ id: Int, _ name: String, keyID: Int, value: SQLType) {
         self.init(id, name, .map(key: .integer, value: value))
-        let entry = Self.record("k\(keyID)_v\(keyID + 1)", [AvroField(keyID, "key", .integer), AvroField(keyID + 1, "value", value)])
+        let entry = Self.record(
+            "k\(keyID)_v\(keyID + 1)",
+            [AvroField(keyID, "key", .integer), AvroField(keyID + 1, "value", value)]
+        )
         self.schema = JSONValue(["type": .string("array"), "logicalType": .string("map"), "items": entry])
         self.isOptional = true
     }
@@ -45,7 +50,9 @@ struct AvroField: Sendable {
     /// Creates the field of a partition value, whose times are plain numbers because writers annotate them differently.
     init(_ partition: PartitionField) {
         let result = partition.result
-        let plain: SQLType = result.type == .date ? .integer : [.time, .timestamp, .timestamptz].contains(result.type) ? .bigint : result.type
+        let plain: SQLType =
+            result.type == .date
+            ? .integer : [.time, .timestamp, .timestamptz].contains(result.type) ? .bigint : result.type
         let name = partition.name.unicodeScalars.map {
             $0.isASCII && $0.properties.isXIDContinue ? String($0) : "_x" + String($0.value, radix: 16, uppercase: true)
         }.joined()
@@ -53,12 +60,21 @@ struct AvroField: Sendable {
         self.isOptional = true
         self.key = ~partition.id
         func fixed(_ size: Int, _ logical: String? = nil) -> JSONValue {
-            JSONValue(["type": .string("fixed"), "name": .string("fixed_\(partition.id)"), "size": .count(size), "logicalType": logical.map(JSONValue.string)])
+            JSONValue([
+                "type": .string("fixed"), "name": .string("fixed_\(partition.id)"), "size": .count(size),
+                "logicalType": logical.map(JSONValue.string),
+            ])
         }
         switch result.type {
-        case .date, .time: self.schema = JSONValue(["type": self.schema, "logicalType": .string(result.type == .date ? "date" : "time-micros")])
+        case .date, .time:
+            self.schema = JSONValue([
+                "type": self.schema, "logicalType": .string(result.type == .date ? "date" : "time-micros"),
+            ])
         case .timestamp, .timestamptz:
-            self.schema = JSONValue(["type": self.schema, "logicalType": .string("timestamp-micros"), "adjust-to-utc": .boolean(result.type == .timestamptz)])
+            self.schema = JSONValue([
+                "type": self.schema, "logicalType": .string("timestamp-micros"),
+                "adjust-to-utc": .boolean(result.type == .timestamptz),
+            ])
         case .decimal(let precision, let scale):
             self.schema = fixed(PowersOfTen.wide(precision).minimalByteCount, "decimal")
             self.schema["precision"] = .count(precision)
@@ -83,7 +99,10 @@ struct AvroField: Sendable {
         let members = fields.map { field in
             let type = field.isOptional ? JSONValue.array([.string("null"), field.schema]) : field.schema
             let name = JSONValue.string(isNamedByID ? String(field.key) : field.name)
-            return JSONValue(["name": name, "type": type, "default": field.isOptional ? JSONValue.null : nil, "field-id": .count(field.id)])
+            return JSONValue([
+                "name": name, "type": type, "default": field.isOptional ? JSONValue.null : nil,
+                "field-id": .count(field.id),
+            ])
         }
         return JSONValue(["type": .string("record"), "name": .string(name), "fields": .array(members)])
     }
@@ -129,10 +148,15 @@ extension AvroField {
         AvroField(510, "lower_bound", .bytea).optional, AvroField(511, "upper_bound", .bytea).optional,
     ]
 
-    static let counts: [AvroField] = [.addedFiles, .existingFiles, .deletedFiles, .addedRows, .existingRows, .deletedRows]
+    static let counts: [AvroField] = [
+        .addedFiles, .existingFiles, .deletedFiles, .addedRows, .existingRows, .deletedRows,
+    ]
 
     static func manifestList(version: Int) -> [AvroField] {
-        let start: [AvroField] = [.manifestPath, .manifestLength, .specID, .manifestContent, .manifestSequence, .minimumSequence, .addedSnapshot]
+        let start: [AvroField] = [
+            .manifestPath, .manifestLength, .specID, .manifestContent, .manifestSequence, .minimumSequence,
+            .addedSnapshot,
+        ]
         let counts = version == 1 ? Self.counts.map(\.optional) : Self.counts
         return start.filter { $0.versions.contains(version) } + counts + [.partitions, .manifestKey]
     }
@@ -171,7 +195,8 @@ extension AvroField {
         file += [.valueCounts, .nullCounts, .nanCounts, .lowerBounds, .upperBounds, .fileKey, .splitOffsets]
         file += [.equalityIDs, AvroField(140, "sort_order_id", .integer).optional, .referencedFile]
         file.removeAll { !$0.versions.contains(version) }
-        let entry: [AvroField] = version == 1 ? [.status, .snapshotID] : [.status, .snapshotID.optional, .sequence, .fileSequence]
+        let entry: [AvroField] =
+            version == 1 ? [.status, .snapshotID] : [.status, .snapshotID.optional, .sequence, .fileSequence]
         return entry + (isFlat ? file : [AvroField(2, "data_file", record: file)])
     }
 }

@@ -16,7 +16,12 @@ struct AvroRecord: Sendable {
     func number(_ field: AvroField) -> Int { self[field].number ?? 0 }
 
     /// Encodes records as a file whose header declares the given schema.
-    static func file(_ records: [AvroRecord], fields: [AvroField], declaring schema: JSONValue, metadata: [String: String]) throws(QueryError) -> [UInt8] {
+    static func file(
+        _ records: [AvroRecord],
+        fields: [AvroField],
+        declaring schema: JSONValue,
+        metadata: [String: String]
+    ) throws(QueryError) -> [UInt8] {
         let flat = try AvroSchema(AvroField.record("flat", fields, isNamedByID: true))
         let header = metadata.merging(["avro.schema": schema.text]) { $1 }
         let writer = try AvroFileWriter(flat, fields: fields.map(\.column), codec: .deflate, metadata: header)
@@ -50,7 +55,9 @@ final class AvroRecords {
             return try self.file.column(position, rows: self.rows)
         }
 
-        mutating func keep(where isKept: (Int) -> Bool) { self.rows = self.rows.selecting(Selection((0..<self.count).filter(isKept))) }
+        mutating func keep(where isKept: (Int) -> Bool) {
+            self.rows = self.rows.selecting(Selection((0..<self.count).filter(isKept)))
+        }
 
         func records(_ fields: [AvroField]) throws(QueryError) -> [AvroRecord] {
             var records = [AvroRecord](repeating: AvroRecord(), count: self.count)
@@ -67,7 +74,9 @@ final class AvroRecords {
             let nans = field.type == .double ? try self.values(.nanCounts, field.id) : nil
             let (nulls, counts) = try (self.values(.nullCounts, field.id), self.column(.recordCount))
             return (0..<self.count).map { row in
-                if lower[row] == .null, nulls[row] != .null, nulls[row] == counts[row] { return ValueRange(constant: .null) }
+                if lower[row] == .null, nulls[row] != .null, nulls[row] == counts[row] {
+                    return ValueRange(constant: .null)
+                }
                 return field.range(lower: lower[row].data, upper: upper[row].data, mayHaveNaN: nans?[row] != .int64(0))
             }
         }
@@ -77,7 +86,9 @@ final class AvroRecords {
             let members = entries.values.members(map.type.children)
             defer { extendLifetime((entries, members)) }
             let (ends, keys) = (entries.ends.rows, members[0].int64s)
-            return (0..<self.count).map { ends.range(at: $0).first { keys[$0] == Int64(id) }.map { members[1][$0] } ?? .null }
+            return (0..<self.count).map {
+                ends.range(at: $0).first { keys[$0] == Int64(id) }.map { members[1][$0] } ?? .null
+            }
         }
     }
 
@@ -95,12 +106,16 @@ final class AvroRecords {
     /// Creates a reader of the manifests of a partition spec.
     init(_ spec: PartitionSpec) {
         (self.fields, self.partition) = (AvroField.manifest(spec, version: 2), spec.fields.map { AvroField($0) })
-        self.required = [.status, .path, .format, .recordCount, .fileBytes] + spec.fields.filter { $0.transform != .void }.map { AvroField($0) }
+        self.required =
+            [.status, .path, .format, .recordCount, .fileBytes]
+            + spec.fields.filter { $0.transform != .void }.map { AvroField($0) }
     }
 
     static func open(_ bytes: [UInt8]) throws(QueryError) -> AvroFileReader {
         try AvroFileReader(byteCount: bytes.count) { offset, buffer in
-            unsafe UnsafeMutableRawBufferPointer(mutating: buffer.bytes.raw).copyBytes(from: bytes[offset..<offset + buffer.byteCount])
+            unsafe UnsafeMutableRawBufferPointer(mutating: buffer.bytes.raw).copyBytes(
+                from: bytes[offset..<offset + buffer.byteCount]
+            )
         }
     }
 
@@ -129,7 +144,9 @@ final class AvroRecords {
     private func flattened(_ record: JSONValue, isPartition: Bool = false) throws(QueryError) -> [JSONValue] {
         let members = try record.list("fields")
         // Version 1 numbers partition fields by position, and some writers omit all IDs.
-        let isPositional = isPartition && members.count == self.partition.count && Set(members.compactMap { $0["field-id"]?.integerValue }) != Set(self.partition.map(\.id))
+        let isPositional =
+            isPartition && members.count == self.partition.count
+            && Set(members.compactMap { $0["field-id"]?.integerValue }) != Set(self.partition.map(\.id))
         let candidates = isPartition ? self.partition : self.fields.filter { $0.key == $0.id }
         var result: [JSONValue] = []
         for (index, member) in members.enumerated() {
@@ -138,8 +155,11 @@ final class AvroRecords {
                 result += try self.flattened(type, isPartition: name == "partition")
                 continue
             }
-            let known = isPositional ? candidates[index] : candidates.first { id == nil ? $0.name == name : $0.id == id }
-            result.append(JSONValue(["name": .string(known?.column.name ?? "\(name) \(isPartition)"), "type": member["type"]]))
+            let known =
+                isPositional ? candidates[index] : candidates.first { id == nil ? $0.name == name : $0.id == id }
+            result.append(
+                JSONValue(["name": .string(known?.column.name ?? "\(name) \(isPartition)"), "type": member["type"]])
+            )
         }
         return result
     }

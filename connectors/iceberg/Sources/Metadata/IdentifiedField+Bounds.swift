@@ -5,7 +5,9 @@ extension Int128 {
     /// The number of bytes that the value needs in two's complement.
     var minimalByteCount: Int { (136 - (self < 0 ? ~self : self).leadingZeroBitCount) / 8 }
 
-    fileprivate func littleEndianBytes(_ count: Int) -> [UInt8] { (0..<count).map { UInt8(truncatingIfNeeded: self >> (8 * $0)) } }
+    fileprivate func littleEndianBytes(_ count: Int) -> [UInt8] {
+        (0..<count).map { UInt8(truncatingIfNeeded: self >> (8 * $0)) }
+    }
 }
 
 /// The binary form of single values, in which manifests store lower and upper bounds.
@@ -28,7 +30,9 @@ extension IdentifiedField {
         guard self.type.hasScalarOrder, self.narrow != .uuid else { return nil }
         guard self.type.storage != .bytes else { return .bytes(bytes) }
         guard self.type != .boolean else { return bytes.count == 1 ? .boolean(bytes[0] != 0) : nil }
-        guard self.type.isDecimal ? (1...16).contains(bytes.count) : bytes.count == 4 || bytes.count == 8 else { return nil }
+        guard self.type.isDecimal ? (1...16).contains(bytes.count) : bytes.count == 4 || bytes.count == 8 else {
+            return nil
+        }
         let ordered = self.type.isDecimal ? bytes : bytes.reversed()
         let value = ordered.reduce(Int128(ordered[0] >= 0x80 ? -1 : 0)) { $0 &<< 8 | Int128($1) }
         return switch self.type.storage {
@@ -44,8 +48,10 @@ extension IdentifiedField {
         switch value {
         case .null, .bytes: return value
         case .boolean(let flag): return .bytes([flag ? 1 : 0])
-        case .int64(let number) where self.type.isDecimal: return self.encoded(.int128(Int128(number)), isUpper: isUpper)
-        case .int64(let number): return .bytes(Int128(number).littleEndianBytes(self.type == .integer || self.type == .date ? 4 : 8))
+        case .int64(let number) where self.type.isDecimal:
+            return self.encoded(.int128(Int128(number)), isUpper: isUpper)
+        case .int64(let number):
+            return .bytes(Int128(number).littleEndianBytes(self.type == .integer || self.type == .date ? 4 : 8))
         case .int128(let number): return .bytes(number.littleEndianBytes(number.minimalByteCount).reversed())
         case .double(let number):
             let signed = number != 0 ? number : isUpper ? 0.0 : -0.0
@@ -63,7 +69,9 @@ extension IdentifiedField {
             guard isUpper else { return .bytes(prefix) }
             return prefix.lastIndex { $0 != 0xFF }.map { .bytes(Array(prefix[..<$0]) + [prefix[$0] + 1]) } ?? .null
         }
-        var scalars = String.UnicodeScalarView(String(decoding: bytes, as: UTF8.self).unicodeScalars.prefix(Self.boundLength))
+        var scalars = String.UnicodeScalarView(
+            String(decoding: bytes, as: UTF8.self).unicodeScalars.prefix(Self.boundLength)
+        )
         guard bytes.starts(with: String(scalars).utf8) else { return .null }
         guard isUpper else { return .text(String(scalars)) }
         while let last = scalars.popLast() {

@@ -13,7 +13,10 @@ extension QueryError {
 }
 
 /// Adds the description of an action to the errors of `body`.
-func explaining<Value>(_ action: @autoclosure () -> String, _ body: () throws(QueryError) -> Value) throws(QueryError) -> Value {
+func explaining<Value>(
+    _ action: @autoclosure () -> String,
+    _ body: () throws(QueryError) -> Value
+) throws(QueryError) -> Value {
     do { return try body() } catch { throw error.prefixed(with: action()) }
 }
 
@@ -34,12 +37,18 @@ extension JSONValue {
 
     init(properties: [String: String]) { self = .object(properties.sorted(by: <).map { Member($0, .string($1)) }) }
 
-    func value<Value>(_ name: String, or fallback: Value? = nil, _ read: (JSONValue) -> Value?) throws(QueryError) -> Value {
+    func value<Value>(
+        _ name: String,
+        or fallback: Value? = nil,
+        _ read: (JSONValue) -> Value?
+    ) throws(QueryError) -> Value {
         guard let value = self[name].map(read) ?? fallback else { throw .damaged("'\(name)' is missing or invalid") }
         return value
     }
 
-    func int(_ name: String, or fallback: Int? = nil) throws(QueryError) -> Int { try self.value(name, or: fallback, \.integerValue) }
+    func int(_ name: String, or fallback: Int? = nil) throws(QueryError) -> Int {
+        try self.value(name, or: fallback, \.integerValue)
+    }
     func string(_ name: String) throws(QueryError) -> String { try self.value(name, \.stringValue) }
 
     func list(_ name: String, or fallback: [JSONValue]? = nil) throws(QueryError) -> [JSONValue] {

@@ -22,18 +22,26 @@ struct LoadedTable: Sendable {
     func manifests(of snapshotID: Int?) throws(QueryError) -> [AvroRecord] {
         guard let snapshotID else { return [] }
         let snapshot = try self.metadata.snapshot(snapshotID)
-        guard snapshot["manifest-list"] != nil || snapshot["manifests"] == nil else { return try self.embeddedManifests(of: snapshot) }
+        guard snapshot["manifest-list"] != nil || snapshot["manifests"] == nil else {
+            return try self.embeddedManifests(of: snapshot)
+        }
         let (path, reader) = (try snapshot.string("manifest-list"), AvroRecords())
         var manifests: [AvroRecord] = []
         try self.files.read([path]) { _, bytes throws(QueryError) in
             try reader.read(bytes) { batch throws(QueryError) in
                 manifests += try batch.records(reader.fields)
-                guard manifests.count <= Self.entryLimit else { throw .unsupported("more than \(Self.entryLimit) manifests") }
+                guard manifests.count <= Self.entryLimit else {
+                    throw .unsupported("more than \(Self.entryLimit) manifests")
+                }
             }
             // An Avro file is still valid if it is cut after its header.
-            guard !manifests.isEmpty || snapshot["summary"]?["added-data-files"]?.integerValue ?? 0 == 0 else { throw .damaged("the file is truncated") }
+            guard !manifests.isEmpty || snapshot["summary"]?["added-data-files"]?.integerValue ?? 0 == 0 else {
+                throw .damaged("the file is truncated")
+            }
         }
-        guard manifests.allSatisfy({ $0[.manifestKey].data?.isEmpty != false }) else { throw .unsupported("encrypted manifests") }
+        guard manifests.allSatisfy({ $0[.manifestKey].data?.isEmpty != false }) else {
+            throw .unsupported("encrypted manifests")
+        }
         return manifests
     }
 
@@ -52,10 +60,16 @@ struct LoadedTable: Sendable {
     }
 
     /// Calls `body` with the entries of manifests, except those that record the removal of a file.
-    func readEntries(of manifests: [AvroRecord], _ spec: PartitionSpec, _ body: (_ manifest: AvroRecord, inout AvroRecords.Batch) throws(QueryError) -> Void) throws(QueryError) {
+    func readEntries(
+        of manifests: [AvroRecord],
+        _ spec: PartitionSpec,
+        _ body: (_ manifest: AvroRecord, inout AvroRecords.Batch) throws(QueryError) -> Void
+    ) throws(QueryError) {
         let reader = AvroRecords(spec)
         let paths = manifests.map { $0[.manifestPath].string ?? "" }
-        try self.files.read(paths, sizes: manifests.map { $0.number(.manifestLength) }) { index, bytes throws(QueryError) in
+        try self.files.read(paths, sizes: manifests.map { $0.number(.manifestLength) }) {
+            index,
+            bytes throws(QueryError) in
             let manifest = manifests[index]
             var missingCount = manifest.number(.addedFiles) + manifest.number(.existingFiles)
             try reader.read(bytes) { batch throws(QueryError) in
@@ -65,7 +79,9 @@ struct LoadedTable: Sendable {
                 missingCount -= batch.count
                 try body(manifest, &batch)
             }
-            guard missingCount <= 0 || bytes.count == manifest.number(.manifestLength) else { throw .damaged("the file is truncated") }
+            guard missingCount <= 0 || bytes.count == manifest.number(.manifestLength) else {
+                throw .damaged("the file is truncated")
+            }
         }
     }
 }

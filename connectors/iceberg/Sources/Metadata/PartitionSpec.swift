@@ -17,7 +17,14 @@ struct PartitionSpec: Sendable {
         for (index, json) in try document.list("fields").enumerated() {
             let column = source(try json.int("source-id")) ?? IdentifiedField(id: -1, name: "", type: .json)
             let id = try json.int("field-id", or: Self.firstFieldID + index)
-            self.fields.append(try PartitionField(id: id, name: json.string("name"), source: column, transform: Transform(json.string("transform"), of: column)))
+            self.fields.append(
+                try PartitionField(
+                    id: id,
+                    name: json.string("name"),
+                    source: column,
+                    transform: Transform(json.string("transform"), of: column)
+                )
+            )
         }
     }
 
@@ -25,22 +32,36 @@ struct PartitionSpec: Sendable {
     init(creating terms: [String], in schema: TableSchema) throws(QueryError) {
         var fields: [JSONValue] = []
         for term in terms.flatMap(Self.separated) {
-            var words = term.split { "(,)".contains($0) }.map { $0.split(separator: " ").joined(separator: " ") }.filter { !$0.isEmpty }
+            var words = term.split { "(,)".contains($0) }.map { $0.split(separator: " ").joined(separator: " ") }.filter
+            { !$0.isEmpty }
             var function = words.count > 1 ? words.removeFirst().lowercased() : "identity"
             // Spark also accepts plurals, and Trino puts the number last.
             if function.hasSuffix("s") { function.removeLast() }
             let number = words.count == 2 ? words.remove(at: Int(words[0]) == nil ? 1 : 0) : nil
             let column = schema.columns[try schema.columns.position(of: words.joined(separator: ", "))]
             let transform = function + (number.map { "[\($0)]" } ?? "")
-            let name = function == "identity" ? column.name : "\(column.name)_\(function == "truncate" ? "trunc" : function)"
-            let isTaken = fields.contains { $0["name"] == .string(name) } || name != column.name && schema.columns.contains { $0.name == name }
+            let name =
+                function == "identity" ? column.name : "\(column.name)_\(function == "truncate" ? "trunc" : function)"
+            let isTaken =
+                fields.contains { $0["name"] == .string(name) }
+                || name != column.name && schema.columns.contains { $0.name == name }
             guard Transform(transform, of: column) != .unknown(transform), !isTaken else {
-                let problem = isTaken ? "the name '\(name)' is already used" : "the transform is invalid for \(column.type)"
+                let problem =
+                    isTaken ? "the name '\(name)' is already used" : "the transform is invalid for \(column.type)"
                 let help = "use a column, year(c), month(c), day(c), hour(c), bucket(N, c) or truncate(N, c)"
-                throw QueryError("option-value", "it cannot be partitioned by '\(term.drop { $0 == " " })': \(problem)", help: help)
+                throw QueryError(
+                    "option-value",
+                    "it cannot be partitioned by '\(term.drop { $0 == " " })': \(problem)",
+                    help: help
+                )
             }
             let id = JSONValue.count(Self.firstFieldID + fields.count)
-            fields.append(JSONValue(["source-id": .count(column.id), "field-id": id, "name": .string(name), "transform": .string(transform)]))
+            fields.append(
+                JSONValue([
+                    "source-id": .count(column.id), "field-id": id, "name": .string(name),
+                    "transform": .string(transform),
+                ])
+            )
         }
         try self.init(JSONValue(["spec-id": .integer(0), "fields": .array(fields)])) { schema.columns.find($0)?.field }
     }
@@ -58,7 +79,9 @@ struct PartitionSpec: Sendable {
     /// Returns the bounds on partition fields, by position, that follow from bounds on columns, by field ID.
     func project(_ bounds: [ColumnBound]) -> [ColumnBound] {
         self.fields.enumerated().flatMap { position, field in
-            bounds.filter { $0.field == field.source.id }.compactMap(field.project).map { ColumnBound(field: position, lower: $0, upper: $1) }
+            bounds.filter { $0.field == field.source.id }.compactMap(field.project).map {
+                ColumnBound(field: position, lower: $0, upper: $1)
+            }
         }
     }
 

@@ -27,11 +27,17 @@ struct TableSchema: Sendable {
         self.columns = try self.members(of: document, aliases, depth: 0)
     }
 
-    private mutating func members(of json: JSONValue, _ aliases: [Int: [String]], depth: Int) throws(QueryError) -> [IdentifiedField] {
+    private mutating func members(
+        of json: JSONValue,
+        _ aliases: [Int: [String]],
+        depth: Int
+    ) throws(QueryError) -> [IdentifiedField] {
         var members: [IdentifiedField] = []
         for member in try json.list("fields") {
             let name = try member.string("name")
-            guard member["initial-default"] == nil else { throw .unsupported("the default value of the column '\(name)'") }
+            guard member["initial-default"] == nil else {
+                throw .unsupported("the default value of the column '\(name)'")
+            }
             members.append(try self.field(name, of: member, isMember: true, aliases, depth: depth))
         }
         guard !members.isEmpty else { throw .unsupported("a structure without fields") }
@@ -40,7 +46,13 @@ struct TableSchema: Sendable {
     }
 
     /// Parses a member of a structure, or the element, key or value of the type `owner`.
-    private mutating func field(_ name: String, of owner: JSONValue, isMember: Bool, _ aliases: [Int: [String]], depth: Int) throws(QueryError) -> IdentifiedField {
+    private mutating func field(
+        _ name: String,
+        of owner: JSONValue,
+        isMember: Bool,
+        _ aliases: [Int: [String]],
+        depth: Int
+    ) throws(QueryError) -> IdentifiedField {
         let prefix = isMember ? "" : name + "-"
         var field = IdentifiedField(id: try owner.int(prefix + "id"), name: name, type: .null)
         guard Int32(exactly: field.id) != nil, self.fieldIDs.insert(field.id).inserted else {
@@ -72,7 +84,9 @@ struct TableSchema: Sendable {
             (field.type, field.narrow) = (known.type, known.narrow)
         } else if name.hasPrefix("fixed["), numbers.count == 1, (1...TextView.lengthLimit).contains(numbers[0]) {
             (field.type, field.fixedLength) = (.bytea, numbers[0])
-        } else if name.hasPrefix("decimal("), numbers.count == 2, (1...SQLType.precisionLimit).contains(numbers[0]), (0...numbers[0]).contains(numbers[1]) {
+        } else if name.hasPrefix("decimal("), numbers.count == 2, (1...SQLType.precisionLimit).contains(numbers[0]),
+            (0...numbers[0]).contains(numbers[1])
+        {
             field.type = .decimal(precision: numbers[0], scale: numbers[1])
         } else {
             throw .unsupported("the type '\(name.prefix(60))' of the column '\(field.name)'")
@@ -90,7 +104,12 @@ struct TableSchema: Sendable {
         try self.init(document)
     }
 
-    private static func describe(_ type: SQLType, _ name: String, _ narrow: inout ArraySlice<NarrowType>, _ lastID: inout Int) throws(QueryError) -> JSONValue {
+    private static func describe(
+        _ type: SQLType,
+        _ name: String,
+        _ narrow: inout ArraySlice<NarrowType>,
+        _ lastID: inout Int
+    ) throws(QueryError) -> JSONValue {
         let ids = type.children.indices.map { JSONValue.count(lastID + 1 + $0) }
         lastID += ids.count
         var types: [JSONValue] = []
@@ -100,17 +119,32 @@ struct TableSchema: Sendable {
         let (no, hint) = (JSONValue.boolean(false), type.isNested ? nil : narrow.popFirst())
         switch type {
         case .structure(let members):
-            let fields = members.enumerated().map { JSONValue(["id": ids[$0], "name": .string($1.name), "required": no, "type": types[$0]]) }
+            let fields = members.enumerated().map {
+                JSONValue(["id": ids[$0], "name": .string($1.name), "required": no, "type": types[$0]])
+            }
             return JSONValue(["type": .string("struct"), "fields": .array(fields)])
-        case .list: return JSONValue(["type": .string("list"), "element-id": ids[0], "element": types[0], "element-required": no])
+        case .list:
+            return JSONValue([
+                "type": .string("list"), "element-id": ids[0], "element": types[0], "element-required": no,
+            ])
         case .map:
-            return JSONValue(["type": .string("map"), "key-id": ids[0], "key": types[0], "value-id": ids[1], "value": types[1], "value-required": no])
+            return JSONValue([
+                "type": .string("map"), "key-id": ids[0], "key": types[0], "value-id": ids[1], "value": types[1],
+                "value-required": no,
+            ])
         case .decimal(let precision, let scale): return .string("decimal(\(precision), \(scale))")
         case .json: return .string("string")
         default:
             let candidates = Self.primitives.filter { $0.type == type }
-            guard let known = candidates.first(where: { $0.narrow == (hint == .real ? .widenedFloat : hint) }) ?? candidates.first else {
-                throw QueryError("unsupported", "Iceberg has no type \(type) for the column '\(name)'", help: "cast it to another type")
+            guard
+                let known = candidates.first(where: { $0.narrow == (hint == .real ? .widenedFloat : hint) })
+                    ?? candidates.first
+            else {
+                throw QueryError(
+                    "unsupported",
+                    "Iceberg has no type \(type) for the column '\(name)'",
+                    help: "cast it to another type"
+                )
             }
             return .string(known.name)
         }

@@ -38,12 +38,18 @@ enum Transform: Hashable, Sendable {
         case .void: return Column(column.storage, repeating: .null, count: column.count)
         case .unknown(let name): throw .unsupported("the partition transform '\(name.prefix(60))'")
         case .bucket(let count): result = Self.buckets(column, of: source, count: UInt32(count))
-        case .truncate(let width) where column.storage == .bytes: result = Self.prefixes(column, isText: source.type == .text, width: Int(width))
+        case .truncate(let width) where column.storage == .bytes:
+            result = Self.prefixes(column, isText: source.type == .text, width: Int(width))
         case .truncate(let width): result = Self.multiples(column, of: source.type, width: width)
         default: result = self.periods(column, isDate: source.type == .date)
         }
         result?.setNulls(column.nulls)
-        guard let result else { throw QueryError("invalid-value", "a value of the column '\(source.name)' is out of range for its partitioning") }
+        guard let result else {
+            throw QueryError(
+                "invalid-value",
+                "a value of the column '\(source.name)' is out of range for its partitioning"
+            )
+        }
         return result
     }
 
@@ -120,7 +126,8 @@ extension Bytes {
         var hash: UInt32 = 0
         for offset in stride(from: 0, to: self.count, by: 4) {
             let left = self.count - offset
-            let block = UInt32(truncatingIfNeeded: self.word(at: offset)) & (left < 4 ? ~(UInt32.max << (8 * left)) : .max)
+            let block =
+                UInt32(truncatingIfNeeded: self.word(at: offset)) & (left < 4 ? ~(UInt32.max << (8 * left)) : .max)
             hash ^= rotated(block &* 0xCC9E_2D51, by: 15) &* 0x1B87_3593
             if left >= 4 { hash = rotated(hash, by: 13) &* 5 &+ 0xE654_6B64 }
         }

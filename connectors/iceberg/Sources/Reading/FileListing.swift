@@ -10,7 +10,9 @@ struct Partition: Hashable, Sendable {
 
     init(specID: Int, _ values: [Scalar]) {
         self.specID = specID
-        self.values = values.map { if case .double(let value) = $0 { .int128(Int128((value.isNaN ? .nan : value).bitPattern)) } else { $0 } }
+        self.values = values.map {
+            if case .double(let value) = $0 { .int128(Int128((value.isNaN ? .nan : value).bitPattern)) } else { $0 }
+        }
     }
 }
 
@@ -42,13 +44,16 @@ struct FileListing: Sendable {
     /// The sizes of the data files and the delete files.
     private(set) var sizes: [String: Int] = [:]
 
-    init(_ request: Request, of manifests: [AvroRecord], in table: LoadedTable, schema: TableSchema) throws(QueryError) {
+    init(_ request: Request, of manifests: [AvroRecord], in table: LoadedTable, schema: TableSchema) throws(QueryError)
+    {
         // Writers put new manifests first, so the reverse order is close to the order of insertion.
         let groups = Dictionary(grouping: manifests.reversed()) { $0.number(.specID) }
         for (id, group) in groups.sorted(by: { $0.key < $1.key }) {
             let spec = try table.metadata.spec(id, in: schema)
             let (bounds, fields) = (spec.project(request.bounds), spec.fields.map { AvroField($0) })
-            try table.readEntries(of: group.filter { Self.mayMatch($0, spec, bounds) }, spec) { manifest, batch throws(QueryError) in
+            try table.readEntries(of: group.filter { Self.mayMatch($0, spec, bounds) }, spec) {
+                manifest,
+                batch throws(QueryError) in
                 for bound in bounds {
                     let values = try batch.column(fields[bound.field])
                     batch.keep { ValueRange(constant: values[$0]).maySatisfy(bound) }
@@ -65,15 +70,30 @@ struct FileListing: Sendable {
 
     private static func mayMatch(_ manifest: AvroRecord, _ spec: PartitionSpec, _ bounds: [ColumnBound]) -> Bool {
         let summaries = bounds.isEmpty ? [] : AvroField.partitions.rows(of: manifest[.partitions])
-        return summaries.count != spec.fields.count || bounds.allSatisfy { bound in
-            let (summary, type) = (summaries[bound.field], spec.fields[bound.field].result)
-            return type.range(lower: summary[2].data, upper: summary[3].data, mayHaveNaN: summary[1] != .boolean(false)).maySatisfy(bound)
-        }
+        return summaries.count != spec.fields.count
+            || bounds.allSatisfy { bound in
+                let (summary, type) = (summaries[bound.field], spec.fields[bound.field].result)
+                return type.range(
+                    lower: summary[2].data,
+                    upper: summary[3].data,
+                    mayHaveNaN: summary[1] != .boolean(false)
+                ).maySatisfy(bound)
+            }
     }
 
-    private mutating func addData(_ batch: inout AvroRecords.Batch, of manifest: AvroRecord, _ spec: PartitionSpec, _ request: Request, _ schema: TableSchema) throws(QueryError) {
-        guard try batch.column(.content).scalars.allSatisfy({ $0.number ?? 0 == 0 }) else { throw .damaged("a manifest of data files lists a delete file") }
-        let stored = schema.columns.filter { column in !spec.fields.contains { $0.transform == .identity && $0.source.id == column.id } }
+    private mutating func addData(
+        _ batch: inout AvroRecords.Batch,
+        of manifest: AvroRecord,
+        _ spec: PartitionSpec,
+        _ request: Request,
+        _ schema: TableSchema
+    ) throws(QueryError) {
+        guard try batch.column(.content).scalars.allSatisfy({ $0.number ?? 0 == 0 }) else {
+            throw .damaged("a manifest of data files lists a delete file")
+        }
+        let stored = schema.columns.filter { column in
+            !spec.fields.contains { $0.transform == .identity && $0.source.id == column.id }
+        }
         for bound in request.bounds {
             guard let column = stored.first(where: { $0.id == bound.field }) else { continue }
             let ranges = try batch.ranges(of: column)
@@ -86,23 +106,40 @@ struct FileListing: Sendable {
         self.files += files
     }
 
-    private mutating func entries(_ batch: AvroRecords.Batch, of manifest: AvroRecord, _ spec: PartitionSpec) throws(QueryError) -> [ListedFile] {
+    private mutating func entries(
+        _ batch: AvroRecords.Batch,
+        of manifest: AvroRecord,
+        _ spec: PartitionSpec
+    ) throws(QueryError) -> [ListedFile] {
         guard max(self.files.count, self.sizes.count) <= LoadedTable.entryLimit else {
-            throw .unsupported("scans of more than \(LoadedTable.entryLimit) files", help: "add a filter, or compact the table")
+            throw .unsupported(
+                "scans of more than \(LoadedTable.entryLimit) files",
+                help: "add a filter, or compact the table"
+            )
         }
         let fields = spec.fields.map { AvroField($0) }
         var files: [ListedFile] = []
         for entry in try batch.records([.path, .format, .recordCount, .fileBytes, .sequence, .fileKey] + fields) {
-            guard let path = entry[.path].string, let format = entry[.format].string?.uppercased(), (0..<1 << 40).contains(entry.number(.fileBytes)) else {
+            guard let path = entry[.path].string, let format = entry[.format].string?.uppercased(),
+                (0..<1 << 40).contains(entry.number(.fileBytes))
+            else {
                 throw .damaged("a file has no path, format or valid size")
             }
-            guard format == "PARQUET" else { throw .unsupported("files in the format \(format.prefix(20))", help: "rewrite '\(path)' as Parquet") }
+            guard format == "PARQUET" else {
+                throw .unsupported("files in the format \(format.prefix(20))", help: "rewrite '\(path)' as Parquet")
+            }
             guard entry[.fileKey].data?.isEmpty != false else { throw .unsupported("encrypted data files") }
             let values = fields.map { entry[$0] }
             var file = ListedFile(
-                path: path, byteCount: entry.number(.fileBytes), rowCount: entry.number(.recordCount),
-                sequence: entry[.sequence].number ?? manifest.number(.manifestSequence), partition: Partition(specID: spec.id, values))
-            for (field, value) in zip(spec.fields, values) where field.transform == .identity { file.constants[field.source.id] = value }
+                path: path,
+                byteCount: entry.number(.fileBytes),
+                rowCount: entry.number(.recordCount),
+                sequence: entry[.sequence].number ?? manifest.number(.manifestSequence),
+                partition: Partition(specID: spec.id, values)
+            )
+            for (field, value) in zip(spec.fields, values) where field.transform == .identity {
+                file.constants[field.source.id] = value
+            }
             self.sizes[path] = file.byteCount
             files.append(file)
         }
@@ -119,7 +156,10 @@ struct DeleteIndex: Sendable {
     }
 
     /// The columns of a file of position deletes.
-    static let positionColumns = [(2_147_483_546, "file_path", SQLType.text), (2_147_483_545, "pos", .bigint)].map { id, name, type in
+    static let positionColumns = [(2_147_483_546, "file_path", SQLType.text), (2_147_483_545, "pos", .bigint)].map {
+        id,
+        name,
+        type in
         var column = IdentifiedField(id: id, name: name, type: type)
         (column.isRequired, column.aliases) = (true, [name])
         return column
@@ -130,8 +170,11 @@ struct DeleteIndex: Sendable {
     private var newestSequences: [Partition?: [[Int]: Int]] = [:]
     private(set) var equalities: [Group: [ListedFile]] = [:]
 
-    fileprivate mutating func add(_ files: [ListedFile], _ batch: AvroRecords.Batch, isGlobal: Bool) throws(QueryError) {
-        let (entries, paths) = try (batch.records([.content, .equalityIDs, .referencedFile]), batch.ranges(of: Self.positionColumns[0]))
+    fileprivate mutating func add(_ files: [ListedFile], _ batch: AvroRecords.Batch, isGlobal: Bool) throws(QueryError)
+    {
+        let (entries, paths) = try (
+            batch.records([.content, .equalityIDs, .referencedFile]), batch.ranges(of: Self.positionColumns[0])
+        )
         for (row, file) in files.enumerated() {
             let ids = AvroField.equalityIDs.rows(of: entries[row][.equalityIDs]).map { $0[0].number ?? -1 }.sorted()
             if entries[row].number(.content) == 2, !ids.isEmpty {
@@ -140,7 +183,9 @@ struct DeleteIndex: Sendable {
                 self.newestSequences[partition, default: [:]].merge([ids: file.sequence]) { max($0, $1) }
             } else if entries[row].number(.content) != 1 {
                 throw .damaged("the delete file '\(file.path)' has neither positions nor equality fields")
-            } else if let path = entries[row][.referencedFile].string ?? (paths[row].lower == paths[row].upper ? paths[row].lower?.string : nil) {
+            } else if let path = entries[row][.referencedFile].string
+                ?? (paths[row].lower == paths[row].upper ? paths[row].lower?.string : nil)
+            {
                 self.positionsByPath[path, default: []].append(file)
             } else {
                 self.positions[file.partition, default: []].append((file, paths[row]))
@@ -158,7 +203,9 @@ struct DeleteIndex: Sendable {
     /// Returns the groups that have a delete file from a later commit than a data file.
     func groups(for data: ListedFile) -> [Group] {
         [data.partition, nil].flatMap { partition in
-            self.newestSequences[partition, default: [:]].filter { $0.value > data.sequence }.map { Group(partition: partition, fieldIDs: $0.key) }
+            self.newestSequences[partition, default: [:]].filter { $0.value > data.sequence }.map {
+                Group(partition: partition, fieldIDs: $0.key)
+            }
         }
     }
 }

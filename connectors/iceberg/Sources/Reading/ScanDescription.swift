@@ -34,9 +34,13 @@ struct ScanDescription: Sendable {
         let columns = self.version.schema.columns.filter { $0.type.storage == .int64 }.prefix(64)
         var ranges: [Int: ValueRange] = [:]
         for (id, group) in Dictionary(grouping: manifests, by: { $0.number(.specID) }) {
-            try self.table.readEntries(of: group, self.table.metadata.spec(id, in: self.version.schema)) { _, batch throws(QueryError) in
+            try self.table.readEntries(of: group, self.table.metadata.spec(id, in: self.version.schema)) {
+                _,
+                batch throws(QueryError) in
                 for column in columns {
-                    for range in try batch.ranges(of: column) { ranges[column.id] = ranges[column.id]?.union(range) ?? range }
+                    for range in try batch.ranges(of: column) {
+                        ranges[column.id] = ranges[column.id]?.union(range) ?? range
+                    }
                 }
             }
         }
@@ -48,7 +52,9 @@ struct ScanDescription: Sendable {
 
     func encoded() throws(QueryError) -> [UInt8] {
         var document = self.table.metadata.document
-        for name in ["snapshots", "snapshot-log", "metadata-log", "refs", "statistics", "partition-statistics"] { document[name] = nil }
+        for name in ["snapshots", "snapshot-log", "metadata-log", "refs", "statistics", "partition-statistics"] {
+            document[name] = nil
+        }
         if let id = self.version.snapshotID { document["snapshots"] = .array([try self.table.metadata.snapshot(id)]) }
         document["current-snapshot-id"] = .count(self.version.snapshotID ?? -1)
         document["current-schema-id"] = .count(self.version.schema.id)
@@ -67,14 +73,24 @@ struct ScanDescription: Sendable {
 
     init(_ bytes: [UInt8], of catalog: any Catalog, stores: any ObjectStores) throws(QueryError) {
         var reader = MessageReader(bytes)
-        guard let text = try? reader.readBytes(), let hasSettings = try? reader.readFlag(), let moved = try? reader.readText(), let rowCount = try? reader.readDouble() else {
-            throw QueryError("different-plan", "the description of a table is invalid", help: "use the same version of Weir on all nodes")
+        guard let text = try? reader.readBytes(), let hasSettings = try? reader.readFlag(),
+            let moved = try? reader.readText(), let rowCount = try? reader.readDouble()
+        else {
+            throw QueryError(
+                "different-plan",
+                "the description of a table is invalid",
+                help: "use the same version of Weir on all nodes"
+            )
         }
         let metadata = try TableMetadata(JSONValue(parsing: text))
         var files = try hasSettings ? catalog.table().files : TableFiles(stores: stores)
         if !moved.isEmpty { files.move = (metadata.location, moved) }
-        (self.table, self.version, self.rowCount) = (LoadedTable(metadata: metadata, path: "", files: files), metadata.current, rowCount)
-        while let id = try? reader.read(Int.self), let lower = try? reader.readDouble(), let upper = try? reader.readDouble(), lower <= upper {
+        (self.table, self.version, self.rowCount) = (
+            LoadedTable(metadata: metadata, path: "", files: files), metadata.current, rowCount
+        )
+        while let id = try? reader.read(Int.self), let lower = try? reader.readDouble(),
+            let upper = try? reader.readDouble(), lower <= upper
+        {
             self.ranges[id] = lower...upper
         }
     }

@@ -38,25 +38,39 @@ final class ScannedTable: Table {
     func column(of field: Int) -> IdentifiedField { self.description.version.schema.columns[self.sources[field]] }
 
     /// Returns the ID of a field's column if it is read without a cast, so that its statistics apply.
-    func plainID(of field: Int) -> Int? { self.column(of: field).type == self.fields[field].type ? self.column(of: field).id : nil }
+    func plainID(of field: Int) -> Int? {
+        self.column(of: field).type == self.fields[field].type ? self.column(of: field).id : nil
+    }
 
     var statistics: TableStatistics {
-        let columns = self.fields.indices.map { ColumnStatistics(range: self.plainID(of: $0).flatMap { self.description.ranges[$0] }) }
+        let columns = self.fields.indices.map {
+            ColumnStatistics(range: self.plainID(of: $0).flatMap { self.description.ranges[$0] })
+        }
         return TableStatistics(rowCount: self.description.rowCount, columns: columns)
     }
 
-    func makeReader(for request: ScanRequest) throws(QueryError) -> any TableReader { try SnapshotReader(self, request) }
+    func makeReader(for request: ScanRequest) throws(QueryError) -> any TableReader {
+        try SnapshotReader(self, request)
+    }
 
     private func listing(for request: ScanRequest) -> FileListing.Request {
-        let bounds = request.bounds.compactMap { bound in self.plainID(of: bound.field).map { ColumnBound(field: $0, lower: bound.lower, upper: bound.upper) } }
-        return FileListing.Request(snapshotID: self.description.version.snapshotID, bounds: bounds, described: request.describedFields.compactMap(self.plainID))
+        let bounds = request.bounds.compactMap { bound in
+            self.plainID(of: bound.field).map { ColumnBound(field: $0, lower: bound.lower, upper: bound.upper) }
+        }
+        return FileListing.Request(
+            snapshotID: self.description.version.snapshotID,
+            bounds: bounds,
+            described: request.describedFields.compactMap(self.plainID)
+        )
     }
 
     private func scan(_ request: FileListing.Request, orWith path: String? = nil) throws(QueryError) -> SnapshotScan {
         try self.scans.withLock { scans throws(QueryError) -> SnapshotScan in
             let known = scans.last { $0.request.snapshotID == request.snapshotID && path.flatMap($0.file) != nil }
             if let known = scans.last(where: { $0.request == request }) ?? known { return known }
-            let scan = try explaining("cannot read the \(self.summary)") { () throws(QueryError) in try SnapshotScan(request, self.description) }
+            let scan = try explaining("cannot read the \(self.summary)") { () throws(QueryError) in
+                try SnapshotScan(request, self.description)
+            }
             scans = scans.suffix(Self.scanLimit - 1) + [scan]
             return scan
         }
@@ -67,16 +81,29 @@ final class ScannedTable: Table {
         let listing = self.listing(for: request)
         for bounds in [listing.bounds, []] {
             let snapshotID = split.version.flatMap { Int($0) } ?? listing.snapshotID
-            let scan = try self.scan(FileListing.Request(snapshotID: snapshotID, bounds: bounds), orWith: split.resource)
+            let scan = try self.scan(
+                FileListing.Request(snapshotID: snapshotID, bounds: bounds),
+                orWith: split.resource
+            )
             if let file = scan.file(at: split.resource) { return (scan, file) }
         }
-        throw QueryError("file-changed", "cannot read the \(self.summary): its snapshot has no file '\(split.resource)'")
+        throw QueryError(
+            "file-changed",
+            "cannot read the \(self.summary): its snapshot has no file '\(split.resource)'"
+        )
     }
 
     /// Returns the request for those columns, and the `added` ones, that are read from a file.
-    func storedRequest(_ request: ScanRequest, adding added: [Int] = [], _ scan: SnapshotScan, constantIDs: some Collection<Int>) -> ScanRequest {
+    func storedRequest(
+        _ request: ScanRequest,
+        adding added: [Int] = [],
+        _ scan: SnapshotScan,
+        constantIDs: some Collection<Int>
+    ) -> ScanRequest {
         func isStored(_ column: Int) -> Bool { !constantIDs.contains(scan.columns[column].id) }
-        var stored = ScanRequest(columns: Set(request.columns.map { self.sources[$0] } + added).filter(isStored).sorted())
+        var stored = ScanRequest(
+            columns: Set(request.columns.map { self.sources[$0] } + added).filter(isStored).sorted()
+        )
         for bound in request.bounds where self.plainID(of: bound.field) != nil && isStored(self.sources[bound.field]) {
             stored.bounds.append(ColumnBound(field: self.sources[bound.field], lower: bound.lower, upper: bound.upper))
         }
@@ -87,7 +114,13 @@ final class ScannedTable: Table {
     private func split(of file: ListedFile, part: TableSplit? = nil, _ request: ScanRequest) -> TableSplit {
         let weight = part?.weightBytes ?? Int64(file.byteCount / max(self.fields.count, 1) * request.columns.count + 1)
         let version = self.description.version.snapshotID.map { String($0) }
-        var split = TableSplit(resource: file.path, start: part?.start ?? 0, end: part?.end, weightBytes: weight, version: version)
+        var split = TableSplit(
+            resource: file.path,
+            start: part?.start ?? 0,
+            end: part?.end,
+            weightBytes: weight,
+            version: version
+        )
         for field in request.describedFields {
             guard let id = self.plainID(of: field) else { continue }
             split.ranges[field] = (file.constants[id].map(ValueRange.init(constant:)) ?? file.ranges[id])

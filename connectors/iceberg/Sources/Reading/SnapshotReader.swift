@@ -32,24 +32,37 @@ final class SnapshotReader: TableReader, RowGroupReader {
     init(_ table: ScannedTable, _ request: ScanRequest) throws(QueryError) {
         (self.table, self.request) = (table, request)
         self.casts = try request.columns.map { field throws(QueryError) in
-            try ExactCast(from: table.column(of: field).type, to: table.fields[field].type, of: table.fields[field].name)
+            try ExactCast(
+                from: table.column(of: field).type,
+                to: table.fields[field].type,
+                of: table.fields[field].name
+            )
         }
     }
 
     var rowGroups: (any RowGroupReader)? { self }
 
-    var consumedBytes: Int64 { self.weights.finished + min((self.source?.reader.consumedBytes ?? 0) - self.weights.start, self.weights.current) }
+    var consumedBytes: Int64 {
+        self.weights.finished + min((self.source?.reader.consumedBytes ?? 0) - self.weights.start, self.weights.current)
+    }
 
     func open(_ split: TableSplit) throws(QueryError) {
         let (scan, file) = try self.table.file(of: split, self.request)
         try explaining("cannot read the \(self.table.summary)") { () throws(QueryError) in
             (self.positions, self.keys) = try (scan.deletedPositions(of: file)[...], scan.deletedKeys(of: file))
         }
-        let request = self.table.storedRequest(self.request, adding: self.keys.flatMap(\.paths).map(\.column), scan, constantIDs: file.constants.keys)
+        let request = self.table.storedRequest(
+            self.request,
+            adding: self.keys.flatMap(\.paths).map(\.column),
+            scan,
+            constantIDs: file.constants.keys
+        )
         if self.source?.scan !== scan || self.source?.request != request {
             self.source = Source(scan: scan, request: request, reader: scan.data.makePositionedReader(for: request))
         }
-        self.weights = (self.weights.finished + self.weights.current, split.weightBytes, self.source?.reader.consumedBytes ?? 0)
+        self.weights = (
+            self.weights.finished + self.weights.current, split.weightBytes, self.source?.reader.consumedBytes ?? 0
+        )
         self.file = file
         try self.source?.reader.open(split)
     }
@@ -87,9 +100,15 @@ final class SnapshotReader: TableReader, RowGroupReader {
     private func read(_ column: Int, rows: Selection?) throws(QueryError) -> Column {
         guard let source = self.source else { preconditionFailure("a column can be read only after open") }
         if let values = self.compared[column] { return rows.map(values.gathered) ?? values }
-        if let position = source.request.columns.firstIndex(of: column) { return try source.reader.column(position, rows: rows) }
+        if let position = source.request.columns.firstIndex(of: column) {
+            return try source.reader.column(position, rows: rows)
+        }
         let field = source.scan.columns[column]
-        return Column(field.type.storage, repeating: self.file?.constants[field.id] ?? .null, count: rows?.count ?? self.count)
+        return Column(
+            field.type.storage,
+            repeating: self.file?.constants[field.id] ?? .null,
+            count: rows?.count ?? self.count
+        )
     }
 
     func column(_ position: Int, rows: Selection?) throws(QueryError) -> Column {
@@ -111,12 +130,15 @@ final class SnapshotReader: TableReader, RowGroupReader {
 
     private func storedPosition(_ position: Int) -> Int? {
         let field = self.request.columns[position]
-        return self.table.plainID(of: field) == nil ? nil : self.source?.request.columns.firstIndex(of: self.table.sources[field])
+        return self.table.plainID(of: field) == nil
+            ? nil : self.source?.request.columns.firstIndex(of: self.table.sources[field])
     }
 
     func range(of position: Int) -> ValueRange {
         let field = self.request.columns[position]
-        let constant = self.table.plainID(of: field).flatMap { self.file?.constants[$0] }.map(ValueRange.init(constant:))
+        let constant = self.table.plainID(of: field).flatMap { self.file?.constants[$0] }.map(
+            ValueRange.init(constant:)
+        )
         let range = constant ?? self.storedPosition(position).flatMap { self.source?.reader.rowGroups?.range(of: $0) }
         return range?.checked(against: self.table.fields[field]) ?? ValueRange()
     }

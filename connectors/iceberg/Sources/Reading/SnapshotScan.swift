@@ -33,11 +33,16 @@ final class SnapshotScan: Sendable {
 
     init(_ request: FileListing.Request, _ description: ScanDescription) throws(QueryError) {
         let (table, schema) = (description.table, description.version.schema)
-        let manifests = if request.snapshotID == description.version.snapshotID, let known = description.manifests { known } else { try table.manifests(of: request.snapshotID) }
+        let manifests =
+            if request.snapshotID == description.version.snapshotID, let known = description.manifests { known } else {
+                try table.manifests(of: request.snapshotID)
+            }
         let listing = try FileListing(request, of: manifests, in: table, schema: schema)
         var columns = schema.columns
         for id in Set(listing.deletes.equalities.keys.flatMap(\.fieldIDs)).sorted() where columns.find(id) == nil {
-            guard let older = table.metadata.lastColumns(with: id), let path = older.find(id) else { throw .damaged("equality deletes compare the unknown field \(id)") }
+            guard let older = table.metadata.lastColumns(with: id), let path = older.find(id) else {
+                throw .damaged("equality deletes compare the unknown field \(id)")
+            }
             columns.append(older[path.column])
             columns[columns.count - 1].name += " (with the dropped field \(id))"
             columns[columns.count - 1].isRequired = false
@@ -46,7 +51,10 @@ final class SnapshotScan: Sendable {
         self.opener = { [sizes = listing.sizes, files = table.files] path throws(QueryError) in
             guard let size = sizes[path] else { throw QueryError.damaged("the snapshot has no file '\(path)'") }
             let (store, key) = try files.locate(path)
-            return ConnectorFile(name: store.name(of: key), file: objects.open(ObjectVersion(key: key, byteCount: Int64(size)), in: store))
+            return ConnectorFile(
+                name: store.name(of: key),
+                file: objects.open(ObjectVersion(key: key, byteCount: Int64(size)), in: store)
+            )
         }
         (self.request, self.listing, self.columns) = (request, listing, columns)
         self.numbers = Dictionary(zip(listing.files.map(\.path), 0...)) { $1 }
@@ -92,7 +100,9 @@ final class SnapshotScan: Sendable {
         try self.cache.withLock { cache throws(QueryError) -> [DeletedKeys] in
             let groups = self.listing.deletes.groups(for: data)
             for group in groups where cache.keys[group] == nil {
-                if cache.byteCount > Self.cacheBytes { cache = Cache(keys: cache.keys.filter { groups.contains($0.key) }) }
+                if cache.byteCount > Self.cacheBytes {
+                    cache = Cache(keys: cache.keys.filter { groups.contains($0.key) })
+                }
                 let keys = try self.keys(of: group)
                 cache.keys[group] = keys
                 cache.byteCount += keys.byteCount
@@ -105,7 +115,9 @@ final class SnapshotScan: Sendable {
         let paths = group.fieldIDs.compactMap(self.columns.find)
         let used = Set(paths.map(\.column)).sorted()
         var (keys, sequences) = (ColumnBuilder(.bytes), [Int]())
-        try self.read(self.listing.deletes.equalities[group] ?? [], layout: used.map { self.columns[$0] }) { file, columns throws(QueryError) in
+        try self.read(self.listing.deletes.equalities[group] ?? [], layout: used.map { self.columns[$0] }) {
+            file,
+            columns throws(QueryError) in
             keys.append(try DeletedKeys.keys(paths) { columns[used.firstIndex(of: $0) ?? 0] })
             sequences += repeatElement(file.sequence, count: columns[0].count)
             return keys.byteCount + 16 * sequences.count
@@ -114,10 +126,17 @@ final class SnapshotScan: Sendable {
     }
 
     /// Calls `body` with each batch of some delete files; it returns the memory that it has used so far.
-    private func read(_ files: [ListedFile], layout: [IdentifiedField], _ body: (ListedFile, [Column]) throws(QueryError) -> Int) throws(QueryError) {
-        let reader = ParquetTable(files.map(\.path), layout: layout, open: self.opener).makePositionedReader(for: ScanRequest(columns: Array(layout.indices)))
+    private func read(
+        _ files: [ListedFile],
+        layout: [IdentifiedField],
+        _ body: (ListedFile, [Column]) throws(QueryError) -> Int
+    ) throws(QueryError) {
+        let reader = ParquetTable(files.map(\.path), layout: layout, open: self.opener).makePositionedReader(
+            for: ScanRequest(columns: Array(layout.indices))
+        )
         let splits = files.enumerated().map {
-            Split(id: SplitID(rawValue: $0), resource: $1.path, start: 0, end: nil, weightBytes: Int64($1.byteCount)).with(version: "")
+            Split(id: SplitID(rawValue: $0), resource: $1.path, start: 0, end: nil, weightBytes: Int64($1.byteCount))
+                .with(version: "")
         }
         try ReadAhead().visit(splits) { split throws(QueryError) in
             try reader.open(TableSplit(resource: split.resource, start: 0, end: nil, weightBytes: split.weightBytes))
@@ -125,9 +144,14 @@ final class SnapshotScan: Sendable {
                 throw .damaged("the delete file '\(split.resource)' has no column '\(layout[missing].name)'")
             }
             while try reader.advance() > 0 {
-                let columns = try layout.indices.map { position throws(QueryError) in try reader.column(position, rows: nil) }
+                let columns = try layout.indices.map { position throws(QueryError) in
+                    try reader.column(position, rows: nil)
+                }
                 guard try body(files[split.id.rawValue], columns) <= Self.deleteBytesLimit else {
-                    throw .unsupported("more than \(Self.deleteBytesLimit >> 20) MiB of deletes in one partition", help: "compact the table")
+                    throw .unsupported(
+                        "more than \(Self.deleteBytesLimit >> 20) MiB of deletes in one partition",
+                        help: "compact the table"
+                    )
                 }
             }
         }
@@ -156,7 +180,9 @@ struct DeletedKeys: Sendable {
         defer { extendLifetime(hashes) }
         for row in 0..<keys.count {
             let slot = self.slot(of: keys.texts[row], hash: hashes.values[row])
-            if self.slots[slot] < 0 || sequences[Int(self.slots[slot])] < sequences[row] { self.slots[slot] = Int32(row) }
+            if self.slots[slot] < 0 || sequences[Int(self.slots[slot])] < sequences[row] {
+                self.slots[slot] = Int32(row)
+            }
         }
     }
 

@@ -26,7 +26,9 @@ struct CommitMarker {
 
     static func checkpoint(in value: String?) throws(QueryError) -> Int64? {
         guard let value else { return nil }
-        guard let number = Int64(value.prefix { $0 != ":" }), (0..<1 << 60).contains(number) else { throw .damaged("the marker '\(value.prefix(60))' is invalid") }
+        guard let number = Int64(value.prefix { $0 != ":" }), (0..<1 << 60).contains(number) else {
+            throw .damaged("the marker '\(value.prefix(60))' is invalid")
+        }
         return number
     }
 
@@ -39,17 +41,27 @@ struct CommitMarker {
             return TableUpdate(properties: [self.key: change.new], removals: [])
         }
         guard current == nil else { return nil }
-        let others = properties.filter { $0.key.hasPrefix(Self.batchPrefix) }.map { (Int($0.value) ?? 0, $0.key) }.sorted(by: <)
+        let others = properties.filter { $0.key.hasPrefix(Self.batchPrefix) }.map { (Int($0.value) ?? 0, $0.key) }
+            .sorted(by: <)
         let number = (others.last?.0 ?? 0) &+ 1
-        return TableUpdate(properties: [self.key: String(number)], removals: others.dropLast(Self.batchLimit - 1).map(\.1))
+        return TableUpdate(
+            properties: [self.key: String(number)],
+            removals: others.dropLast(Self.batchLimit - 1).map(\.1)
+        )
     }
 }
 
 extension QueryError {
-    static let tableReplaced = QueryError("table-replaced", "it has been dropped and created again", help: "start the job without its checkpoint", cause: .permanent)
+    static let tableReplaced = QueryError(
+        "table-replaced",
+        "it has been dropped and created again",
+        help: "start the job without its checkpoint",
+        cause: .permanent
+    )
 
     static func markerChanged(_ key: String) -> QueryError {
-        let message = "its property \(key) has changed, so another run of this stream is writing to it or the catalog has lost a commit"
+        let message =
+            "its property \(key) has changed, so another run of this stream is writing to it or the catalog has lost a commit"
         return QueryError("fenced", message, cause: .permanent)
     }
 }

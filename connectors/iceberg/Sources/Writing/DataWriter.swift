@@ -11,7 +11,9 @@ internal import TableKit
 ///
 /// It sorts rows by partition and encodes one file at a time, so its memory does not depend on the number of partitions.
 final class DataWriter {
-    static var context: OperatorContext { OperatorContext(sortBytes: 16 << 20, directory: LocalScratchSpace.standardDirectory) }
+    static var context: OperatorContext {
+        OperatorContext(sortBytes: 16 << 20, directory: LocalScratchSpace.standardDirectory)
+    }
 
     /// The number of data files at which a manifest is written.
     private static let manifestEntryLimit = 4_096
@@ -47,9 +49,14 @@ final class DataWriter {
         (self.objects, self.folderKey) = (ObjectWriter(store, publishes: true), key)
         self.fileBytes = metadata.setting("write.target-file-size-bytes", or: 512 << 20)
         let keys = spec.fields.map(\.result.type.storage)
-        let order = SortSchema(storages: keys + self.storages, keys: Array(keys.indices), orders: keys.map { _ in KeyOrder() })
+        let order = SortSchema(
+            storages: keys + self.storages,
+            keys: Array(keys.indices),
+            orders: keys.map { _ in KeyOrder() }
+        )
         let context = Self.context
-        self.sort = keys.isEmpty ? nil : ExternalSort(order, allowanceBytes: context.memory.operatorBytes, context: context)
+        self.sort =
+            keys.isEmpty ? nil : ExternalSort(order, allowanceBytes: context.memory.operatorBytes, context: context)
         let codec = metadata.properties["write.parquet.compression-codec"]?.lowercased() ?? ""
         self.options.compression = codec == "uncompressed" ? .none : .init(rawValue: codec) ?? .zstd
         self.options.layout = self.schema.columns
@@ -58,7 +65,9 @@ final class DataWriter {
     func write(_ batch: ColumnBatch) throws(QueryError) {
         guard batch.count > 0 else { return }
         guard let sort = self.sort else { return try self.append(batch, to: []) }
-        try sort.append(ColumnBatch(self.manifest.spec.keys(of: batch, in: self.schema) + batch.columns, count: batch.count))
+        try sort.append(
+            ColumnBatch(self.manifest.spec.keys(of: batch, in: self.schema) + batch.columns, count: batch.count)
+        )
     }
 
     /// Writes the remaining files, and returns the entries for the manifest list.
@@ -69,7 +78,11 @@ final class DataWriter {
             guard ConnectorCaller.current?.isCancelled() != true else { throw .cancelled }
             let keys = Array(batch.columns.prefix(keyCount))
             let rows = ColumnBatch(Array(batch.columns.dropFirst(keyCount)), count: batch.count)
-            let encoded = try Column.structures(of: keys, self.manifest.spec.fields.map(\.result.type), count: batch.count)
+            let encoded = try Column.structures(
+                of: keys,
+                self.manifest.spec.fields.map(\.result.type),
+                count: batch.count
+            )
             defer { extendLifetime(encoded) }
             var start = 0
             for end in 1...batch.count where end == batch.count || !encoded.texts[end].equals(encoded.texts[start]) {
@@ -86,7 +99,10 @@ final class DataWriter {
     func discard() { self.objects.discard() }
 
     private func append(_ rows: ColumnBatch, to partition: [Scalar]) throws(QueryError) {
-        if let file = self.file, self.byteCount - file.start >= self.fileBytes || Partition(specID: 0, file.partition) != Partition(specID: 0, partition) {
+        if let file = self.file,
+            self.byteCount - file.start >= self.fileBytes
+                || Partition(specID: 0, file.partition) != Partition(specID: 0, partition)
+        {
             try self.closeFile()
         }
         if self.file == nil {
@@ -114,7 +130,9 @@ final class DataWriter {
         entry[.format] = .text("PARQUET")
         entry[.recordCount] = Scalar(file.rowCount)
         entry[.fileBytes] = Scalar(self.byteCount - file.start)
-        entry[.splitOffsets] = try AvroField.splitOffsets.value(file.encoder.metrics.rowGroupOffsets.map { [Scalar($0)] })
+        entry[.splitOffsets] = try AvroField.splitOffsets.value(
+            file.encoder.metrics.rowGroupOffsets.map { [Scalar($0)] }
+        )
         for (field, value) in zip(self.manifest.partition, file.partition) { entry[field] = value }
         self.entries.append(entry)
         guard self.entries.count == Self.manifestEntryLimit else { return }
@@ -128,11 +146,18 @@ final class DataWriter {
         for column in self.schema.columns {
             let mode = (properties["\(prefix)column.\(column.name)"] ?? properties[prefix + "default"])?.lowercased()
             guard mode != "none", let limits = file.encoder.metrics.columns[column.id] else { continue }
-            var values = [Scalar(file.rowCount), Scalar(limits.nullCount), column.type == .double ? Scalar(limits.nanCount) : .null]
+            var values = [
+                Scalar(file.rowCount), Scalar(limits.nullCount),
+                column.type == .double ? Scalar(limits.nanCount) : .null,
+            ]
             if mode != "counts", limits.nanCount == 0 {
-                values += [(limits.minimum, false), (limits.maximum, true)].map { column.encoded(column.shortened($0, isUpper: $1), isUpper: $1) }
+                values += [(limits.minimum, false), (limits.maximum, true)].map {
+                    column.encoded(column.shortened($0, isUpper: $1), isUpper: $1)
+                }
             }
-            for (index, value) in values.enumerated() where value != .null { maps[index].append([Scalar(column.id), value]) }
+            for (index, value) in values.enumerated() where value != .null {
+                maps[index].append([Scalar(column.id), value])
+            }
         }
         var entry = AvroRecord()
         for (field, map) in zip(fields, maps) { entry[field] = try field.value(map) }

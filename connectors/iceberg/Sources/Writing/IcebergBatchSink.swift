@@ -15,7 +15,9 @@ struct IcebergBatchSink: RowSink {
     func prepare() throws(ConnectorError) { try self.target.prepare() }
 
     func joined(by ticket: String) throws(ConnectorError) -> (any Sink)? {
-        guard let id = Int(ticket) else { throw ConnectorError(.internal, retry: .never, "the ticket of the \(self.summary) is invalid") }
+        guard let id = Int(ticket) else {
+            throw ConnectorError(.internal, retry: .never, "the ticket of the \(self.summary) is invalid")
+        }
         return IcebergBatchSink(target: self.target, snapshotID: id)
     }
 
@@ -29,8 +31,13 @@ struct IcebergBatchSink: RowSink {
             let table = try self.target.table()
             var staged = StagedFiles(tableUUID: table.metadata.uuid, snapshotID: self.snapshotID)
             try staged.add(parts)
-            for path in staged.manifests.compactMap({ $0[.manifestPath].string }) where try ObjectURL(path) == nil && !table.files.exists(path) {
-                throw QueryError("unsupported", "a worker wrote '\(path)' on another machine", help: "keep the table in a bucket or on a shared disk")
+            for path in staged.manifests.compactMap({ $0[.manifestPath].string })
+            where try ObjectURL(path) == nil && !table.files.exists(path) {
+                throw QueryError(
+                    "unsupported",
+                    "a worker wrote '\(path)' on another machine",
+                    help: "keep the table in a bucket or on a shared disk"
+                )
             }
             guard !staged.manifests.isEmpty else { return }
             let marker = CommitMarker(batch: ConnectorCaller.current?.outputID ?? String(self.snapshotID))
@@ -58,7 +65,12 @@ struct IcebergBatchSink: RowSink {
         func finish() throws(ConnectorError) -> SinkPart {
             try self.target.writing { () throws(QueryError) in
                 let staged = try self.frames.finish()
-                return SinkPart(partition: self.partition, attempt: self.attempt, bytes: Int64(staged.byteCount), token: try staged.token())
+                return SinkPart(
+                    partition: self.partition,
+                    attempt: self.attempt,
+                    bytes: Int64(staged.byteCount),
+                    token: try staged.token()
+                )
             }
         }
 

@@ -35,11 +35,20 @@ final class IcebergStreamSink: RowStreamSink, ExactlyOnceSink, RemoteSink, Paced
         try self.commitEpoch([])
     }
 
-    func makeDelivery(_ identity: DeliveryIdentity) -> any StreamDelivery { SnapshotDelivery(self.target, key: "weir.stream." + identity.markerGroup) }
+    func makeDelivery(_ identity: DeliveryIdentity) -> any StreamDelivery {
+        SnapshotDelivery(self.target, key: "weir.stream." + identity.markerGroup)
+    }
 
-    func makeStreamWriter(subtask: Int, content: SinkContent, wake: @escaping @Sendable () -> Void) throws(ConnectorError) -> any StreamWriter {
+    func makeStreamWriter(
+        subtask: Int,
+        content: SinkContent,
+        wake: @escaping @Sendable () -> Void
+    ) throws(ConnectorError) -> any StreamWriter {
         try self.queue.withLock { known throws(ConnectorError) -> TimedCommits in
-            let queue = if let known { known } else { try TimedCommits(self.target, intervalMilliseconds: self.checkpointInterval(requested: nil)) }
+            let queue =
+                if let known { known } else {
+                    try TimedCommits(self.target, intervalMilliseconds: self.checkpointInterval(requested: nil))
+                }
             known = queue
             return queue
         }.makeWriter(wake: wake)
@@ -54,7 +63,11 @@ final class IcebergStreamSink: RowStreamSink, ExactlyOnceSink, RemoteSink, Paced
             }
         } catch {
             guard .now > end || error.cause == .transient else { return }
-            throw ConnectorError(.external, retry: .after(.seconds(1)), "\(self.target.action): its catalog or its store does not respond")
+            throw ConnectorError(
+                .external,
+                retry: .after(.seconds(1)),
+                "\(self.target.action): its catalog or its store does not respond"
+            )
         }
     }
 }
@@ -83,7 +96,9 @@ final class SnapshotDelivery: PeekingDelivery {
 
     private func call<Value>(_ body: () throws(QueryError) -> Value) throws(ConnectorError) -> Value {
         let (outer, interruption) = (ConnectorCaller.current, self.interruption)
-        let caller = ConnectorCaller(warn: outer?.warn) { interruption.isRequested.load(ordering: .acquiring) || outer?.isCancelled() == true }
+        let caller = ConnectorCaller(warn: outer?.warn) {
+            interruption.isRequested.load(ordering: .acquiring) || outer?.isCancelled() == true
+        }
         return try self.target.writing { () throws(QueryError) in try caller.run(body) }
     }
 
@@ -103,11 +118,17 @@ final class SnapshotDelivery: PeekingDelivery {
     /// Does nothing, because a property does not expire.
     func renew() {}
 
-    func deliver(checkpoint: Int64, recorded: Int64?, records: () throws(ConnectorError) -> OutputBlock?) throws(ConnectorError) -> DeliveryOutcome {
+    func deliver(
+        checkpoint: Int64,
+        recorded: Int64?,
+        records: () throws(ConnectorError) -> OutputBlock?
+    ) throws(ConnectorError) -> DeliveryOutcome {
         if !self.isOpen { _ = try self.open() }
         return try self.call { () throws(QueryError) in
             let delivered = try CommitMarker.checkpoint(in: self.marker) ?? 0
-            guard delivered < checkpoint else { return delivered == checkpoint ? .wasDelivered : .markerAbove(delivered) }
+            guard delivered < checkpoint else {
+                return delivered == checkpoint ? .wasDelivered : .markerAbove(delivered)
+            }
             guard delivered >= recorded ?? 0 else { throw QueryError.markerChanged(self.key) }
             if self.pending?.checkpoint != checkpoint { try self.stage(checkpoint, records) }
             if let pending = self.pending { try pending.files.commit(to: self.catalog, marker: pending.marker) }
@@ -123,7 +144,12 @@ final class SnapshotDelivery: PeekingDelivery {
             guard ConnectorCaller.current?.isCancelled() != true else { throw .cancelled }
             try block.withFrames(writer.write)
         }
-        let marker = CommitMarker(stream: self.key, from: self.marker, checkpoint: checkpoint, digest: writer.digest ?? 0)
+        let marker = CommitMarker(
+            stream: self.key,
+            from: self.marker,
+            checkpoint: checkpoint,
+            digest: writer.digest ?? 0
+        )
         self.pending = (checkpoint, try writer.finish(), marker)
     }
 

@@ -30,8 +30,16 @@ struct ManifestWriter {
             "partition-spec": self.spec.document["fields"]?.text ?? "[]", "partition-spec-id": String(self.spec.id),
             "format-version": String(metadata.version), "content": "data",
         ]
-        let schema = AvroField.record("manifest_entry", AvroField.manifest(self.spec, version: metadata.version, isFlat: false))
-        let bytes = try AvroRecord.file(files, fields: AvroField.manifest(self.spec, version: metadata.version), declaring: schema, metadata: header)
+        let schema = AvroField.record(
+            "manifest_entry",
+            AvroField.manifest(self.spec, version: metadata.version, isFlat: false)
+        )
+        let bytes = try AvroRecord.file(
+            files,
+            fields: AvroField.manifest(self.spec, version: metadata.version),
+            declaring: schema,
+            metadata: header
+        )
         let path = "\(metadata.folder("metadata"))/\(String.randomUUID())-m0.avro"
         try self.table.files.put(bytes, at: path)
         var manifest = AvroRecord()
@@ -42,7 +50,9 @@ struct ManifestWriter {
         manifest[.addedSnapshot] = Scalar(self.snapshotID)
         manifest[.minimumSequence] = Scalar(files.compactMap { $0[.sequence].number }.min())
         manifest[status == .added ? .addedFiles : .existingFiles] = Scalar(files.count)
-        manifest[status == .added ? .addedRows : .existingRows] = Scalar(files.reduce(0) { $0 &+ $1.number(.recordCount) })
+        manifest[status == .added ? .addedRows : .existingRows] = Scalar(
+            files.reduce(0) { $0 &+ $1.number(.recordCount) }
+        )
         manifest[.partitions] = try self.summaries(of: files)
         return manifest
     }
@@ -67,7 +77,9 @@ struct ManifestWriter {
         guard metadata.properties["commit.manifest-merge.enabled"]?.lowercased() != "false" else { return [] }
         var left = Self.mergeLimit
         left.bytes = min(left.bytes, metadata.setting("commit.manifest.target-size-bytes", or: .max))
-        let sizes = manifests.map { (entries: $0.number(.addedFiles) + $0.number(.existingFiles), bytes: $0.number(.manifestLength)) }
+        let sizes = manifests.map {
+            (entries: $0.number(.addedFiles) + $0.number(.existingFiles), bytes: $0.number(.manifestLength))
+        }
         let small = manifests.indices.filter {
             manifests[$0].number(.manifestContent) == 0 && manifests[$0].number(.specID) == metadata.defaultSpecID
                 && sizes[$0].entries <= left.entries / 2 && (0...left.bytes / 2).contains(sizes[$0].bytes)

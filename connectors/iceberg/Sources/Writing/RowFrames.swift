@@ -11,7 +11,9 @@ enum RowFrame {
     static let headerBytes = 24
 
     static func checksum(of metadata: TableMetadata) -> Int {
-        withExtendedLifetime(Buffer(copying: Array(metadata.uuid.lowercased().utf8))) { unsafe Int(CRC32.checksum($0.bytes.raw)) }
+        withExtendedLifetime(Buffer(copying: Array(metadata.uuid.lowercased().utf8))) {
+            unsafe Int(CRC32.checksum($0.bytes.raw))
+        }
     }
 }
 
@@ -25,16 +27,24 @@ final class FrameEncoder: TableEncoder, RowEncoder {
 
     init(_ target: SinkTarget) { self.target = target }
 
-    private func frames(of batch: ColumnBatch, _ body: (Bytes, _ rowCount: Int) throws(QueryError) -> Void) throws(QueryError) {
+    private func frames(
+        of batch: ColumnBatch,
+        _ body: (Bytes, _ rowCount: Int) throws(QueryError) -> Void
+    ) throws(QueryError) {
         let (rows, metadata) = try explaining(self.target.action) { () throws(QueryError) in
-            let converter = if let known = self.converter { known } else { try RowConverter(self.target.fields, to: self.target.table().metadata) }
+            let converter =
+                if let known = self.converter { known } else {
+                    try RowConverter(self.target.fields, to: self.target.table().metadata)
+                }
             self.converter = converter
             return (try converter.convert(batch), converter.metadata)
         }
         var start = 0
         while start < rows.count {
             var part = rows[start..<min(rows.count, start + ColumnBatch.rowLimit)]
-            while part.count > 1, part.columns.reduce(0, { $0 + $1.outOfLineByteCount }) > Self.textBytesLimit { part = part[0..<part.count / 2] }
+            while part.count > 1, part.columns.reduce(0, { $0 + $1.outOfLineByteCount }) > Self.textBytesLimit {
+                part = part[0..<part.count / 2]
+            }
             let encoded = BatchCodec.encode(part)
             let frame = Buffer(byteCount: RowFrame.headerBytes + encoded.byteCount)
             defer { extendLifetime((encoded, frame)) }
@@ -55,10 +65,16 @@ final class FrameEncoder: TableEncoder, RowEncoder {
     func encode(_ changes: ChangeBatch, to block: OutputBlock) throws(QueryError) {
         func append(_ frame: Bytes, rowCount: Int) {
             // The empty records make the sink's count of records equal to the number of rows.
-            unsafe block.append(values: frame.raw, counts: [frame.count] + repeatElement(0, count: rowCount - 1), timestamp: .min)
+            unsafe block.append(
+                values: frame.raw,
+                counts: [frame.count] + repeatElement(0, count: rowCount - 1),
+                timestamp: .min
+            )
         }
         guard let weights = changes.weights?.int64s else { return try self.frames(of: changes.rows, append) }
-        guard (0..<changes.count).allSatisfy({ weights[$0] > 0 }) else { throw .unsupported("deleting rows from an Iceberg table") }
+        guard (0..<changes.count).allSatisfy({ weights[$0] > 0 }) else {
+            throw .unsupported("deleting rows from an Iceberg table")
+        }
         let copies = (0..<changes.count).flatMap { repeatElement($0, count: Int(weights[$0])) }
         try self.frames(of: changes.rows.gathered(Selection(copies)), append)
     }
@@ -104,9 +120,14 @@ final class FrameWriter {
     private func write(frame: Bytes) throws(QueryError) {
         guard frame.word(at: 16) == self.checksum else { throw .tableReplaced }
         let id = Int(truncatingIfNeeded: frame.word(at: 8))
-        let writer = if let known = self.writers[id] { known } else { try DataWriter(self.table, schemaID: id, snapshotID: self.staged.snapshotID) }
+        let writer =
+            if let known = self.writers[id] { known } else {
+                try DataWriter(self.table, schemaID: id, snapshotID: self.staged.snapshotID)
+            }
         self.writers[id] = writer
-        self.digest = self.digest.map { unsafe $0 &+ RowHashes.mix(UInt64(frame.count) << 32, UInt64(CRC32.checksum(frame.raw))) }
+        self.digest = self.digest.map {
+            unsafe $0 &+ RowHashes.mix(UInt64(frame.count) << 32, UInt64(CRC32.checksum(frame.raw)))
+        }
         try writer.write(BatchCodec.decode(frame[RowFrame.headerBytes..<frame.count], as: writer.storages))
     }
 
@@ -131,6 +152,8 @@ extension UnsafeRawBufferPointer {
 extension OutputBlock {
     /// Calls `body` with the frames in the records from `first` on.
     func withFrames(from first: Int = 0, _ body: (Bytes) throws(QueryError) -> Void) throws(QueryError) {
-        try unsafe self.withBytes(from: first) { bytes in Result { () throws(QueryError) in unsafe try body(bytes.view) } }.get()
+        try unsafe self.withBytes(from: first) { bytes in
+            Result { () throws(QueryError) in unsafe try body(bytes.view) }
+        }.get()
     }
 }

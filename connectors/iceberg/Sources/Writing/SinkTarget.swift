@@ -41,9 +41,19 @@ final class SinkTarget: Sendable {
         }
         let spec = try RowConverter(self.fields, to: metadata).spec
         guard let terms else { return nil }
-        let (wanted, actual) = (try PartitionSpec(creating: terms, in: metadata.schema).fields, spec.fields.filter { $0.transform != .void })
-        guard wanted.count == actual.count, wanted.allSatisfy({ field in actual.contains { $0.source.id == field.source.id && $0.transform == field.transform } }) else {
-            throw QueryError("option-value", "it exists with another partitioning", help: "remove partition_by to use the table's partitioning")
+        let (wanted, actual) = (
+            try PartitionSpec(creating: terms, in: metadata.schema).fields, spec.fields.filter { $0.transform != .void }
+        )
+        guard wanted.count == actual.count,
+            wanted.allSatisfy({ field in
+                actual.contains { $0.source.id == field.source.id && $0.transform == field.transform }
+            })
+        else {
+            throw QueryError(
+                "option-value",
+                "it exists with another partitioning",
+                help: "remove partition_by to use the table's partitioning"
+            )
         }
         return nil
     }
@@ -55,7 +65,9 @@ final class SinkTarget: Sendable {
             self.loaded.withLock { $0 = table }
             guard let (schema, spec) = try self.check(table) else { return }
             var properties: [String: String] = [:]
-            if case .map(let entries) = self.address.call.options["properties"] { properties = entries.compactMapValues(\.plainText) }
+            if case .map(let entries) = self.address.call.options["properties"] {
+                properties = entries.compactMapValues(\.plainText)
+            }
             try self.address.catalog.create(schema, spec, properties: properties)
             _ = try self.check(self.table())
         }
@@ -73,11 +85,17 @@ struct RowConverter {
         self.metadata = metadata
         self.spec = try metadata.spec(metadata.defaultSpecID, in: metadata.schema)
         self.sources = columns.map { _ in nil }
-        for case .unknown(let name) in self.spec.fields.map(\.transform) { throw .unsupported("the partition transform '\(name.prefix(60))'") }
+        for case .unknown(let name) in self.spec.fields.map(\.transform) {
+            throw .unsupported("the partition transform '\(name.prefix(60))'")
+        }
         for (index, field) in fields.enumerated() {
             let position = try columns.position(of: field.name)
-            guard self.sources[position] == nil else { throw QueryError("duplicate-column", "the column '\(field.name)' is written twice") }
-            self.sources[position] = (index, try ExactCast(from: field.type, to: columns[position].type, of: field.name))
+            guard self.sources[position] == nil else {
+                throw QueryError("duplicate-column", "the column '\(field.name)' is written twice")
+            }
+            self.sources[position] = (
+                index, try ExactCast(from: field.type, to: columns[position].type, of: field.name)
+            )
         }
         for (column, source) in zip(columns, self.sources) where column.isRequired && source == nil {
             throw QueryError("invalid-value", "the required column '\(column.name)' is not written")
@@ -85,7 +103,9 @@ struct RowConverter {
     }
 
     func convert(_ batch: ColumnBatch) throws(QueryError) -> ColumnBatch {
-        let columns = try zip(self.metadata.schema.columns, self.sources).map { column, source throws(QueryError) -> Column in
+        let columns = try zip(self.metadata.schema.columns, self.sources).map {
+            column,
+            source throws(QueryError) -> Column in
             guard let source else { return Column(column.type.storage, repeating: .null, count: batch.count) }
             let values = try source.cast.apply(batch.columns[source.field])
             try Self.validate(values, as: column, name: column.name)
@@ -97,14 +117,17 @@ struct RowConverter {
     }
 
     private static func hasConstraints(_ field: IdentifiedField) -> Bool {
-        field.isRequired || field.narrow != .wide || field.fixedLength > 0 || field.children.contains(where: self.hasConstraints)
+        field.isRequired || field.narrow != .wide || field.fixedLength > 0
+            || field.children.contains(where: self.hasConstraints)
     }
 
     private static func validate(_ column: Column, as field: IdentifiedField, name: String) throws(QueryError) {
         guard self.hasConstraints(field) else { return }
         var values = column
         if column.containsNull {
-            guard !field.isRequired else { throw QueryError("invalid-value", "the required column '\(name)' cannot be NULL") }
+            guard !field.isRequired else {
+                throw QueryError("invalid-value", "the required column '\(name)' cannot be NULL")
+            }
             values = column.gathered(Selection((0..<column.count).filter { !column.isNull($0) }))
         }
         func require(_ type: String, _ isValid: (Int) -> Bool) throws(QueryError) {
@@ -113,8 +136,12 @@ struct RowConverter {
             throw QueryError("invalid-value", "'\(text)' is not a valid \(type) for the column '\(name)'")
         }
         if field.narrow == .uuid { try require("uuid") { values.texts.bytes(at: $0).uuid != nil } }
-        if field.narrow == .widenedFloat { try require("float") { Float(values.doubles[$0]).isFinite == values.doubles[$0].isFinite } }
-        if field.fixedLength > 0 { try require("fixed[\(field.fixedLength)]") { values.texts[$0].count == field.fixedLength } }
+        if field.narrow == .widenedFloat {
+            try require("float") { Float(values.doubles[$0]).isFinite == values.doubles[$0].isFinite }
+        }
+        if field.fixedLength > 0 {
+            try require("fixed[\(field.fixedLength)]") { values.texts[$0].count == field.fixedLength }
+        }
         guard field.children.contains(where: self.hasConstraints) else { return }
         if let element = field.type.element { values = ListElements(of: values, element).values }
         for (child, part) in zip(field.children, field.type.isList ? [values] : values.members(field.type.children)) {

@@ -28,7 +28,9 @@ struct StagedFiles: Sendable {
                 let table = try catalog.table()
                 let sequence = table.metadata.document["last-sequence-number"]
                 guard table.metadata.uuid == self.tableUUID else { throw .tableReplaced }
-                guard var update = try marker.update(of: table.metadata.properties), (try? table.metadata.snapshot(self.snapshotID)) == nil else { return }
+                guard var update = try marker.update(of: table.metadata.properties),
+                    (try? table.metadata.snapshot(self.snapshotID)) == nil
+                else { return }
                 if case .refused(let error) = last?.outcome, last?.sequence == sequence { throw error }
                 guard attempt < Self.attemptLimit else { break }
                 guard ConnectorCaller.current?.isCancelled() != true else { throw .cancelled }
@@ -43,7 +45,8 @@ struct StagedFiles: Sendable {
                 last = (outcome, sequence)
                 Wakeup().wait(milliseconds: .random(in: 1...min(20 << min(attempt, 10), Self.pauseMillisecondsLimit)))
             }
-            throw doubt ?? QueryError("conflict", "other writers committed first \(Self.attemptLimit) times", cause: .transient)
+            throw doubt
+                ?? QueryError("conflict", "other writers committed first \(Self.attemptLimit) times", cause: .transient)
         } catch var error {
             guard marker.value == nil else { throw error }
             if doubt != nil { error.help = "the rows were committed if the table has the property \(marker.key)" }
@@ -59,7 +62,11 @@ struct StagedFiles: Sendable {
         let sequence = metadata.version == 1 ? 0 : try metadata.document.int("last-sequence-number") &+ 1
         var older = try table.manifests(of: parentID).map { Self.numbered($0, 0) }
         if case let merged = ManifestWriter.mergeable(older, in: metadata), let oldest = merged.first {
-            let writer = ManifestWriter(table, try metadata.spec(metadata.defaultSpecID, in: metadata.schema), snapshotID: self.snapshotID)
+            let writer = ManifestWriter(
+                table,
+                try metadata.spec(metadata.defaultSpecID, in: metadata.schema),
+                snapshotID: self.snapshotID
+            )
             older[oldest] = Self.numbered(try writer.merge(merged.map { older[$0] }), sequence)
             for index in merged.dropFirst() { older.remove(at: index) }
         }
@@ -71,7 +78,10 @@ struct StagedFiles: Sendable {
         let all = self.manifests.reversed().map { Self.numbered($0, sequence) } + older
         try table.files.put(Self.list(all, version: metadata.version, header: header), at: path)
         // The log of snapshots must stay in order even if another writer's clock is ahead.
-        let time = max(Int(SystemWallClock().millisecondsSince1970), try metadata.document.int("last-updated-ms", or: 0) &+ 1)
+        let time = max(
+            Int(SystemWallClock().millisecondsSince1970),
+            try metadata.document.int("last-updated-ms", or: 0) &+ 1
+        )
         let summary = JSONValue(properties: self.summary(after: try parentID.map(metadata.snapshot)))
         return JSONValue([
             "snapshot-id": .count(self.snapshotID), "parent-snapshot-id": parentID.map { JSONValue.count($0) },
@@ -84,13 +94,24 @@ struct StagedFiles: Sendable {
     private static func numbered(_ manifest: AvroRecord, _ sequence: Int) -> AvroRecord {
         var manifest = manifest
         manifest[.manifestContent] = Scalar(manifest.number(.manifestContent))
-        for field in [AvroField.manifestSequence, .minimumSequence] where manifest[field] == .null { manifest[field] = Scalar(sequence) }
+        for field in [AvroField.manifestSequence, .minimumSequence] where manifest[field] == .null {
+            manifest[field] = Scalar(sequence)
+        }
         return manifest
     }
 
-    private static func list(_ manifests: [AvroRecord], version: Int, header: [String: String]) throws(QueryError) -> [UInt8] {
+    private static func list(
+        _ manifests: [AvroRecord],
+        version: Int,
+        header: [String: String]
+    ) throws(QueryError) -> [UInt8] {
         let fields = AvroField.manifestList(version: version)
-        return try AvroRecord.file(manifests, fields: fields, declaring: AvroField.record("manifest_file", fields), metadata: header)
+        return try AvroRecord.file(
+            manifests,
+            fields: fields,
+            declaring: AvroField.record("manifest_file", fields),
+            metadata: header
+        )
     }
 
     private func summary(after parent: JSONValue?) -> [String: String] {
@@ -107,14 +128,17 @@ struct StagedFiles: Sendable {
 
     /// Returns a text that carries the manifests to another process, which is a manifest list in Latin-1.
     func token() throws(QueryError) -> String {
-        String(String.UnicodeScalarView(try Self.list(self.manifests, version: 1, header: [:]).map { Unicode.Scalar($0) }))
+        String(
+            String.UnicodeScalarView(try Self.list(self.manifests, version: 1, header: [:]).map { Unicode.Scalar($0) })
+        )
     }
 
     mutating func add(_ parts: [SinkPart]) throws(QueryError) {
         let reader = AvroRecords()
         for part in parts.sorted(by: { $0.partition < $1.partition }) {
             self.byteCount += Int(part.bytes)
-            try reader.read(part.token.unicodeScalars.map { UInt8(truncatingIfNeeded: $0.value) }) { batch throws(QueryError) in
+            try reader.read(part.token.unicodeScalars.map { UInt8(truncatingIfNeeded: $0.value) }) {
+                batch throws(QueryError) in
                 self.manifests += try batch.records(reader.fields)
             }
         }

@@ -29,7 +29,9 @@ final class TimedCommits: Sendable {
         let caller = ConnectorCaller { self.isClosed.load(ordering: .acquiring) }
         do {
             try DetachedThread.start(name: "weir-iceberg") {
-                repeat { self.wakeup.wait(milliseconds: intervalMilliseconds) } while !caller.isCancelled() && (try? caller.run(self.commit)) != nil
+                repeat {
+                    self.wakeup.wait(milliseconds: intervalMilliseconds)
+                } while !caller.isCancelled() && (try? caller.run(self.commit)) != nil
             }
         } catch {
             throw ConnectorError(.external, retry: .never, "\(target.action): \(error)")
@@ -47,7 +49,9 @@ final class TimedCommits: Sendable {
     }
 
     private func wakeWriters() { for wake in self.state.withLock({ $0.wakes }) { wake() } }
-    private func checkFailure() throws(ConnectorError) { if let failure = self.state.withLock({ $0.failure }) { throw failure } }
+    private func checkFailure() throws(ConnectorError) {
+        if let failure = self.state.withLock({ $0.failure }) { throw failure }
+    }
 
     /// Commits the waiting rows, after any commit that is in progress.
     func commit() throws(ConnectorError) {
@@ -98,7 +102,9 @@ final class TimedCommits: Sendable {
             try self.queue.checkFailure()
             var isStored = true
             try self.queue.target.writing { () throws(QueryError) in
-                try records.withFrames(from: first) { frames throws(QueryError) in if frames.count > 0 { isStored = try self.queue.store(frames) } }
+                try records.withFrames(from: first) { frames throws(QueryError) in
+                    if frames.count > 0 { isStored = try self.queue.store(frames) }
+                }
             }
             return isStored ? records.count - first : 0
         }
