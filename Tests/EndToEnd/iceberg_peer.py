@@ -147,7 +147,8 @@ class Peer(lake.WithCatalog):
             update.delete_column("wide").delete_column("place.y").rename_column("place.x", "z").rename_column("flag", "other")
             update.update_column("small", types.LongType()).update_column("single", types.DoubleType())
             update.update_column("price", types.DecimalType(30, 2))
-        peer.update_schema().add_column("wide", types.StringType()).add_column(("place", "y"), types.StringType()).move_first("wide").commit()
+        with peer.update_schema() as update:
+            update.add_column("wide", types.StringType()).add_column(("place", "y"), types.StringType()).move_first("wide")
         self.insert(5, 6, 7)
         self.assertEqual(len(peer.refresh().current_snapshot().manifests(peer.io)), 2)
         peer.update_spec().remove_field("small").add_field("id", "bucket[2]").commit()
@@ -172,7 +173,8 @@ class Peer(lake.WithCatalog):
     def test_nan_is_not_pruned(self):
         data = pa.table({"id": [1, 2], "x": [float("nan"), 1.0]})
         self.client.create_table("shop.t", data.schema).append(data)
-        self.rows(table() + table("id BIGINT, x DOUBLE", "partition_by = 'x'", "shop.u", "u") + "INSERT INTO t FROM t; INSERT INTO u FROM t")
+        other = table("id BIGINT, x DOUBLE", "partition_by = 'x'", "shop.u", "u")
+        self.rows(table() + other + "INSERT INTO t FROM t; INSERT INTO u FROM t")
         self.assertEqual([self.ids("x > 5"), self.ids("x > 5", name="shop.u"), self.ids("x < 5")], [[1, 1], [1, 1], [2, 2]])
 
     def test_both_use_the_catalog_of_seaweedfs(self):

@@ -13,7 +13,8 @@ import s3server
 
 
 def table(columns="", options="", name="shop.t", alias="t"):
-    return f"CREATE TABLE {alias} {columns and f'({columns})'} WITH (connector = 'iceberg', table_name = '{name}'{options and ', ' + options});"
+    columns, options = columns and f"({columns})", options and f", {options}"
+    return f"CREATE TABLE {alias} {columns} WITH (connector = 'iceberg', table_name = '{name}'{options});"
 
 
 class WithCatalog(unittest.TestCase):

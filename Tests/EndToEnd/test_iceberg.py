@@ -150,7 +150,8 @@ class IcebergCommits(lake.WithCatalog):
         bucket = s3server.bucket()
         self.use(bucket.server)
         os.environ.update(AWS_ACCESS_KEY_ID="unknown", AWS_SECRET_ACCESS_KEY="unknown")
-        self.catalog.warehouse, self.catalog.vended = bucket.url(), {"s3.access-key-id": s3server.KEY, "s3.secret-access-key": s3server.SECRET}
+        self.catalog.warehouse = bucket.url()
+        self.catalog.vended = {"s3.access-key-id": s3server.KEY, "s3.secret-access-key": s3server.SECRET}
         text = table("id BIGINT", "access_delegation = 'vended-credentials'") + "INSERT INTO t VALUES (21); SELECT id * 2 FROM t"
         self.assertIn("42", self.finish(self.job(text, "--processes", "2")))
 
