@@ -176,7 +176,7 @@ let language: [Target] = [
     target("Language/FluentSyntax", ["CoreTypes", "Units"]),
     target("Language/JobPlan", ["CoreTypes", "WireFormat", "FluentSyntax"]),
     target("Language/ConnectorKit", ["CoreTypes", "Units"]),
-    target("Language/ObjectStorage", ["ConnectorKit", "PathCalls"]),
+    target("Language/ObjectStorage", ["ConnectorKit", "Environment", "PathCalls", "Platform"]),
 ]
 
 let engine: [Target] = [
@@ -258,6 +258,13 @@ let services: [Target] = [
     target(
         "Services/Outbound/SchemaRegistry",
         ["Columns", "ConnectorKit", "HTTPCalls", "HTTPCore", "RecordCodecs", "TableKit", "WireFormat"]
+    ),
+    target(
+        "Services/Outbound/RemoteStorage",
+        [
+            "CDigests", "CSHA256", "Calendars", "ConnectorKit", "CoreTypes", "Environment", "HTTPCalls", "HTTPCore",
+            "ObjectStorage", "PathCalls", "Platform", "RecordCodecs", "Units", "WireFormat",
+        ]
     ),
     target("Services/RaftKV", ["CoreTypes", "WireFormat", "ClusterCore"]),
     target("Services/Data/DataCore", ["CoreTypes", "WireFormat", "ClusterCore", heap, deque]),
@@ -416,7 +423,7 @@ let programs: [Target] = [
     target(
         "Program/ConnectorCatalog",
         [
-            "SchemaRegistry",
+            "SchemaRegistry", "ObjectStorage", "RemoteStorage",
             "ConnectorKit", "FilesConnector", "StdoutConnector", "GeneratorConnector", "KafkaConnector",
             "PostgresConnector",
             "HTTPConnector", "HTTPCalls", "HTTPCore", "StreamFormats", "TableFormats", "TableKit",
@@ -694,6 +701,10 @@ let testTargets: [Target] = [
     tests("JobTests", ["ConnectorCatalog", "ConnectorKit", "CoreTypes", "FluentSyntax", "ProgramRuntime"]),
     testKit("KafkaTestKit", ["CRdkafka"]),
     testKit("HTTPTestKit", ["SecureChannels", http1] + nio),
+    tests(
+        "RemoteStorageTests",
+        ["RemoteStorage", "ObjectStorage", "ConnectorKit", "HTTPCore", "HTTPTestKit", "Platform"]
+    ),
     tests("HTTPCoreTests", ["HTTPCore", "CoreTypes"]),
     tests("HTTPCallsTests", ["HTTPCalls", "HTTPCore", "HTTPTestKit", "Engine", "FluentSyntax"]),
     tests("IntegrationTests", ["CoreTypes", "CRdkafka", "KafkaTestKit", "HTTPTestKit"]),
@@ -741,6 +752,7 @@ let fuzzTargets: [Target] =
         fuzz("SQLJob", ["QueryExecution"]),
         fuzz("RowState", ["RowState"]),
         fuzz("PostgresText", ["Columns", "ConnectorKit", "PostgresConnector"]),
+        fuzz("S3", ["HTTPCore", "ObjectStorage", "RemoteStorage"]),
         fuzz("URL", ["HTTPCore"]),
         fuzz("RaftLog", ["RaftStorage", "RaftCore", "Simulation", "CoreTypes"]),
         fuzz("Data", ["DataCore", "ClusterCore", "CoreTypes"]),

@@ -55,6 +55,11 @@ package protocol ObjectStore: Sendable {
 
 /// One version of an object.
 package struct ObjectVersion: Hashable, Sendable {
+    package static let changeReason = "the object changed while it was being read; run the job again"
+
+    /// The maximum size that a server may report, which keeps sums of sizes from overflowing.
+    package static let bytesLimit: Int64 = 1 << 46
+
     package var key: String
     package var byteCount: Int64
 
@@ -118,6 +123,11 @@ package struct ObjectUpload: Hashable, Sendable {
 
     package init(key: String, id: String, marker: String = "") { (self.key, self.id, self.marker) = (key, id, marker) }
 
+    /// Returns a new marker or ID.
+    package static func randomText() -> String {
+        (0..<2).map { _ in String(UInt64.random(in: 0 ... .max), radix: 36) }.joined()
+    }
+
     /// A text from which ``init(token:)`` restores the upload, and which checkpoints store.
     package var token: String {
         ([self.key, self.id, self.marker] + self.parts).map { "\($0.utf8.count):\($0)" }.joined()
@@ -152,7 +162,9 @@ package enum ObjectFailure: Error, Sendable {
     case unsupported
     case cancelled
 
-    package func error(_ message: String) -> ConnectorError { ConnectorError(.user, retry: .never, message, cause: self) }
+    package func error(_ message: String) -> ConnectorError {
+        ConnectorError(.user, retry: .never, message, cause: self)
+    }
 }
 
 extension ConnectorError {
@@ -160,6 +172,36 @@ extension ConnectorError {
 }
 
 extension ObjectStore {
+    /// The maximum size of one read, beyond which it is refused.
+    private static var rangeBytesLimit: Int { 2 << 30 }
+
+    /// Returns the result of a read whose range is empty or invalid, and otherwise nil.
+    package func trivialRead(_ object: ObjectVersion, range: Range<Int64>) -> Pending<ObjectBytes>? {
+        guard range.lowerBound >= 0, range.upperBound <= object.byteCount, range.count <= Self.rangeBytesLimit else {
+            let reason = "the range \(range) is too large, or outside its \(object.byteCount) bytes"
+            return .failure(
+                ConnectorError(.user, retry: .never, "cannot read '\(self.name(of: object.key))': \(reason)")
+            )
+        }
+        return range.isEmpty ? .success(ObjectBytes(count: 0)) : nil
+    }
+
+    package func get(_ key: String, bytesLimit: Int) -> Pending<StoredObject?> {
+        self.head(key).then { outcome throws(ConnectorError) -> Pending<StoredObject?> in
+            guard let version = try outcome.get() else { return .success(nil) }
+            guard version.byteCount <= bytesLimit else {
+                throw ConnectorError(
+                    .user,
+                    retry: .never,
+                    "cannot read '\(self.name(of: key))': it is larger than \(bytesLimit) bytes"
+                )
+            }
+            return self.read(version, range: 0..<version.byteCount).map {
+                StoredObject(version: version, bytes: $0.array)
+            }
+        }
+    }
+
     /// Lists all pages in the byte order of the keys, and fails if there are more than `limit` entries or pages.
     package func listAll(
         prefix: String,
@@ -168,6 +210,9 @@ extension ObjectStore {
     ) throws(ConnectorError) -> ObjectPage {
         var (all, count) = (ObjectPage(), 0)
         repeat {
+            guard all.next == nil || ConnectorCaller.current?.isCancelled() != true else {
+                throw ObjectFailure.cancelled.error("the listing was cancelled")
+            }
             let page = try self.list(prefix: prefix, isRecursive: isRecursive, after: all.next).wait()
             all.objects += page.objects
             all.folders += page.folders

@@ -46,12 +46,18 @@ package struct ServiceResponse: Sendable {
     package init(status: Int, body: [UInt8]) { (self.status, self.body) = (status, body) }
 }
 
-/// A resolver of connectors that also provides their object stores.
-package protocol StoreResolver: ConnectorResolver {
-    var stores: any ObjectStores { get }
+/// An entry in the list of connectors that provides their object stores to the rest of the run.
+package struct StoreProvider: ConnectorFactory {
+    package let declarations: [ConnectorDeclaration] = []
+    fileprivate let stores: any ObjectStores
+
+    package init(_ stores: any ObjectStores) { self.stores = stores }
+
+    package func makeSource(_ call: ConnectorSettings) -> (any Source)? { nil }
+    package func makeSink(_ call: ConnectorSettings) -> (any Sink)? { nil }
 }
 
 extension ConnectorResolver {
-    /// The stores of a ``StoreResolver``, or nil for any other resolver.
-    package var objectStores: (any ObjectStores)? { (self as? any StoreResolver)?.stores }
+    /// The stores of the run, or nil if the resolver lists no ``StoreProvider``.
+    package var objectStores: (any ObjectStores)? { self.listed.compactMap { $0 as? StoreProvider }.first?.stores }
 }

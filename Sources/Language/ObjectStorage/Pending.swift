@@ -27,6 +27,11 @@ package final class Pending<Value: Sendable>: Sendable {
         self.finish(Outcome(catching: body))
     }
 
+    package static func success(_ value: Value) -> Pending { Pending { value } }
+    package static func failure(_ error: ConnectorError) -> Pending {
+        Pending { () throws(ConnectorError) in throw error }
+    }
+
     deinit { self.state.withLock { $0.cancellation }?() }
 
     /// The result, or nil if the operation is still running.

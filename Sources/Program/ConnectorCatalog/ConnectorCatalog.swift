@@ -3,7 +3,9 @@ internal import FilesConnector
 internal import GeneratorConnector
 internal import HTTPConnector
 internal import KafkaConnector
+internal import ObjectStorage
 internal import PostgresConnector
+internal import RemoteStorage
 internal import SchemaRegistry
 internal import StdoutConnector
 internal import StreamFormats
@@ -36,6 +38,7 @@ package struct ConnectorCatalog: ListingResolver {
     /// `defaults` supplies the settings that programs omit, under names such as `kafka.brokers`.
     package init(defaults: [String: String], isForSubmittedProgram: Bool = false) {
         let context = ConnectorContext(defaults: defaults, isForSubmittedProgram: isForSubmittedProgram)
+        let stores = RemoteStores(context)
         let formats = SchemaFormat.all(context)
         let own: [any ConnectorFactory] = [
             FilesConnector(adding: FormatCatalog.typedFormats),
@@ -46,6 +49,7 @@ package struct ConnectorCatalog: ListingResolver {
             PostgresConnector(context),
             PostgresChangesConnector(context),
             StdoutConnector(),
+            StoreProvider(stores),
         ]
         self.init(own + Self.added.withLock { $0 })
     }

@@ -131,6 +131,12 @@ struct NodeCommand: ToolCommand {
     )
     var allowHosts: [String] = []
 
+    @Flag(
+        name: .customLong("lend-s3-credentials"),
+        help: "Let programs use this node's AWS credentials at this node's S3 endpoint."
+    )
+    var lendS3Credentials = false
+
     @Flag(help: "Allow listening on non-loopback addresses without encryption.")
     var insecure = false
 
@@ -201,6 +207,7 @@ struct NodeCommand: ToolCommand {
 
     func perform(_ console: Console) -> CommandStatus {
         GuardedPaths.add(self.guardedPaths)
+        ConnectorCatalog.protectCredentials(lending: self.lendS3Credentials)
         OutboundClient.restrictProcess(to: self.allowHosts.joined(separator: ","))
         guard let listen = NodeAddress(self.listen), let http = NodeAddress(self.http) else { return .refused }
         if self.insecure {

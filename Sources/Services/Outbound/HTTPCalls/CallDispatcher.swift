@@ -12,6 +12,7 @@ final class CallDispatcher: @unchecked Sendable {
         var request: OutboundRequest
         let firstOrigin: Origin
         let completion: OutboundClient.Completion
+        var receiver: (any BodyReceiver)?
         var deadline: Scheduled<Void>?
 
         /// The connection in use, or nil while the call is waiting for a connection or is between requests.
@@ -43,9 +44,14 @@ final class CallDispatcher: @unchecked Sendable {
         self.pool = ConnectionPool(limits: configuration.limits)
     }
 
-    func start(_ id: ConnectionPool.CallID, _ request: OutboundRequest, completion: @escaping OutboundClient.Completion)
-    {
+    func start(
+        _ id: ConnectionPool.CallID,
+        _ request: OutboundRequest,
+        _ receiver: (any BodyReceiver)?,
+        completion: @escaping OutboundClient.Completion
+    ) {
         let call = Call(request, completion: completion)
+        call.receiver = receiver
         self.calls[id] = call
         let milliseconds = request.timeoutMilliseconds
         call.deadline = self.loop.scheduleTask(in: .milliseconds(milliseconds)) {
@@ -98,7 +104,7 @@ final class CallDispatcher: @unchecked Sendable {
             preconditionFailure("the pool assigns only open connections to waiting calls")
         }
         call.connection = connectionID
-        connection.send(call.request, for: id)
+        connection.send(call.request, for: id, call.receiver)
     }
 
     private func fail(_ id: ConnectionPool.CallID, _ reason: OutboundError.Reason) {

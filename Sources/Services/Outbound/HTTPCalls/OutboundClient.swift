@@ -5,7 +5,7 @@ internal import Synchronization
 
 /// An asynchronous HTTP/1.1 client with keep-alive connections.
 ///
-/// All clients of a process share one event loop, which starts when a client is first used.
+/// The clients of programs share one event loop, which starts when a client is first used.
 ///
 /// Isolation: any thread. Completions and timers run on the event loop and must not block.
 package final class OutboundClient: Sendable {
@@ -19,6 +19,11 @@ package final class OutboundClient: Sendable {
         /// The path of a PEM file with trusted CA certificates, or nil to use the system's trust store.
         package var authoritiesPath: String?
 
+        package var proxies = ProxyRules { _ in nil }
+
+        /// Whether the client has its own event loop, which never ends, so that its transfers delay no other calls.
+        package var isForBulkTransfers = false
+
         package init(policy: HostPolicy) { self.policy = policy }
     }
 
@@ -30,25 +35,43 @@ package final class OutboundClient: Sendable {
 
     package init(_ configuration: Configuration) {
         self.policy = configuration.policy
-        self.dispatcher = CallDispatcher(configuration, loop: Self.loop)
+        let loop = configuration.isForBulkTransfers ? MultiThreadedEventLoopGroup(numberOfThreads: 1).next() : Self.loop
+        self.dispatcher = CallDispatcher(configuration, loop: loop)
     }
 
     /// Starts an HTTP call.
     ///
     /// `completion` is called exactly once, and never synchronously.
     @discardableResult
-    package func send(_ request: OutboundRequest, completion: @escaping Completion) -> OutboundCall {
+    package func send(
+        _ request: OutboundRequest,
+        streamingTo receiver: (any BodyReceiver)? = nil,
+        completion: @escaping Completion
+    ) -> OutboundCall {
         let id = self.lastID.add(1, ordering: .relaxed).newValue
         let dispatcher = self.dispatcher
-        Self.loop.execute { dispatcher.start(id, request, completion: completion) }
-        return OutboundCall { Self.loop.execute { dispatcher.cancel(id) } }
+        dispatcher.loop.execute { dispatcher.start(id, request, receiver, completion: completion) }
+        return OutboundCall { dispatcher.loop.execute { dispatcher.cancel(id) } }
     }
+
+    /// Calls `body` on the event loop, and never synchronously.
+    package func execute(_ body: @escaping @Sendable () -> Void) { self.dispatcher.loop.execute(body) }
 
     /// Calls `body` after a delay, so that the caller can back off without needing its own thread.
     package func schedule(afterMilliseconds delay: Int64, _ body: @escaping @Sendable () -> Void) -> OutboundCall {
-        let task = Self.loop.scheduleTask(in: .milliseconds(delay), body)
+        let task = self.dispatcher.loop.scheduleTask(in: .milliseconds(delay), body)
         return OutboundCall { task.cancel() }
     }
+}
+
+/// The consumer of the body of a successful response, which is then neither buffered nor limited by the client.
+///
+/// Isolation: the event loop of the client.
+package protocol BodyReceiver: Sendable {
+    func start(_ head: OutboundResponse)
+
+    /// Consumes the next bytes, or returns false to complete the call without the rest of the body.
+    func receive(_ bytes: UnsafeRawBufferPointer) -> Bool
 }
 
 /// A call or a timer that can be cancelled.

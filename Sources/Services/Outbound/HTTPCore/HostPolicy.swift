@@ -22,6 +22,9 @@ package struct HostPolicy: Hashable, Sendable {
     /// The entries of the allow-list, or nil if every host is allowed.
     private let entries: [Entry]?
 
+    /// Whether link-local and other special addresses are refused even if an entry lists them.
+    package var refusesSpecialAddresses = false
+
     package static let unrestricted = HostPolicy(entries: nil)
     package static let closed = HostPolicy(entries: [])
 
@@ -69,6 +72,7 @@ package struct HostPolicy: Hashable, Sendable {
         guard let patterns = self.patterns(for: origin) else { return true }
         guard self.allows(origin) else { return false }
         let scope = address.scope
+        guard scope != .special || !self.refusesSpecialAddresses else { return false }
         return patterns.contains { pattern in
             switch pattern {
             case .network(let network): network.contains(address)

@@ -12,6 +12,9 @@ package struct OutboundRequest: Hashable, Sendable {
     package var timeoutMilliseconds: Int64 = 30_000
     package var responseBytesLimit = 16 << 20
 
+    /// The time without any progress of the connection after which the call times out, or nil if there is none.
+    package var stallMilliseconds: Int64?
+
     /// Whether the status alone decides the call, so that a body that is too large, slow or incomplete is truncated.
     package var truncatesResponse = false
 
@@ -70,7 +73,7 @@ package struct OutboundRequest: Hashable, Sendable {
             ("user-agent", "weir"),
             ("accept", "*/*"),
             ("accept-encoding", "identity"),
-            ("authorization", self.url.credentials.map { "Basic " + URLEncoding.base64($0) }),
+            ("authorization", self.url.basicAuthorization),
             ("traceparent", self.traceparent),
             ("content-length", hasContent ? String(self.body?.count ?? 0) : nil),
         ]

@@ -34,7 +34,7 @@ package struct OutboundResponse: Hashable, Sendable {
     }
 
     /// Parses an HTTP date, such as `Sun, 06 Nov 1994 08:49:37 GMT`, into milliseconds since 1970.
-    private static func time(of text: String) -> Int64? {
+    package static func time(of text: String) -> Int64? {
         let words = text.split { $0 == " " || $0 == ":" }
         guard words.count == 8, words[7] == "GMT", let month = self.months.firstIndex(of: String(words[2])) else {
             return nil

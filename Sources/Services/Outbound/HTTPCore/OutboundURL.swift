@@ -8,6 +8,8 @@ package struct OutboundURL: Hashable, Sendable {
     /// The decoded `user:password` of the URL, which is sent as basic authentication.
     package let credentials: [UInt8]?
 
+    package var basicAuthorization: String? { self.credentials.map { "Basic " + URLEncoding.base64($0) } }
+
     package static let bytesLimit = 16 << 10
 
     /// Parses a URL, and percent-encodes spaces and non-ASCII characters in its path and query.
@@ -140,7 +142,7 @@ package enum URLEncoding {
         return bytes
     }
 
-    static func base64(_ bytes: [UInt8]) -> String {
+    package static func base64(_ bytes: [UInt8]) -> String {
         let digits = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
         var text: [UInt8] = []
         for start in stride(from: 0, to: bytes.count, by: 3) {

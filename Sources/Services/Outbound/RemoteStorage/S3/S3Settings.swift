@@ -1,0 +1,203 @@
+internal import ConnectorKit
+internal import HTTPCore
+internal import Units
+
+/// The parameters whose names start with `s3.`, without that prefix.
+struct S3Parameters: Hashable, Sendable {
+    private static let credentialNames = [
+        "access-key-id", "secret-access-key", "session-token", "anonymous", "profile",
+    ]
+    private static let names =
+        Self.credentialNames + [
+            "endpoint", "region", "path-style-access", "retry-timeout", "stall-timeout", "max-requests",
+        ]
+    private static let aliases = [
+        "access-key": "access-key-id", "secret-key": "secret-access-key", "endpoint-url": "endpoint",
+    ]
+    private static let concurrencyLimit = 128
+    private static let millisecondsLimit: Int64 = 365 * 86_400_000
+
+    private var values: [String: String] = [:]
+
+    init(_ defaults: [String: String]) {
+        for (name, value) in defaults where name.hasPrefix("s3.") && !value.isEmpty {
+            let name = String(name.dropFirst(3).map { $0 == "_" || $0 == "." ? "-" : $0 })
+            self.values[Self.aliases[name] ?? name] = value
+        }
+    }
+
+    subscript(name: String) -> String? { self.values[name] }
+
+    /// Adds the settings of a catalog that these parameters lack; the credentials of the two are never mixed.
+    func adding(_ other: S3Parameters, keepsEndpoint: Bool) -> S3Parameters {
+        var names = ["region"] + (keepsEndpoint || self["endpoint"] != nil ? [] : ["endpoint", "path-style-access"])
+        if Self.credentialNames.allSatisfy({ self[$0] == nil }) { names += Self.credentialNames.dropLast() }
+        var merged = self
+        for name in names where self[name] == nil { merged.values[name] = other[name] }
+        return merged
+    }
+
+    /// Refuses a misspelt name, which could send data to the wrong server; programs may use any other name.
+    func checkNames() throws(ConnectorError) {
+        for name in self.values.keys.sorted() where !Self.names.contains(name) {
+            guard let nearest = NearestName.of(name, among: Self.names) else { continue }
+            throw .permanent("there is no setting s3.\(name); did you mean s3.\(nearest)?")
+        }
+    }
+
+    func flag(_ name: String) throws(ConnectorError) -> Bool? {
+        guard let text = self[name] else { return nil }
+        guard let flag = Bool(text.lowercased()) else { throw .permanent("s3.\(name) must be true or false") }
+        return flag
+    }
+
+    func retryPolicy() throws(ConnectorError) -> RetryPolicy {
+        var policy = RetryPolicy()
+        for (name, field) in [
+            ("retry-timeout", \RetryPolicy.timeoutMilliseconds), ("stall-timeout", \.stallMilliseconds),
+        ] {
+            guard let text = self[name] else { continue }
+            guard let milliseconds = DurationText.milliseconds(text), milliseconds > 0 else {
+                throw .permanent("s3.\(name) must be a positive number and a unit, such as \"10 min\"")
+            }
+            policy[keyPath: field] = min(milliseconds, Self.millisecondsLimit)
+        }
+        if let text = self["max-requests"] { policy.concurrency = Int(text) ?? 0 }
+        guard (1...Self.concurrencyLimit).contains(policy.concurrency) else {
+            throw .permanent("s3.max-requests must be from 1 to \(Self.concurrencyLimit)")
+        }
+        return policy
+    }
+}
+
+/// The decisions of one run about where its requests go, and whose credentials they carry.
+struct S3Settings: Sendable {
+    enum Login: Sendable {
+        case anonymous
+        case keys(AccessKeys)
+        /// The credentials of the process.
+        case chain
+    }
+
+    let login: Login
+    let region: String
+
+    /// Whether a parameter names the region, so that a bucket in another one is an error.
+    let isRegionFixed: Bool
+
+    /// Whether the allow-list of a node applies to the endpoint.
+    let isEndpointRestricted: Bool
+    let environment: AWSEnvironment
+    private let isRestricted: Bool
+    private let endpoint: OutboundURL?
+    private let isPathStyle: Bool
+
+    init(_ parameters: S3Parameters, _ environment: AWSEnvironment, isRestricted: Bool) throws(ConnectorError) {
+        try parameters.checkNames()
+        guard !isRestricted || parameters["profile"] == nil else {
+            throw .permanent("a program on a node cannot set s3.profile")
+        }
+        var environment = environment
+        environment.chosenProfile = parameters["profile"]
+        let own = try Self.endpoint(environment.endpoint(of: "s3"))
+        let endpoint = try Self.endpoint(parameters["endpoint"]) ?? own
+        (self.environment, self.endpoint, self.isRestricted) = (environment, endpoint, isRestricted)
+        self.isPathStyle = try parameters.flag("path-style-access") ?? (endpoint != nil)
+        self.region = parameters["region"] ?? environment.region ?? "us-east-1"
+        self.isRegionFixed = parameters["region"] != nil
+        // A bucket's name must not become part of a host that the operator has not chosen.
+        let isOwn = endpoint == own && (endpoint == nil || self.isPathStyle)
+        self.isEndpointRestricted = isRestricted && !(isOwn && environment.isLending)
+        self.login = try Self.login(parameters)
+        guard Self.isRegion(self.region), endpoint != nil || Self.isRegionOfAWS(self.region) else {
+            throw .permanent(
+                "the region is invalid; set -D s3.region to a name such as eu-west-1, or set -D s3.endpoint"
+            )
+        }
+        guard case .chain = self.login, self.isEndpointRestricted else { return }
+        let advice = "pass -D s3.access-key-id and -D s3.secret-access-key@FILE, or -D s3.anonymous=true"
+        throw .permanent(
+            environment.isLending
+                ? "this node lends its credentials only for its own endpoint; remove s3.endpoint, or \(advice)"
+                : "this node does not lend its credentials; start it with --lend-s3-credentials, or \(advice)"
+        )
+    }
+
+    private static func login(_ parameters: S3Parameters) throws(ConnectorError) -> Login {
+        if try parameters.flag("anonymous") == true { return .anonymous }
+        let keys = try AccessKeys(
+            id: parameters["access-key-id"],
+            secret: parameters["secret-access-key"],
+            token: parameters["session-token"],
+            source: "s3.access-key-id and s3.secret-access-key"
+        )
+        return keys.map { .keys($0) } ?? .chain
+    }
+
+    private static func endpoint(_ text: String?) throws(ConnectorError) -> OutboundURL? {
+        guard let text else { return nil }
+        guard let url = try? OutboundURL(text), url.credentials == nil, !url.target.contains("?") else {
+            throw .permanent(
+                "the S3 endpoint must have the form https://HOST or http://HOST:PORT, without a login or a query"
+            )
+        }
+        return url
+    }
+
+    static func isRegion(_ text: String) -> Bool { Self.isName(text, punctuation: "-_") }
+    static func isBucket(_ text: String) -> Bool { Self.isName(text, punctuation: "-_.") && text.first != "." }
+
+    private static func isName(_ text: String, punctuation: String) -> Bool {
+        (1...255).contains(text.count)
+            && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber) || punctuation.contains($0) }
+    }
+
+    /// Other labels below amazonaws.com, such as `s3` or `s3-us-west-2`, lead to hosts that customers control.
+    private static func isRegionOfAWS(_ text: String) -> Bool {
+        let words = text.split(separator: "-")
+        return Self.isRegion(text) && words.count >= 3 && words.dropLast().joined().allSatisfy(\.isLetter)
+            && text.last?.isNumber == true
+    }
+
+    private static func host(ofService service: String, region: String) -> String {
+        "\(service).\(region).amazonaws.com\(region.hasPrefix("cn-") ? ".cn" : "")"
+    }
+
+    /// Whether the endpoint belongs to AWS, so that the default addresses of its credential services apply.
+    var isOnAWS: Bool {
+        guard let host = self.endpoint?.origin.host.identity else { return true }
+        return [".amazonaws.com", ".amazonaws.com.cn"].contains(where: host.hasSuffix)
+    }
+
+    /// Returns the configured URL of another service, or its default if the buckets are at AWS.
+    func url(ofService service: String, region: String) -> String? {
+        let standard = "https://" + Self.host(ofService: service, region: region)
+        return self.environment.endpoint(of: service) ?? (self.isOnAWS && Self.isRegionOfAWS(region) ? standard : nil)
+    }
+
+    /// Returns the URL of a bucket, without a final slash.
+    func url(ofBucket bucket: String, region: String) -> String {
+        let scheme = self.endpoint?.origin.isSecure == false ? "http" : "https"
+        let path = self.endpoint?.target.split(separator: "/").map { "/\($0)" }.joined() ?? ""
+        let base = (self.endpoint?.origin.authority ?? Self.host(ofService: "s3", region: region)) + path
+        // A wildcard certificate covers only one label.
+        let isLabel = bucket.count < 64 && bucket.allSatisfy { $0.isLowercase || $0.isNumber || $0 == "-" }
+        return self.isPathStyle || !isLabel ? "\(scheme)://\(base)/\(bucket)" : "\(scheme)://\(bucket).\(base)"
+    }
+
+    /// Refuses to sign a request with a node's credentials, unless it goes to a catalog that the operator has chosen.
+    func checkSigning(for origin: Origin, service: String, region: String) throws(ConnectorError) {
+        guard Self.isRegion(service), Self.isRegion(region) else {
+            throw .permanent("the signing name or region is invalid")
+        }
+        guard case .chain = self.login, self.isRestricted else { return }
+        let catalogs = ["s3tables", "glue"]
+        for name in catalogs where service == "s3" || catalogs.contains(service) {
+            if try Self.endpoint(self.url(ofService: name, region: region))?.origin == origin { return }
+        }
+        throw .permanent(
+            "this node lends its credentials only for its own endpoints; set AWS_ENDPOINT_URL_S3TABLES=\(origin) on the "
+                + "node, or pass -D s3.access-key-id and -D s3.secret-access-key@FILE"
+        )
+    }
+}
