@@ -4,7 +4,9 @@ internal import GeneratorConnector
 internal import HTTPConnector
 internal import IcebergConnector
 internal import KafkaConnector
+internal import ObjectStorage
 internal import PostgresConnector
+internal import RemoteStorage
 internal import SchemaRegistry
 internal import StdoutConnector
 internal import StreamFormats
@@ -37,6 +39,7 @@ package struct ConnectorCatalog: ListingResolver {
     /// `defaults` supplies the settings that programs omit, under names such as `kafka.brokers`.
     package init(defaults: [String: String], isForSubmittedProgram: Bool = false) {
         let context = ConnectorContext(defaults: defaults, isForSubmittedProgram: isForSubmittedProgram)
+        let stores = RemoteStores(context)
         let formats = SchemaFormat.all(context)
         let own: [any ConnectorFactory] = [
             FilesConnector(adding: FormatCatalog.typedFormats),
@@ -48,6 +51,7 @@ package struct ConnectorCatalog: ListingResolver {
             PostgresConnector(context),
             PostgresChangesConnector(context),
             StdoutConnector(),
+            StoreProvider(stores),
         ]
         self.init(own + Self.added.withLock { $0 })
     }
