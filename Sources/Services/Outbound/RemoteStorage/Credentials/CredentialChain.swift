@@ -233,7 +233,7 @@ struct CredentialChain: Sendable {
         )
     }
 
-    /// Reads a token anew, because Kubernetes rotates it.
+    /// Reads a token again, because Kubernetes rotates it.
     private static func token(inFile path: String) throws(ConnectorError) -> String {
         guard let text = AWSEnvironment.text(ofFile: path) else {
             throw .permanent("the token file '\(path)' cannot be read")

@@ -5,7 +5,7 @@ internal import HTTPCore
 internal import ObjectStorage
 internal import Platform
 
-/// A request that is built anew for each attempt, and the interpretation of its responses.
+/// A request that is built again for each attempt, and the interpretation of its responses.
 ///
 /// Its functions run on an event loop. The messages of their errors are reasons, which follow the subject.
 struct RemoteOperation<Value: Sendable>: Sendable {
