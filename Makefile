@@ -138,6 +138,10 @@ check-avro: build sql-tools ## Compare the Avro reader and writer with fastavro 
 bench-avro: build sql-tools ## Benchmark a query over Avro files against fastavro and against JSON
 	$(SQL_PYTHON) scripts/bench-avro $(WEIR)
 
+.PHONY: bench-s3
+bench-s3: build sql-tools ## Benchmark reads from an S3 server on the loopback interface (FILTER=scan selects rows)
+	$(SQL_PYTHON) scripts/bench-s3 $(WEIR) --suites $(SUITES) --filter '$(FILTER)'
+
 bench-queries: build sql-tools ## Benchmark everyday queries, TPC-H and TPC-DS against DuckDB (FILTER=tpch selects rows)
 	$(SQL_PYTHON) scripts/bench-queries $(WEIR) --suites $(SUITES) --filter '$(FILTER)'
 
@@ -177,7 +181,7 @@ layers:          ## Check that imports respect the layers
 NIGHT_FUZZ := History Messages
 
 # The commit selects the part that `make verify` runs, so successive commits cover all parts and a rerun repeats one.
-PARTS := simulation cluster actors data streams savepoints jobs dashboard soak store sql sql-streams connectors
+PARTS := simulation cluster actors data streams savepoints jobs dashboard soak store sql sql-streams s3-input connectors
 COMMIT_NUMBER := 0x$(shell git rev-parse --short=7 HEAD 2>/dev/null || echo 0)
 PART ?= $(word $(shell echo $$(($(COMMIT_NUMBER) % $(words $(PARTS)) + 1))),$(PARTS))
 
@@ -263,6 +267,10 @@ verify-part-sql-streams: sql-tools
 	$(SQL_PYTHON) scripts/bench-nexmark $(WEIR) --only check --events 50000
 	scripts/chaos-sql-stream $(WEIR) --kills 4 --seed 1
 	scripts/chaos-eventual $(WEIR) --faults 3
+
+verify-part-s3-input: sql-tools
+	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k S3Input
+	$(if $(wildcard $(SUITES)/tpch),$(SQL_PYTHON) scripts/bench-s3 $(WEIR) --suites $(SUITES) --filter cluster --scale 0.01)
 
 verify-part-connectors:
 	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k Contract

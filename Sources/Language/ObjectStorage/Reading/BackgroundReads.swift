@@ -28,9 +28,6 @@ package final class BackgroundReads<Value> {
         self.thread.wakeup.signal()
     }
 
-    /// The latest warning about the current read, such as the reason for a retry.
-    package var warning: String? { self.thread.warning.withLock { $0 } }
-
     package func start(_ read: @escaping (ReadAhead) throws(ConnectorError) -> Value) throws(ConnectorError) {
         precondition(!self.isBusy, "the previous result must be taken first")
         let (thread, readAhead, wake) = (self.thread, self.readAhead, self.wake)
@@ -60,20 +57,15 @@ private final class ReadThread: @unchecked Sendable {
     let wakeup = Wakeup()
     let isClosed = Atomic(false)
     let isReading = Atomic(false)
-    let warning = Mutex<String?>(nil)
     var read: (() throws(ConnectorError) -> Any)?
     var result: Result<Any, ConnectorError>?
 
     func run(_ wake: () -> Void) {
-        let caller = ConnectorCaller(
-            warn: { [weak self] text in self?.warning.withLock { $0 = text } },
-            isCancelled: { [weak self] in self?.isClosed.load(ordering: .acquiring) ?? true }
-        )
+        let caller = ConnectorCaller(isCancelled: { [weak self] in self?.isClosed.load(ordering: .acquiring) ?? true })
         while !self.isClosed.load(ordering: .acquiring) {
             self.wakeup.wait()
             guard self.isReading.load(ordering: .acquiring), let read = self.read.take() else { continue }
             self.result = Result { () throws(ConnectorError) in try caller.run(read) }
-            self.warning.withLock { $0 = nil }
             self.isReading.store(false, ordering: .releasing)
             wake()
         }

@@ -46,7 +46,7 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
         self.bytes.keepsHoles = true
     }
 
-    var warning: String? { self.source.problem }
+    var warning: String? { self.source.failure }
 
     func add(_ splits: [StreamSplit]) throws(ConnectorError) {
         for split in splits {

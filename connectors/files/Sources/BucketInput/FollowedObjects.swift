@@ -13,6 +13,7 @@ final class FollowedObjects: WarningSource {
 
         /// The objects that an earlier run had not finished, until a listing shows whether they still exist.
         var unfinished: [ObjectBookmark] = []
+        var isResumed = false
         var log: (@Sendable (String) -> Void)?
         var notes: Set<String> = []
         var failure: String?
@@ -66,19 +67,18 @@ final class FollowedObjects: WarningSource {
             for bookmark in own { state.names[bookmark.identity] = bookmark.name }
             state.paths.formUnion(own.filter { !$0.version.isEmpty }.map { Array($0.path.utf8) })
             state.unfinished = own.filter { $0.state == .open }
+            state.isResumed = !own.isEmpty
         }
-        self.isResumed.store(!own.isEmpty, ordering: .relaxed)
     }
 
-    private let isResumed = Atomic(false)
-
     func discoverSplits() throws(ConnectorError) -> [StreamSplit] {
-        let isNew = !self.isResumed.load(ordering: .relaxed)
+        let isNew = self.state.withLock { !$0.isResumed }
         if isNew { self.state.withLock { ($0.names, $0.paths) = ([:], []) } }
         let splits = try self.discover(skips: self.startsAtEnd && isNew)
         // This split waits like an empty partition, and records in checkpoints that the source has started.
         let empty = ObjectBookmark(state: .done, path: self.input.patterns[0].name, version: "")
-        return splits.isEmpty ? [StreamSplit(name: empty.name, position: 0)] : splits
+        let isNeeded = splits.isEmpty || self.state.withLock { $0.names[empty.identity] != nil }
+        return (isNeeded ? [StreamSplit(name: empty.name, position: 0)] : []) + splits
     }
 
     func discoverLaterSplits() throws(ConnectorError) -> [StreamSplit] { try self.discover(skips: false) }
@@ -120,11 +120,8 @@ final class FollowedObjects: WarningSource {
         for note in new { log?(note) }
     }
 
-    /// The reason why new objects cannot be found at present.
-    var problem: String? {
-        self.input.patterns.lazy.compactMap { try? self.input.stores.store(for: $0.url).problem }.first
-            ?? self.state.withLock { $0.failure }
-    }
+    /// The reason why the last listing failed.
+    var failure: String? { self.state.withLock { $0.failure } }
 
     /// Returns the time up to which all objects are known, or nil during an outage.
     func confirmation() -> ContinuousClock.Instant? {
@@ -132,7 +129,8 @@ final class FollowedObjects: WarningSource {
             if state.objectCount == nil { self.probe(&state) }
             return state.confirmedAt
         }
-        return self.problem == nil ? time : nil
+        let isRetrying = self.input.patterns.contains { (try? self.input.stores.store(for: $0.url).problem) != nil }
+        return isRetrying || self.failure != nil ? nil : time
     }
 
     /// Checks that the bucket can be listed, so that a worker process does not mistake an outage for a silence.

@@ -1,6 +1,6 @@
 /// A pattern for the keys of a bucket, which selects the files that the same pattern selects in a directory.
-package struct KeyPattern {
-    package enum Match: Equatable {
+struct KeyPattern {
+    enum Match: Equatable {
         case file
         /// The key is in a folder that only a wildcard matches.
         case skippedFolder
@@ -8,12 +8,12 @@ package struct KeyPattern {
     }
 
     /// The text before the first wildcard, which every matching key starts with.
-    package let prefix: String
+    let prefix: String
     private let folderByteCount: Int
     private let components: [GlobPattern.Component]
     private let isRecursive: Bool?
 
-    package init(_ key: String, isRecursive: Bool?) {
+    init(_ key: String, isRecursive: Bool?) {
         let literal = key.utf8.prefix { !"*?[\\".utf8.contains($0) }
         self.prefix = String(decoding: literal, as: UTF8.self)
         self.folderByteCount = literal.reversed().drop { $0 != UInt8(ascii: "/") }.count
@@ -39,7 +39,7 @@ package struct KeyPattern {
     /// Matches a key that starts with the prefix.
     ///
     /// - Complexity: O(components × names), however many components are `**`.
-    package func match(_ key: String) -> Match {
+    func match(_ key: String) -> Match {
         // Consoles and Hadoop represent folders by empty objects with these names.
         guard key.utf8.last != UInt8(ascii: "/"), !key.hasSuffix("_$folder$") else { return .nothing }
         let names = key.utf8.dropFirst(self.folderByteCount).split(separator: UInt8(ascii: "/"))

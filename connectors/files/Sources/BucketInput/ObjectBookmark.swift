@@ -6,8 +6,8 @@ internal import ObjectStorage
 ///
 /// The name is `object:STATE:VERSION:URL`. The last two are percent-encoded, so that names are equal only if their bytes
 /// are.
-package struct ObjectBookmark: Equatable, Sendable {
-    package enum State: String, Sendable {
+struct ObjectBookmark: Equatable, Sendable {
+    enum State: String, Sendable {
         case open
         /// All records have been delivered or deliberately skipped.
         case done
@@ -19,7 +19,7 @@ package struct ObjectBookmark: Equatable, Sendable {
     /// The size and tag, or an empty text for the split that stands for a prefix without objects.
     let version: String
 
-    package var name: String { "object:\(self.state.rawValue):\(self.identity)" }
+    var name: String { "object:\(self.state.rawValue):\(self.identity)" }
 
     /// The part of the name that does not change while the object is read.
     var identity: String { "\(Self.escaped(self.version)):\(Self.escaped(self.path))" }
@@ -45,7 +45,7 @@ package struct ObjectBookmark: Equatable, Sendable {
 }
 
 extension ObjectBookmark {
-    package init?(name: String) {
+    init?(name: String) {
         let fields = name.utf8.split(separator: UInt8(ascii: ":"), maxSplits: 3, omittingEmptySubsequences: false)
         guard fields.count == 4, let state = State(rawValue: String(decoding: fields[1], as: UTF8.self)) else {
             return nil

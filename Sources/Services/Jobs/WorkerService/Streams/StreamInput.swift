@@ -459,7 +459,7 @@ final class FileStreamInput: StreamInput {
 
     func publish(_ progress: [SplitProgress]) {}
 
-    var warning: String? { self.reads?.warning }
+    var warning: String? { nil }
 
     func close() {
         for split in self.splits { self.close(split) }
