@@ -8,6 +8,7 @@ import os
 import re
 import signal
 import subprocess
+import tarfile
 import tempfile
 import threading
 import unittest
@@ -244,6 +245,25 @@ class S3InputStreams(WithBucket):
             self.wait_for(range(1202))
         self.assertIn("a.csv' was replaced", self.errors)
         self.assertEqual(len(self.reads()), 1)
+
+    def test_a_released_checkpoint_resumes(self):
+        self.bucket.name = "followed-objects"
+        self.bucket.server.request("PUT", "/followed-objects")
+        for id, key in enumerate(["in/a é", "in/b"]):
+            self.bucket.put(key, lines([id]))
+        program, path = self.copying("in/", "follow = true").name, harness.ROOT / "Tests/Released/followed-objects/data.tar.xz"
+        if os.environ.get("WEIR_RECORD") == "followed-objects":
+            self.proxy.rule = lambda request: "stall" if request.path.endswith("/b") else None
+            with self.running(program):
+                self.wait_for([0])
+            with tarfile.open(path, "w:xz") as archive:
+                archive.add(self.folder, ".")
+            return
+        with tarfile.open(path) as archive:
+            archive.extractall(self.folder)
+        with self.running(program):
+            self.wait_for([0, 1])
+        self.assertEqual([request.path for request in self.reads()], ["/followed-objects/in/b"])
 
     def test_latest_skips_only_the_objects_that_precede_the_first_run(self):
         sources = " ".join(f'(distributed-files "{self.url(key)}" :follow true :from \'latest :format \'json)' for key in ("a/", "empty/"))
