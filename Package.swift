@@ -260,6 +260,13 @@ let services: [Target] = [
         "Services/Outbound/SchemaRegistry",
         ["Columns", "ConnectorKit", "HTTPCalls", "HTTPCore", "RecordCodecs", "TableKit", "WireFormat"]
     ),
+    target(
+        "Services/Outbound/RemoteStorage",
+        [
+            "CDigests", "CSHA256", "Calendars", "ConnectorKit", "CoreTypes", "Environment", "HTTPCalls", "HTTPCore",
+            "ObjectStorage", "PathCalls", "Platform", "RecordCodecs", "Units", "WireFormat",
+        ]
+    ),
     target("Services/RaftKV", ["CoreTypes", "WireFormat", "ClusterCore"]),
     target("Services/Data/DataCore", ["CoreTypes", "WireFormat", "ClusterCore", heap, deque]),
     target(
@@ -420,7 +427,7 @@ let programs: [Target] = [
     target(
         "Program/ConnectorCatalog",
         [
-            "SchemaRegistry",
+            "SchemaRegistry", "ObjectStorage", "RemoteStorage",
             "ConnectorKit", "FilesConnector", "StdoutConnector", "GeneratorConnector", "KafkaConnector",
             "PostgresConnector",
             "HTTPConnector", "HTTPCalls", "HTTPCore", "StreamFormats", "TableFormats", "TableKit",
@@ -698,6 +705,10 @@ let testTargets: [Target] = [
     tests("JobTests", ["ConnectorCatalog", "ConnectorKit", "CoreTypes", "FluentSyntax", "ProgramRuntime"]),
     testKit("KafkaTestKit", ["CRdkafka"]),
     testKit("HTTPTestKit", ["SecureChannels", http1] + nio),
+    tests(
+        "RemoteStorageTests",
+        ["RemoteStorage", "ObjectStorage", "ConnectorKit", "HTTPCore", "HTTPTestKit", "Platform"]
+    ),
     tests("HTTPCoreTests", ["HTTPCore", "CoreTypes"]),
     tests("HTTPCallsTests", ["HTTPCalls", "HTTPCore", "HTTPTestKit", "Engine", "FluentSyntax"]),
     tests("IntegrationTests", ["CoreTypes", "CRdkafka", "KafkaTestKit", "HTTPTestKit"]),
@@ -745,6 +756,7 @@ let fuzzTargets: [Target] =
         fuzz("SQLJob", ["QueryExecution"]),
         fuzz("RowState", ["RowState"]),
         fuzz("PostgresText", ["Columns", "ConnectorKit", "PostgresConnector"]),
+        fuzz("S3", ["HTTPCore", "ObjectStorage", "RemoteStorage"]),
         fuzz("URL", ["HTTPCore"]),
         fuzz("RaftLog", ["RaftStorage", "RaftCore", "Simulation", "CoreTypes"]),
         fuzz("Data", ["DataCore", "ClusterCore", "CoreTypes"]),
