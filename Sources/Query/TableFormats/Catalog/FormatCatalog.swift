@@ -78,7 +78,7 @@ package struct FormatCatalog: TableResolver, Sendable {
         let samples = format.content == .bytes ? [] : try input.prefetchSamples()
         defer { extendLifetime(samples) }
         let stored = try format.open(input, options: options, columns: paths.stored(of: columns), description: &writer)
-        let files = try input.isFiles && input.hasRemotePartitions() ? input.files().map(\.resource) : []
+        let files = try input.hasRemotePartitions() ? input.files().map(\.resource) : []
         return (try paths.table(stored, columns: columns, source: input.source, remoteFiles: files), writer.bytes)
     }
 

@@ -100,6 +100,7 @@ final class TableInput: Sendable {
 
     /// Returns whether the files are in several partition folders of an object store.
     func hasRemotePartitions() throws(QueryError) -> Bool {
+        guard self.isFiles else { return false }
         let splits = try self.splits()
         guard let first = splits.first, let last = splits.last, first.version != nil else { return false }
         return self.source.folders(of: first.resource).map(\.value)
