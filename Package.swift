@@ -726,6 +726,7 @@ let fuzzTargets: [Target] =
         fuzz("ClusterMessages", ["ClusterMessages"]),
         fuzz("Credentials", ["Credentials", "CoreTypes"]),
         fuzz("Bookmarks", ["FilesConnector", "ConnectorKit"]),
+        fuzz("BucketRecords", ["FilesConnector"]),
         fuzz("SQL", ["Columns", "QueryPlan", "SQLBinder", "SQLSyntax"]),
         fuzz("ColumnBatch", ["Columns"]),
         fuzz("Nested", ["Columns"]),

@@ -10,6 +10,12 @@ enum DatedDirectories: String, CaseIterable, Sendable {
     /// One directory per day, such as `2026-03-01`.
     case daily
 
+    static let missingTime = ConnectorError(
+        .user,
+        retry: .never,
+        "cannot write a record without an event time to a dated directory"
+    )
+
     /// The span of event time that one directory covers, in milliseconds.
     private var size: Int64 { self == .hourly ? 3_600_000 : 86_400_000 }
 
@@ -124,10 +130,7 @@ final class DatedStreamWriter: StreamWriter {
             // A typed error cannot be rethrown through the closure.
             let result = unsafe records.withRecord(index) { _, value, time in
                 Result { () throws(ConnectorError) in
-                    guard let time, let value = unsafe value else {
-                        let message = "cannot write a record without an event time to a dated directory"
-                        throw ConnectorError(.user, retry: .never, message)
-                    }
+                    guard let time, let value = unsafe value else { throw DatedDirectories.missingTime }
                     try unsafe self.part(self.directories.number(of: time)).write(value)
                 }
             }

@@ -82,7 +82,7 @@ public struct FilesConnector: ConnectorFactory {
         return ConnectorDeclaration(
             "distributed-path",
             as: [role],
-            arguments: .paths("the path of a directory", count: 1...1),
+            arguments: BucketFolder.argument,
             options: format + options + [
                 OptionDeclaration("durable", .boolean),
                 OptionDeclaration("overwrite", .boolean),
@@ -176,6 +176,7 @@ public struct FilesConnector: ConnectorFactory {
         if let superseded { options.update = .append(superseding: superseded) }
         // The narrower option takes precedence, so that --overwrite does not remove the other partitions.
         if options.update != nil { options.replacesOutput = false }
+        if let folder = try BucketFolder(path, in: self.stores) { return BucketSink(folder, options: options) }
         return PathSink(path: FileFinder.normalised(path), options: options)
     }
 
@@ -184,6 +185,7 @@ public struct FilesConnector: ConnectorFactory {
         guard try self.accepts(call, as: .streamSink), let path = call.paths.first else { return nil }
         var options = try self.options(of: call)
         options.folderKeys = keys ?? []
+        if let folder = try BucketFolder(path, in: self.stores) { return BucketStreamSink(folder, options: options) }
         return PathStreamSink(path: FileFinder.normalised(path), options: options)
     }
 

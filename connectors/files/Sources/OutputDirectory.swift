@@ -290,9 +290,23 @@ struct OutputDirectory {
         isStream: Bool = false
     ) throws(ConnectorError) {
         let names = try self.names().filter { $0 != Self.preparationName }
+        guard replacesOutput else { return try self.checkIsEmpty(names, isOurs: isOurs, isStream: isStream) }
+        let replaced = Set(folders)
+        for name in names where !name.hasPrefix(".") && !replaced.contains(name) {
+            let isDirectory = try Self.status(self.file(name), followsLinks: false)?.kind == .directory
+            guard isDirectory || !Self.isOutput(name) else { continue }
+            let message =
+                "cannot overwrite '\(self.path)': it contains \(isDirectory ? "the directory " : "")'\(name)', which "
+                + "is not job output; \(Self.isPartitionFolder(name) ? "" : "remove it manually or ")choose another directory"
+            throw ConnectorError(.user, retry: .never, message)
+        }
+    }
+
+    /// Throws if the directory has any of the given entries.
+    func checkIsEmpty(_ names: [String], isOurs: Bool, isStream: Bool) throws(ConnectorError) {
         guard !names.isEmpty else { return }
         let shown = names.prefix(3).map { "'\($0)'" }.joined(separator: ", ") + (names.count > 3 ? ", …" : "")
-        if !replacesOutput, let folder = names.first(where: Self.isPartitionFolder) {
+        if let folder = names.first(where: Self.isPartitionFolder) {
             // Advising :overwrite would make a nightly job delete the partitions of all other days.
             let advice =
                 isStream
@@ -303,7 +317,6 @@ struct OutputDirectory {
                 + "\(advice), or choose another directory"
             throw ConnectorError(.user, retry: .never, message)
         }
-        guard replacesOutput else {
             let message =
                 isOurs
                 ? "cannot write to '\(self.path)': the directory is not empty (\(shown)), because a job of this "
@@ -312,16 +325,6 @@ struct OutputDirectory {
                 : "cannot write to '\(self.path)': the directory is not empty (\(shown)); choose another one, remove "
                     + "it, set :overwrite true, or pass --overwrite"
             throw ConnectorError(.user, retry: .never, message)
-        }
-        let replaced = Set(folders)
-        for name in names where !name.hasPrefix(".") && !replaced.contains(name) {
-            let isDirectory = try Self.status(self.file(name), followsLinks: false)?.kind == .directory
-            guard isDirectory || !Self.isOutput(name) else { continue }
-            let message =
-                "cannot overwrite '\(self.path)': it contains \(isDirectory ? "the directory " : "")'\(name)', which "
-                + "is not job output; \(Self.isPartitionFolder(name) ? "" : "remove it manually or ")choose another directory"
-            throw ConnectorError(.user, retry: .never, message)
-        }
     }
 
     /// Returns whether a file name has the form of job output.

@@ -102,7 +102,7 @@ final class PartWriter: SinkWriter {
 
 /// A zstd compressor for the content of a part file.
 @safe
-private final class PartCompressor {
+final class PartCompressor {
     private let path: String
     private let output: UnsafeMutableRawBufferPointer
     private var stream: ZstdStreamCompressor

@@ -15,6 +15,15 @@ struct PartitionTree {
         try self.list("", depth: 0)
     }
 
+    /// Creates the tree of the objects below a prefix from their relative keys.
+    init(path: String, names: [String]) {
+        self.directory = OutputDirectory(path: path)
+        for (folder, name) in names.map(BucketName.split) where !name.hasPrefix(".") && !name.hasPrefix("_") {
+            guard folder.split(separator: "/").allSatisfy(OutputDirectory.isPartitionFolder) else { continue }
+            self.files[folder, default: []].append(name)
+        }
+    }
+
     private mutating func list(_ folder: String, depth: Int) throws(ConnectorError) {
         let inner = OutputDirectory(path: self.directory.file(folder))
         for name in try inner.names() {

@@ -24,10 +24,7 @@ final class PartitionedPartWriter: SinkWriter {
     private var fileCount = 0
     private var indexBytes = 0
     private var bytes: Int64 = 0
-
-    /// The bytes received so far of the current frame's header and folder path.
-    private var head: [UInt8] = []
-    private var contentLeft = 0
+    private var frames = FolderFrameParser()
 
     init(index: PartWriter, at path: String, options: PathSinkOptions) {
         self.index = index
@@ -49,48 +46,17 @@ final class PartitionedPartWriter: SinkWriter {
     }
 
     func write(_ bytes: UnsafeRawBufferPointer) throws(ConnectorError) {
-        var offset = 0
-        while offset < bytes.count {
-            let count = min(self.contentLeft, bytes.count - offset)
-            guard count > 0 else {
-                try unsafe self.takeHead(bytes[offset])
-                offset += 1
-                continue
-            }
-            guard let file = self.current?.file else { throw self.damaged }
-            try unsafe file.write(UnsafeRawBufferPointer(rebasing: bytes[offset..<offset + count]))
-            offset += count
-            self.contentLeft -= count
-        }
+        try unsafe self.frames.parse(bytes, opening: self.open)
     }
 
-    private func takeHead(_ byte: UInt8) throws(ConnectorError) {
-        self.head.append(byte)
-        guard self.head.count >= FolderFrame.headerBytes else { return }
-        let frame = FolderFrame.parse(header: self.head.prefix(FolderFrame.headerBytes))
-        if frame.isFolder {
-            guard frame.byteCount <= FolderFrame.depthLimit * (FolderFrame.nameBytesLimit + 1) else {
-                throw self.damaged
-            }
-            guard self.head.count - FolderFrame.headerBytes == frame.byteCount else { return }
-            try self.open(String(decoding: self.head.dropFirst(FolderFrame.headerBytes), as: UTF8.self))
-        } else {
-            self.contentLeft = frame.byteCount
-        }
-        self.head.removeAll(keepingCapacity: true)
-    }
-
-    private var damaged: ConnectorError {
-        ConnectorError(.internal, retry: .never, "cannot write '\(self.path)': the partitioned output is malformed")
-    }
-
-    private func open(_ folder: String) throws(ConnectorError) {
-        guard OutputDirectory.isPartitionPath(folder) else { throw self.damaged }
+    private func open(_ folder: String) throws(ConnectorError) -> any SinkWriter {
         try self.closeFile()
         guard self.fileCount < Self.folderLimit else { throw Self.tooManyFolders }
         let path = "\(self.path).\(self.fileCount)"
-        self.current = (folder, try PartWriter(path: path, token: "", partition: 0, attempt: 0, options: self.options))
+        let file = try PartWriter(path: path, token: "", partition: 0, attempt: 0, options: self.options)
+        self.current = (folder, file)
         self.fileCount += 1
+        return file
     }
 
     private func closeFile() throws(ConnectorError) {
@@ -104,7 +70,7 @@ final class PartitionedPartWriter: SinkWriter {
     }
 
     func finish() throws(ConnectorError) -> SinkPart {
-        guard self.head.isEmpty, self.contentLeft == 0 else { throw self.damaged }
+        try self.frames.finish()
         try self.closeFile()
         let part = try self.index.finish()
         return SinkPart(partition: part.partition, attempt: part.attempt, bytes: self.bytes, token: part.token)
@@ -113,6 +79,58 @@ final class PartitionedPartWriter: SinkWriter {
     func discard() {
         self.index.discard()
         for number in 0..<self.fileCount { _ = PathCalls.unlink("\(self.path).\(number)") }
+    }
+}
+
+/// A parser that passes the content of ``FolderFrame``s to a writer for each folder.
+struct FolderFrameParser {
+    private static let damaged = ConnectorError(.internal, retry: .never, "the partitioned output is malformed")
+
+    /// The bytes received so far of the current frame's header and folder path.
+    private var head: [UInt8] = []
+    private var contentLeft = 0
+    private var file: (any SinkWriter)?
+
+    mutating func parse(
+        _ bytes: UnsafeRawBufferPointer,
+        opening open: (_ folder: String) throws(ConnectorError) -> any SinkWriter
+    ) throws(ConnectorError) {
+        var offset = 0
+        while offset < bytes.count {
+            let count = min(self.contentLeft, bytes.count - offset)
+            guard count > 0 else {
+                if let folder = try unsafe self.takeHead(bytes[offset]) { self.file = try open(folder) }
+                offset += 1
+                continue
+            }
+            guard let file = self.file else { throw Self.damaged }
+            try unsafe file.write(UnsafeRawBufferPointer(rebasing: bytes[offset..<offset + count]))
+            offset += count
+            self.contentLeft -= count
+        }
+    }
+
+    /// Returns the path of the next folder if the byte completes it.
+    private mutating func takeHead(_ byte: UInt8) throws(ConnectorError) -> String? {
+        self.head.append(byte)
+        guard self.head.count >= FolderFrame.headerBytes else { return nil }
+        let frame = FolderFrame.parse(header: self.head.prefix(FolderFrame.headerBytes))
+        guard frame.isFolder else {
+            self.contentLeft = frame.byteCount
+            self.head.removeAll(keepingCapacity: true)
+            return nil
+        }
+        guard frame.byteCount <= FolderFrame.depthLimit * (FolderFrame.nameBytesLimit + 1) else { throw Self.damaged }
+        guard self.head.count - FolderFrame.headerBytes == frame.byteCount else { return nil }
+        let folder = String(decoding: self.head.dropFirst(FolderFrame.headerBytes), as: UTF8.self)
+        guard OutputDirectory.isPartitionPath(folder) else { throw Self.damaged }
+        (self.head, self.file) = ([], nil)
+        return folder
+    }
+
+    mutating func finish() throws(ConnectorError) {
+        guard self.head.isEmpty, self.contentLeft == 0 else { throw Self.damaged }
+        self.file = nil
     }
 }
 

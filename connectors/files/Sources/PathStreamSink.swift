@@ -125,7 +125,7 @@ public final class PathStreamSink: StreamSink {
         try self.pending.add(parts.filter { $0.hasSuffix(PendingParts.suffix) }) { () throws(ConnectorError) in
             try self.newestEpoch(besides: [])
         }
-        if self.pending.isDue { try self.pending.roll() }
+        if self.pending.schedule.isDue { try self.pending.roll() }
     }
 
     public func endStream() throws(ConnectorError) {
@@ -178,7 +178,7 @@ public final class PathStreamSink: StreamSink {
                     options: self.options
                 )
             }
-        return self.options.rollAfter == nil ? writer : RollingWriter(writer, pending: self.pending)
+        return self.options.rollAfter == nil ? writer : RollingWriter(writer, schedule: self.pending.schedule)
     }
 }
 

@@ -15,7 +15,7 @@ private import Synchronization
 /// | `merged/draft`           | an incomplete merged file, which is ignored after a crash                  |
 /// | `merged/part-S-E`        | a complete file, which replaces all parts of its group and is then renamed |
 ///
-/// Isolation: ``isDue`` may be read from any thread. The other methods are called by one thread at a time.
+/// Isolation: ``schedule`` may be read from any thread. The other methods are called by one thread at a time.
 final class PendingParts: Sendable {
     /// The extension that marks a staged part as pending, so that a run resumed with other options can still commit it.
     static let suffix = ".pending"
@@ -26,21 +26,14 @@ final class PendingParts: Sendable {
     static let folder = ".weir-pending"
     static let mergedFolder = "\(PendingParts.folder)/merged"
 
-    /// The total size at which parts are merged early, which limits how long a merge can delay checkpoints.
-    private static let bytesLimit: Int64 = 64 << 20
-
-    /// The number of pending parts that triggers an early merge.
-    private static let countLimit = 10_000
-
     private let output: OutputDirectory
     private let options: PathSinkOptions
-
-    /// The start time, number and total size of the parts that this run has added since the last merge.
-    private let added = Mutex<(since: ContinuousClock.Instant, count: Int, bytes: Int64)?>(nil)
+    let schedule: RollSchedule
 
     init(output: OutputDirectory, options: PathSinkOptions) {
         self.output = output
         self.options = options
+        self.schedule = RollSchedule(after: options.rollAfter)
     }
 
     private var parts: OutputDirectory { self.directory(Self.folder) }
@@ -57,13 +50,6 @@ final class PendingParts: Sendable {
 
     func partNames() throws(ConnectorError) -> [String] {
         try (self.parts.names() + self.merged.names()).filter { OutputDirectory.place(of: $0) != nil }
-    }
-
-    /// Whether the parts are old or large enough to be merged.
-    var isDue: Bool {
-        guard let added = self.added.withLock({ $0 }) else { return false }
-        return added.since.duration(to: .now) >= self.options.rollAfter ?? .zero || added.bytes >= Self.bytesLimit
-            || added.count >= Self.countLimit
     }
 
     /// Commits staged parts, skipping those that were already committed.
@@ -85,7 +71,7 @@ final class PendingParts: Sendable {
             }
             try self.output.move(self.output.file(token), to: self.parts.file(name))
             moved += 1
-            self.added.withLock { $0 = ($0?.since ?? .now, ($0?.count ?? 0) + 1, ($0?.bytes ?? 0) + size) }
+            self.schedule.add(bytes: size)
         }
         if moved > 0 { try OutputDirectory.synchronize(self.parts.path) }
     }
@@ -103,7 +89,7 @@ final class PendingParts: Sendable {
     /// The existence of this directory's own `.weir-pending/` marks that its folders may have pending parts.
     func willAddToFolders(bytes: Int64) throws(ConnectorError) {
         _ = try self.parts.create(isDurable: true)
-        self.added.withLock { $0 = ($0?.since ?? .now, ($0?.count ?? 0) + 1, ($0?.bytes ?? 0) + bytes) }
+        self.schedule.add(bytes: bytes)
     }
 
     func inFolder(_ folder: String) -> PendingParts {
@@ -155,7 +141,7 @@ final class PendingParts: Sendable {
             for name in try directory.names() { try directory.remove(directory.file(name)) }
             _ = PathCalls.removeDirectory(directory.path)
         }
-        self.added.withLock { $0 = nil }
+        self.schedule.reset()
     }
 
     private func merge(_ paths: [String], to draft: String) throws(ConnectorError) {
@@ -195,20 +181,49 @@ final class PendingParts: Sendable {
     private static func group(of name: String) -> Substring { name[..<(name.lastIndex(of: "-") ?? name.endIndex)] }
 
     /// Returns the extension of a part, without the number that distinguishes several parts of one epoch.
-    private static func format(of name: String) -> String {
+    static func format(of name: String) -> String {
         name.split(separator: ".").dropFirst().filter { Int($0) == nil }.map { ".\($0)" }.joined()
     }
+}
+
+/// The age, number and size of the parts that a run has added since its last merge.
+final class RollSchedule: Sendable {
+    /// The total size at which parts are merged early, which limits how long a merge can delay checkpoints.
+    private static let bytesLimit: Int64 = 64 << 20
+
+    /// The number of pending parts that triggers an early merge.
+    static let countLimit = 10_000
+
+    private let age: Duration
+    private let added = Mutex<(since: ContinuousClock.Instant, count: Int, bytes: Int64)?>(nil)
+
+    init(after age: Duration?) { self.age = age ?? .zero }
+
+    /// Whether the parts are old or large enough to be merged.
+    var isDue: Bool {
+        guard let added = self.added.withLock({ $0 }) else { return false }
+        return added.since.duration(to: .now) >= self.age || added.bytes >= Self.bytesLimit
+            || added.count >= Self.countLimit
+    }
+
+    func add(bytes: Int64) {
+        self.added.withLock { $0 = ($0?.since ?? .now, ($0?.count ?? 0) + 1, ($0?.bytes ?? 0) + bytes) }
+    }
+
+    func reset() { self.added.withLock { $0 = nil } }
 }
 
 /// A writer that requests a commit when a merge is due, so that pending parts are published even on an idle stream.
 final class RollingWriter: StreamWriter {
     private let writer: any StreamWriter
-    private let pending: PendingParts
+    private let schedule: RollSchedule
 
-    init(_ writer: any StreamWriter, pending: PendingParts) {
+    init(_ writer: any StreamWriter, schedule: RollSchedule) {
         self.writer = writer
-        self.pending = pending
+        self.schedule = schedule
     }
+
+    var warning: String? { self.writer.warning }
 
     func write(_ records: OutputBlock, from first: Int) throws(ConnectorError) -> Int {
         try self.writer.write(records, from: first)
@@ -217,7 +232,7 @@ final class RollingWriter: StreamWriter {
     func flush() throws(ConnectorError) -> Bool { try self.writer.flush() }
 
     func endEpoch(_ checkpoint: Int64) throws(ConnectorError) -> [String] {
-        try self.writer.endEpoch(checkpoint) + (self.pending.isDue ? [PendingParts.dueToken] : [])
+        try self.writer.endEpoch(checkpoint) + (self.schedule.isDue ? [PendingParts.dueToken] : [])
     }
 
     func close() { self.writer.close() }

@@ -1,5 +1,6 @@
 internal import Columns
 internal import ConnectorKit
+internal import Platform
 internal import QueryEngine
 internal import TableKit
 
@@ -28,9 +29,8 @@ struct TypedRecordSink: Sink {
         self.makeEncoder = { sink throws(QueryError) in
             guard let partitioning else { return try parts.encoders(for: parts.fields)() }
             let memory = MemoryBudget(limitBytes: .max, threadCount: 1, tableBytes: Self.sortBytes)
-            return partitioning.makeEncoder(
-                OperatorContext(memory: memory, spill: TemporaryRuns(directory: sink.summary))
-            )
+            let directory = sink.summary.hasPrefix("s3://") ? LocalScratchSpace.standardDirectory : sink.summary
+            return partitioning.makeEncoder(OperatorContext(memory: memory, spill: TemporaryRuns(directory: directory)))
         }
     }
 

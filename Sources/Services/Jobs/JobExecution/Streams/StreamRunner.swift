@@ -48,10 +48,10 @@ struct StreamRunner {
     let transactionalGroups: [[Int]]
 
     /// The interval between ticks.
-    private static let tickMilliseconds: Int64 = 100
+    static let tickMilliseconds: Int64 = 100
 
     /// The interval between writes of the status file that `weir why` reads.
-    private static let statusMilliseconds: Int64 = 1_000
+    static let statusMilliseconds: Int64 = 1_000
 
     init(job: StreamJob) {
         self.job = job
@@ -104,7 +104,7 @@ struct StreamRunner {
         } catch {
             self.deliveries.abandon()
             // Release the sinks, so that a restarted stream can use them.
-            if isPrepared { for (_, sink) in self.sinks { sink.abortStream() } }
+            if isPrepared { self.abortSinks() }
             return self.noteFailedStart(error)
         }
         self.loop()
@@ -400,13 +400,6 @@ struct StreamRunner {
     /// Whether the stream has stopped with a checkpoint from which it can resume.
     var isSuspended: Bool { self.hasStopped && self.isSuspending }
 
-    func commit(_ outputs: [WrittenOutput]) throws(ConnectorError) {
-        for (name, sink) in self.sinks {
-            let tokens = outputs.filter { $0.sink == name }.map(\.token)
-            if !tokens.isEmpty { try sink.commitEpoch(tokens) }
-        }
-    }
-
     /// Finishes the stream after all subtasks have stopped, committing the output since the last checkpoint unless the
     /// stream failed.
     private mutating func end() {
@@ -414,7 +407,7 @@ struct StreamRunner {
         let outputs = self.ledger.remainder
         if failure != nil {
             self.deliveries.abandon()
-            for (_, sink) in self.sinks { sink.abortStream() }
+            self.abortSinks()
             return self.job.state.withLock { $0.phase = .failed }
         }
         do throws(ConnectorError) {
@@ -422,17 +415,13 @@ struct StreamRunner {
             try self.writeEnd(outputs)
             try self.commit(outputs)
             self.deliveries.close()
-            for (_, sink) in self.sinks {
-                // A stopped stream's output is not marked as complete, but the data already written is kept.
-                if self.isSuspended || isCancelled { sink.abortStream() } else { try sink.endStream() }
-            }
+            // A stopped stream's output is not marked as complete, but the data already written is kept.
+            if self.isSuspended || isCancelled { self.abortSinks() } else { try self.endSinks() }
             self.removeSurplus()
         } catch {
-            for (_, sink) in self.sinks { sink.abortStream() }
-            return self.job.state.withLock { state in
-                state.failure = JobFailure(error)
-                state.phase = .failed
-            }
+            self.job.state.withLock { $0.failure = JobFailure(error) }
+            self.abortSinks()
+            return self.job.state.withLock { $0.phase = .failed }
         }
         self.job.state.withLock { $0.phase = isCancelled ? .cancelled : .finished }
     }

@@ -2,6 +2,7 @@ internal import Columns
 internal import ConnectorKit
 internal import Expressions
 internal import FluentSyntax
+internal import ObjectStorage
 internal import QueryExecution
 internal import QueryPlan
 internal import Storage
@@ -46,7 +47,8 @@ struct Doubts {
         guard let destination = run.destination(of: output) else { return }
         let sink = destination.sinkSettings
         let readsFiles = run.lowered.tables.contains(where: \.isOfFiles)
-        if run.checkpoint.origin == .cluster, readsFiles || destination.connector.traits.resource == .files {
+        let writesFiles = destination.connector.traits.resource == .files && ObjectURL(sink.texts.first ?? "") == nil
+        if run.checkpoint.origin == .cluster, readsFiles || writesFiles {
             self.note("the files on this machine may differ from those on the nodes")
         }
         if sink.options["exactly-once"] == .boolean(false) { self.note("the sink is not written exactly once") }

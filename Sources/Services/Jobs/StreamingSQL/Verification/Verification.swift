@@ -3,6 +3,7 @@ internal import ConnectorKit
 internal import CoreTypes
 internal import Environment
 internal import Expressions
+internal import ObjectStorage
 internal import Platform
 internal import QueryExecution
 internal import QueryPlan
@@ -112,22 +113,37 @@ struct Verification {
             }
             return true
         }
-        // Each token is the path of a part file that has not been moved into the output directory yet.
-        for parts in tokens.map({ $0.split(separator: "/").map(String.init) }) {
-            let staged = try? LocalDisk().list(([path] + parts.dropLast()).joined(separator: "/"))
-            if staged?.contains(parts.last ?? "") == true { throw Self.undelivered }
-        }
-        guard (try? LocalDisk().list("\(path)/.weir-pending")) == nil else {
+        switch try self.output(of: sink, at: path, including: tokens) {
+        case .empty: return false
+        case .complete: return true
+        case .undelivered: throw Self.undelivered
+        case .unmerged:
             throw .undecided(
                 "the sink has rows that are hidden until roll_after has passed; stop the job to publish them"
             )
         }
+    }
+
+    private func output(
+        of sink: StreamDestination,
+        at path: String,
+        including tokens: [String]
+    ) throws(QueryError) -> PublishedOutput {
+        if let bucket = try? self.draft.connectors.makeStreamSink(sink.sinkSettings) as? any ReadableSink {
+            do { return try bucket.output(including: tokens) } catch { throw .undecided(error.message) }
+        }
+        // Each token is the path of a part file that has not been moved into the output directory yet.
+        for parts in tokens.map({ $0.split(separator: "/").map(String.init) }) {
+            let staged = try? LocalDisk().list(([path] + parts.dropLast()).joined(separator: "/"))
+            if staged?.contains(parts.last ?? "") == true { return .undelivered }
+        }
+        guard (try? LocalDisk().list("\(path)/.weir-pending")) == nil else { return .unmerged }
         do {
-            return try LocalDisk().list(path).contains { !$0.hasPrefix("_") && !$0.hasPrefix(".") }
+            return try LocalDisk().list(path).contains { !$0.hasPrefix("_") && !$0.hasPrefix(".") } ? .complete : .empty
         } catch {
             // A job that has written no rows leaves no directory.
             guard error.reason == .notFound else { throw .undecided("cannot list the directory '\(path)'") }
-            return false
+            return .empty
         }
     }
 
