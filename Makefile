@@ -177,7 +177,7 @@ layers:          ## Check that imports respect the layers
 NIGHT_FUZZ := History Messages
 
 # The commit selects the part that `make verify` runs, so successive commits cover all parts and a rerun repeats one.
-PARTS := simulation cluster actors data streams savepoints jobs dashboard soak store sql sql-streams connectors
+PARTS := simulation cluster actors data streams savepoints jobs dashboard soak store sql sql-streams connectors s3-output
 COMMIT_NUMBER := 0x$(shell git rev-parse --short=7 HEAD 2>/dev/null || echo 0)
 PART ?= $(word $(shell echo $$(($(COMMIT_NUMBER) % $(words $(PARTS)) + 1))),$(PARTS))
 
@@ -263,6 +263,9 @@ verify-part-sql-streams: sql-tools
 	$(SQL_PYTHON) scripts/bench-nexmark $(WEIR) --only check --events 50000
 	scripts/chaos-sql-stream $(WEIR) --kills 4 --seed 1
 	scripts/chaos-eventual $(WEIR) --faults 3
+
+verify-part-s3-output:
+	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k S3BatchOutput -k S3StreamOutput -k S3ClusterOutput
 
 verify-part-connectors:
 	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k Contract

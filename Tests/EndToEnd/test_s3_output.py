@@ -36,7 +36,7 @@ class WithBucket(harness.WithDirectory):
     def setUpClass(cls):
         cls.bucket = s3server.bucket()
         cls.proxy = cls.enterClassContext(s3server.FaultProxy(cls.bucket.server.endpoint))
-        cls.enterClassContext(unittest.mock.patch.dict(os.environ, cls.proxy.environment() | {"WEIR_SERVER": "127.0.0.1:1"}))
+        cls.enterClassContext(unittest.mock.patch.dict(os.environ, cls.proxy.environment(), WEIR_SERVER=f"127.0.0.1:{cls.proxy.server_port}"))
         super().setUpClass()
 
     def setUp(self):
@@ -250,6 +250,24 @@ class S3StreamOutput(WithBucket):
         self.feed(9)
         self.catch_up(options="FORMAT json, PARTITION_BY (day)")
         self.assertEqual(self.stored(), list(range(9)))
+
+    def test_recorded_output_and_its_checkpoint_are_continued(self):
+        recorded = harness.ROOT / "Tests/Released/bucket-output/stream-and-append.tar.gz"
+        self.name = self.prefix = "released"
+        self.url = self.bucket.url(self.prefix)
+        text = self.stream("FORMAT parquet").replace(f"{self.directory}/", "")
+        arguments = ["run", self.write("job.sql", text), "--state", "released/state", "--resume", "--until-idle", "200ms"]
+        self.feed(3)
+        if os.environ.get("WEIR_RECORD") and not recorded.exists():
+            self.call(*arguments, "--checkpoint-interval", "1h")
+            self.call("sql", self.copying(-1, 0, ", APPEND").replace("json", "parquet"))
+            self.bucket.download_folder(self.prefix, self.directory / "released/objects")
+            shutil.make_archive(str(recorded).removesuffix(".tar.gz"), "gztar", self.directory, "released")
+        shutil.unpack_archive(recorded, self.directory)
+        self.bucket.upload_folder(self.directory / "released/objects", self.prefix)
+        self.feed(3)
+        self.call(*arguments)
+        self.assertEqual(self.ids("parquet"), list(range(-1, 6)))
 
     def test_late_rows_and_dated_directories(self):
         self.write("times.jsonl", "".join(f'{{"id": {id}}}\n' for id in [0, 90_000_000]))

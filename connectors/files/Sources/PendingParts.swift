@@ -223,8 +223,6 @@ final class RollingWriter: StreamWriter {
         self.schedule = schedule
     }
 
-    var warning: String? { self.writer.warning }
-
     func write(_ records: OutputBlock, from first: Int) throws(ConnectorError) -> Int {
         try self.writer.write(records, from: first)
     }

@@ -22,12 +22,12 @@ private final class History: ObjectStore, ObjectStores, @unchecked Sendable {
     var hasFaults = true
     var makeRun: () throws -> Run = { Run() }
     var check: () throws -> Void = {}
-    private var random: SeededRandom
+    private var random: SplitMix64
     private var runs: [Run] = []
     private var stepsLeft = 70
     private var nameCount = 0
 
-    init(seed: UInt64) { self.random = SeededRandom(seed: seed) }
+    init(seed: UInt64) { self.random = SplitMix64(seed: seed) }
 
     func chance(_ count: UInt64) -> Bool { self.random.next() % count == 0 }
 

@@ -113,13 +113,13 @@ struct BucketFolder: Sendable {
 
     /// Publishes uploads, including any that an earlier call has published.
     ///
-    /// If they are known to have been published, their objects may since have been merged or removed.
+    /// If they are known to have been published, their objects may since have been merged, removed or copied.
     func complete(_ uploads: [ObjectUpload], werePublished: Bool = false, advice: String) throws(ConnectorError) {
         try self.store.perform(uploads) { store, upload in
             store.complete(upload, if: .absent).then { outcome throws(ConnectorError) in
                 guard case .failure(let error) = outcome else { return Pending<Void> {} }
+                if werePublished, [.missing, .conflict].contains(error.objectFailure) { return Pending<Void> {} }
                 guard error.objectFailure == .missing else { throw error }
-                if werePublished { return Pending<Void> {} }
                 let message =
                     "cannot commit '\(store.name(of: upload.key))': its upload no longer exists; a lifecycle rule of "
                     + "the bucket (AbortIncompleteMultipartUpload) or another run may have aborted it; \(advice)"

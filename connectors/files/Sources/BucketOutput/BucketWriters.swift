@@ -94,8 +94,6 @@ final class BucketStreamWriter: StreamWriter {
         (self.sink, self.subtask, self.wake) = (sink, subtask, wake)
     }
 
-    var warning: String? { self.uploading == nil ? nil : self.sink.folder.store.problem }
-
     func write(_ records: OutputBlock, from first: Int) throws(ConnectorError) -> Int {
         if self.spool.isFull { _ = try self.flush() }
         guard !self.spool.isFull, first < records.count else { return 0 }
