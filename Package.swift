@@ -340,7 +340,7 @@ let services: [Target] = [
             "Columns", "ConnectorKit", "Engine", "Environment", "Expressions", "FluentSyntax", "JobPlan", "Platform",
             "QueryEngine", "QueryExecution", "QueryPlan", "RowState", "StreamFormats", "StreamOperators",
             "StreamPlanning", "StreamQuery", "WorkerService",
-            "CoreTypes", "SQLBinder", "Storage", "TableFormats", "TableKit",
+            "CoreTypes", "ObjectStorage", "SQLBinder", "Storage", "TableFormats", "TableKit",
         ],
         isCold: true
     ),
@@ -458,7 +458,12 @@ let simulation: [Target] = [
 ]
 
 let connectors: [Target] =
-    connector("files", "FilesConnector", ["Compression", "ObjectStorage", "PathCalls", "CPlatform"])
+    connector(
+        "files",
+        "FilesConnector",
+        ["Compression", "ObjectStorage", "PathCalls", "CPlatform", "Environment", "Platform"],
+        testKit: ["SeedKit"]
+    )
     + connector("stdout", "StdoutConnector")
     + connector(
         "postgres",

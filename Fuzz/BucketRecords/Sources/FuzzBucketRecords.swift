@@ -9,6 +9,8 @@ public func fuzzBucketRecords(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> C
     let input = unsafe Array(UnsafeBufferPointer(start: bytes, count: count))
     if let manifest = BucketManifest(input) { precondition(BucketManifest(manifest.bytes) == manifest) }
     if let owner = BucketOwner(input) { precondition(BucketOwner(owner.bytes) == owner) }
-    if let token = BucketToken(String(decoding: input, as: UTF8.self)) { precondition(BucketToken(token.text) == token) }
+    if let token = BucketToken(String(decoding: input, as: UTF8.self)) {
+        precondition(BucketToken(token.text) == token)
+    }
     return 0
 }

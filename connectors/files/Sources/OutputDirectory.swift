@@ -317,14 +317,14 @@ struct OutputDirectory {
                 + "\(advice), or choose another directory"
             throw ConnectorError(.user, retry: .never, message)
         }
-            let message =
-                isOurs
-                ? "cannot write to '\(self.path)': the directory is not empty (\(shown)), because a job of this "
-                    + "program has already written there; give each job its own directory, submit the job only once, "
-                    + "or set :overwrite true to keep only the last output"
-                : "cannot write to '\(self.path)': the directory is not empty (\(shown)); choose another one, remove "
-                    + "it, set :overwrite true, or pass --overwrite"
-            throw ConnectorError(.user, retry: .never, message)
+        let message =
+            isOurs
+            ? "cannot write to '\(self.path)': the directory is not empty (\(shown)), because a job of this "
+                + "program has already written there; give each job its own directory, submit the job only once, "
+                + "or set :overwrite true to keep only the last output"
+            : "cannot write to '\(self.path)': the directory is not empty (\(shown)); choose another one, remove "
+                + "it, set :overwrite true, or pass --overwrite"
+        throw ConnectorError(.user, retry: .never, message)
     }
 
     /// Returns whether a file name has the form of job output.

@@ -154,7 +154,9 @@ private final class StreamModel {
             self.stored = own
         }
         func commit() throws { try sink.commitEpoch(own.tokens) }
-        func end() throws { if history.hasFaults, history.chance(2) { sink.abortStream() } else { try sink.endStream() } }
+        func end() throws {
+            if history.hasFaults, history.chance(2) { sink.abortStream() } else { try sink.endStream() }
+        }
         self.newestRun = name
         run.steps = [start, takeCheckpoint, commit, takeCheckpoint, commit, takeCheckpoint, commit, end]
         run.abort = { sink.abortStream() }

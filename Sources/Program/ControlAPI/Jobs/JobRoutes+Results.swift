@@ -36,7 +36,10 @@ extension JobRoutes {
         let output = last.output
         guard !output.hasPrefix("s3://") else {
             let advice = "read them with your own credentials, as in weir sql \"FROM '\(output)'\""
-            throw Problem(.conflict, "cannot read results of \(JobName.text(of: job.id)): they are in a bucket; \(advice)")
+            throw Problem(
+                .conflict,
+                "cannot read results of \(JobName.text(of: job.id)): they are in a bucket; \(advice)"
+            )
         }
         guard output.hasPrefix("/") else {
             throw Problem(

@@ -209,7 +209,8 @@ struct BucketFence {
     private mutating func checkConditions(isNew: Bool) throws(ConnectorError) {
         guard case .matching(let tag) = self.unchanged else { return }
         let other = String(tag.map { !$0.isHexDigit ? $0 : $0 == "0" ? "1" : "0" })
-        for condition in [.absent, WriteCondition.matching(tag: other)] where try self.write(self.owner, if: condition) {
+        for condition in [.absent, WriteCondition.matching(tag: other)] where try self.write(self.owner, if: condition)
+        {
             self.unchanged = .absent
             if isNew { try? self.folder.remove([BucketOwner.name]) }
             throw self.unconditional

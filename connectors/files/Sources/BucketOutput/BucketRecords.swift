@@ -27,7 +27,9 @@ enum BucketName {
     /// Divides a key into its folder, which is empty or ends with a slash, and its file name.
     static func split(_ key: String) -> (folder: String, file: String) {
         let start = key.utf8.lastIndex(of: UInt8(ascii: "/")).map(key.utf8.index(after:)) ?? key.startIndex
-        return (String(decoding: key.utf8[..<start], as: UTF8.self), String(decoding: key.utf8[start...], as: UTF8.self))
+        return (
+            String(decoding: key.utf8[..<start], as: UTF8.self), String(decoding: key.utf8[start...], as: UTF8.self)
+        )
     }
 
     static func isPart(_ key: String) -> Bool { self.split(key).file.hasPrefix(OutputDirectory.partPrefix) }
@@ -72,7 +74,11 @@ enum QuotedTexts {
                 plain += [byte] + part.dropFirst(5)
             }
             let text = String(decoding: plain, as: UTF8.self)
-            if pieces[index + 1].first == UInt8(ascii: ":") { key = text } else { values[key, default: []].append(text) }
+            if pieces[index + 1].first == UInt8(ascii: ":") {
+                key = text
+            } else {
+                values[key, default: []].append(text)
+            }
         }
         return values
     }
@@ -145,12 +151,15 @@ package struct BucketOwner: Equatable, Sendable {
         func number(_ key: String) -> Int64 { values[key]?.first.flatMap { Int64($0) } ?? 0 }
         (self.version, self.checkpoint, self.committer) = (number("version"), number("checkpoint"), number("committer"))
         (self.isSettled, self.isStreaming) = (values["settled"] == ["true"], values["streaming"] == ["true"])
-        (self.runs, self.merged, self.obsolete) = (values["runs"] ?? [], values["merged"] ?? [], values["obsolete"] ?? [])
+        (self.runs, self.merged, self.obsolete) = (
+            values["runs"] ?? [], values["merged"] ?? [], values["obsolete"] ?? []
+        )
         guard self.bytes == bytes, (0..<1 << 62).contains(self.version) else { return nil }
     }
 
     package var bytes: [UInt8] {
-        let numbers = #""version":"\#(self.version)","checkpoint":"\#(self.checkpoint)","committer":"\#(self.committer)""#
+        let numbers =
+            #""version":"\#(self.version)","checkpoint":"\#(self.checkpoint)","committer":"\#(self.committer)""#
         let flags = #""settled":"\#(self.isSettled)","streaming":"\#(self.isStreaming)""#
         let merge = #""merged":\#(QuotedTexts.list(self.merged)),"obsolete":\#(QuotedTexts.list(self.obsolete))"#
         return Array("{\(numbers),\(flags),\"runs\":\(QuotedTexts.list(self.runs)),\(merge)}\n".utf8)

@@ -94,7 +94,9 @@ final class BucketSink: FileSink {
             try tree.checkAccepts(keys: PartitionTree.keys(of: first), suffix: self.options.partSuffix)
         }
         guard mode == .replacePartitions else { return contents.names.filter(self.isSuperseded) }
-        let names = try tree.spellings(of: written).flatMap { folder in tree.files[folder, default: []].map { folder + $0 } }
+        let names = try tree.spellings(of: written).flatMap { folder in
+            tree.files[folder, default: []].map { folder + $0 }
+        }
         if let name = names.first(where: { !BucketName.isPart($0) }) { throw self.folder.foreign(name) }
         return names.sorted()
     }
@@ -234,7 +236,8 @@ private final class SingleObjectSink: Sink {
             throw ConnectorError(.internal, retry: .never, "cannot write '\(self.summary)' from \(parts.count) parts")
         }
         self.state.withLock { $0.uploads = [upload] }
-        do { try self.folder.store.complete(upload, if: self.options.replacesOutput ? .always : .absent).wait() } catch {
+        do { try self.folder.store.complete(upload, if: self.options.replacesOutput ? .always : .absent).wait() } catch
+        {
             throw error.objectFailure == .conflict ? self.taken : error
         }
         self.state.withLock { ($0.isCommitted, $0.uploads) = (true, []) }

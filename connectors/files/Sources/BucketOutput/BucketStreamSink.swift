@@ -131,7 +131,8 @@ final class BucketStreamSink: FileStreamSink, RemoteSink, ReadableSink {
 
     // MARK: Writing
 
-    func makeStreamWriter(subtask: Int, content: SinkContent, wake: @escaping @Sendable () -> Void) -> any StreamWriter {
+    func makeStreamWriter(subtask: Int, content: SinkContent, wake: @escaping @Sendable () -> Void) -> any StreamWriter
+    {
         let writer = BucketStreamWriter(self, subtask: subtask, wake: wake)
         return self.options.rollAfter == nil ? writer : RollingWriter(writer, schedule: self.schedule)
     }

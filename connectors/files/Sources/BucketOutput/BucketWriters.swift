@@ -111,7 +111,11 @@ final class BucketStreamWriter: StreamWriter {
         return records.count - first
     }
 
-    private func append(_ records: OutputBlock, from first: Int, in directories: DatedDirectories) throws(ConnectorError) {
+    private func append(
+        _ records: OutputBlock,
+        from first: Int,
+        in directories: DatedDirectories
+    ) throws(ConnectorError) {
         var lines: [Int64: [UInt8]] = [:]
         for index in first..<records.count {
             let hasTime = unsafe records.withRecord(index) { _, value, time in

@@ -9,12 +9,16 @@ extension StreamRunner {
     func commit(_ outputs: [WrittenOutput]) throws(ConnectorError) {
         for (name, sink) in self.sinks {
             let tokens = outputs.filter { $0.sink == name }.map(\.token)
-            if !tokens.isEmpty { try self.call(name, sink) { () throws(ConnectorError) in try sink.commitEpoch(tokens) } }
+            if !tokens.isEmpty {
+                try self.call(name, sink) { () throws(ConnectorError) in try sink.commitEpoch(tokens) }
+            }
         }
     }
 
     func endSinks() throws(ConnectorError) {
-        for (name, sink) in self.sinks { try self.call(name, sink) { () throws(ConnectorError) in try sink.endStream() } }
+        for (name, sink) in self.sinks {
+            try self.call(name, sink) { () throws(ConnectorError) in try sink.endStream() }
+        }
     }
 
     func abortSinks() {
