@@ -1,5 +1,5 @@
 internal import ConnectorKit
-private import Environment
+internal import PathCalls
 private import Platform
 
 /// A file without a name, which disappears even if the process is killed.
@@ -7,38 +7,33 @@ private import Platform
 /// Isolation: one thread appends, and any thread may read afterwards.
 // SAFETY: the file is shared only after the last append.
 final class ScratchFile: @unchecked Sendable {
-    private let file: any DiskFile
+    private let file: OpenFile
     private(set) var byteCount = 0
 
     /// Creates the file in the given directory, or in `TMPDIR`.
     init(in directory: String? = nil) throws(ConnectorError) {
-        do {
-            self.file = try LocalDisk().createUnnamedFile(in: directory ?? LocalScratchSpace.standardDirectory)
-        } catch {
-            throw Self.failure(error)
-        }
+        let path = FileFinder.join(
+            directory ?? LocalScratchSpace.standardDirectory,
+            ".weir-spool-" + BucketName.newRun()
+        )
+        do { self.file = try OpenFile(creatingPrivate: path) } catch { throw error.error("create '\(path)'") }
+        _ = PathCalls.unlink(path)
     }
 
     func append(_ bytes: [UInt8]) throws(ConnectorError) -> Range<Int> {
-        let start = self.byteCount
-        do { try unsafe bytes.withUnsafeBytes { try unsafe self.file.write($0, at: Int64(start)) } } catch {
-            throw Self.failure(error)
+        do {
+            try unsafe bytes.withUnsafeBufferPointer { bytes throws(SystemFailure) in
+                try unsafe self.file.write(UnsafeRawBufferPointer(bytes))
+            }
+        } catch {
+            throw error.error("write the temporary file '\(self.file.path)'")
         }
         self.byteCount += bytes.count
-        return start..<self.byteCount
+        return self.byteCount - bytes.count..<self.byteCount
     }
 
     func read(at offset: Int, into buffer: UnsafeMutableRawBufferPointer) throws(ConnectorError) {
-        var filled = 0
-        while filled < buffer.count {
-            let rest = unsafe UnsafeMutableRawBufferPointer(rebasing: buffer[filled...])
-            let count: Int
-            do { count = try unsafe self.file.read(at: Int64(offset + filled), into: rest) } catch {
-                throw Self.failure(error)
-            }
-            guard count > 0 else { throw Self.failure("it is truncated") }
-            filled += count
-        }
+        try unsafe self.file.fill(buffer, at: Int64(offset))
     }
 
     /// Passes each range to the writer in one call.
@@ -50,10 +45,6 @@ final class ScratchFile: @unchecked Sendable {
             try unsafe self.read(at: range.lowerBound, into: bytes)
             try unsafe writer.write(UnsafeRawBufferPointer(bytes))
         }
-    }
-
-    private static func failure(_ reason: Any) -> ConnectorError {
-        ConnectorError(.external, retry: .never, "cannot keep output in a temporary file: \(reason)")
     }
 }
 
