@@ -41,7 +41,7 @@ package struct ConnectorCatalog: ListingResolver {
         let stores = RemoteStores(context)
         let formats = SchemaFormat.all(context)
         let own: [any ConnectorFactory] = [
-            FilesConnector(adding: FormatCatalog.typedFormats),
+            FilesConnector(adding: FormatCatalog.typedFormats, stores: stores),
             GeneratorConnector(),
             HTTPConnector(isForSubmittedProgram: context.isRestricted),
             KafkaConnector(defaults: defaults, formats: formats),
