@@ -347,7 +347,7 @@ let services: [Target] = [
             "Columns", "ConnectorKit", "Engine", "Environment", "Expressions", "FluentSyntax", "JobPlan", "Platform",
             "QueryEngine", "QueryExecution", "QueryPlan", "RowState", "StreamFormats", "StreamOperators",
             "StreamPlanning", "StreamQuery", "WorkerService",
-            "CoreTypes", "SQLBinder", "Storage", "TableFormats", "TableKit",
+            "CoreTypes", "ObjectStorage", "SQLBinder", "Storage", "TableFormats", "TableKit",
         ],
         isCold: true
     ),
@@ -465,7 +465,12 @@ let simulation: [Target] = [
 ]
 
 let connectors: [Target] =
-    connector("files", "FilesConnector", ["Compression", "ObjectStorage", "PathCalls", "CPlatform"])
+    connector(
+        "files",
+        "FilesConnector",
+        ["Compression", "ObjectStorage", "PathCalls", "CPlatform", "Environment", "Platform"],
+        testKit: ["SeedKit"]
+    )
     + connector("stdout", "StdoutConnector")
     + connector(
         "postgres",
@@ -750,6 +755,7 @@ let fuzzTargets: [Target] =
         fuzz("ClusterMessages", ["ClusterMessages"]),
         fuzz("Credentials", ["Credentials", "CoreTypes"]),
         fuzz("Bookmarks", ["FilesConnector", "ConnectorKit"]),
+        fuzz("BucketRecords", ["FilesConnector"]),
         fuzz("SQL", ["Columns", "QueryPlan", "SQLBinder", "SQLSyntax"]),
         fuzz("ColumnBatch", ["Columns"]),
         fuzz("Nested", ["Columns"]),
