@@ -308,6 +308,12 @@ let services: [Target] = [
             "CSHA256", "RowState",
         ]
     ),
+    target("Services/Backups/BackupCore", ["FluentSyntax"], isCold: true),
+    target(
+        "Services/Backups/BackupStorage",
+        ["BackupCore", "ConnectorKit", "Environment", "ObjectStorage", "Platform", "Storage"],
+        isCold: true
+    ),
     target(
         "Services/Jobs/WorkerService",
         [
@@ -318,6 +324,7 @@ let services: [Target] = [
     target(
         "Services/Jobs/JobExecution",
         [
+            "BackupStorage",
             "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "Platform",
             "Storage", "SecureChannels", "Telemetry", "WorkerService", "Counters",
         ]
@@ -344,6 +351,7 @@ let services: [Target] = [
     target(
         "Services/Jobs/JobManagement",
         [
+            "BackupStorage",
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment",
             "ClusterCore", "ClusterService", "ClusterMessages", "Credentials", "Platform", "Storage", "SecureChannels",
             "WorkerService", "JobExecution", "Telemetry", "PathCalls", "Counters",
@@ -356,6 +364,7 @@ let runtime: [Target] = [
     target(
         "Runtime/ProgramRuntime",
         [
+            "BackupStorage", "ObjectStorage",
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment",
             "ClusterCore", "ClusterService", "Credentials", "RaftKV", "Platform", "Storage", "SecureChannels",
             "WorkerService", "JobExecution", "Telemetry", "PathCalls", "ActorsCore", "ActorService", "ActorSimulation",
@@ -396,6 +405,7 @@ let programs: [Target] = [
     target(
         "Program/APIClient",
         [
+            "BackupCore",
             "CoreTypes", "ClusterCore", "ClusterService", "JobsCore", "JobExecution", "JobManagement", "RaftKV",
             "DataCore", "DataService", "ProgramRuntime", "SecureChannels", "Environment", "Platform", "Telemetry",
             "Engine", "EventualService", http1,
@@ -405,6 +415,7 @@ let programs: [Target] = [
     target(
         "Program/ControlAPI",
         [
+            "BackupCore", "BackupStorage", "ObjectStorage",
             "CoreTypes", "ClusterCore", "JobsCore", "RaftKV", "ClusterService", "Environment", "Platform",
             "ProgramRuntime", "NodeRuntime", "JobExecution", "JobManagement", "Credentials", "SecureChannels",
             "Telemetry", "WireFormat", "Engine", "FluentSyntax", "ActorsCore", "ActorService", "DataCore",
@@ -426,6 +437,7 @@ let programs: [Target] = [
     target(
         "Program/CommandLineTool",
         [
+            "BackupCore", "BackupStorage", "ObjectStorage",
             "PostgresConnector", "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ClusterCore", "RaftKV", "Engine",
             "ConnectorKit",
             "ConnectorCatalog", "Credentials", "Environment", "Linearizability", "PathCalls", "Platform",
@@ -499,6 +511,7 @@ let testTargets: [Target] = [
             "SeedKit",
         ]
     ),
+    tests("BackupCoreTests", ["BackupCore", "CoreTypes", "SeedKit"]),
     tests("RaftKVTests", ["RaftKV", "ClusterCore", "CoreTypes"]),
     tests(
         "ClusterServiceTests",
@@ -747,6 +760,7 @@ let fuzzTargets: [Target] =
         fuzz("Eventual", ["EventualCore", "EventualService"]),
         fuzz("ActorMessages", ["ActorsCore", "Engine", "FluentSyntax"]),
         fuzz("Services", ["ServingCore", "Engine", "FluentSyntax"]),
+        fuzz("Backups", ["APIClient", "BackupCore"]),
         fuzz("History", ["CommandLineTool", "Engine", "JobPlan", "WireFormat"]),
     ]
 

@@ -42,6 +42,7 @@ struct RootCommand: ParsableCommand {
             NodesCommand.self, EvalCommand.self, SubmitCommand.self, JobsCommand.self, JobCommand.self,
             CancelCommand.self, ResultsCommand.self, LogsCommand.self, TraceCommand.self, RescaleCommand.self,
             ActorsCommand.self, ActorCommand.self, ServicesCommand.self, StoreCommand.self, PostgresCommand.self,
+            BackupCommand.self,
             ClusterCommand.self, ConfigCommand.self, CompletionCommand.self, ManualCommand.self, WorkerCommand.self,
         ]
     )

@@ -19,6 +19,7 @@ package import Telemetry
 /// | `/v1/maps/NAME/KEY`, `/v1/queues/NAME`, `/v1/transactions` | ``MapRoutes``, ``QueueRoutes``, ``TransactionRoutes`` |
 /// | `/v1/actors/TYPE/KEY`, `/v1/dead-letters` | ``ActorRoutes``, ``DeadLetterRoutes`` |
 /// | `/v1/data`, `/v1/snapshot` | ``DataRoutes`` |
+/// | `/v1/backups` | ``BackupService`` |
 /// | `/v1/jobs`, `/v1/eval` | ``JobRoutes`` |
 /// | `/v1/nodes`, `/healthz`, `/readyz`, `/metrics`, `/openapi.json` | ``NodeRoutes`` |
 /// | `/v1/jobs/ID/program`, `/v1/jobs/ID/history`, `/v1/load` | ``MetricRoutes`` |
@@ -66,6 +67,17 @@ package struct ControlServer: Sendable {
     /// Closes all connections immediately.
     package func abort() { self.connections.abort() }
 
+    private func addRoutes(of data: DataAccess, to router: Router<ControlContext>) {
+        MapRoutes(data: data).add(to: router)
+        QueueRoutes(data: data).add(to: router)
+        TransactionRoutes(data: data).add(to: router)
+        ActorRoutes(data: data, recorder: self.traces.recorder).add(to: router)
+        DeadLetterRoutes(data: data).add(to: router)
+        LogRoutes(data: data).add(to: router)
+        EventualRoutes(service: self.eventual).add(to: router)
+        DataRoutes(data: data).add(to: router)
+    }
+
     /// Serves until the server is closed or the task is cancelled.
     ///
     /// `onRunning` receives the listening address.
@@ -84,17 +96,13 @@ package struct ControlServer: Sendable {
         let maps = KnownMaps()
         KeyValueRoutes(node: self.node, maps: maps).add(to: router)
         let data = DataAccess(node: self.node, log: self.data, groups: maps)
-        MapRoutes(data: data).add(to: router)
-        QueueRoutes(data: data).add(to: router)
-        TransactionRoutes(data: data).add(to: router)
-        ActorRoutes(data: data, recorder: self.traces.recorder).add(to: router)
-        DeadLetterRoutes(data: data).add(to: router)
-        LogRoutes(data: data).add(to: router)
-        EventualRoutes(service: self.eventual).add(to: router)
-        DataRoutes(data: data).add(to: router)
+        self.addRoutes(of: data, to: router)
         JobRoutes(node: self.node, runtime: self.runtime, recorder: self.traces.recorder).add(to: router)
         MetricRoutes(node: self.node, runtime: self.runtime).add(to: router)
-        NodeRoutes(node: self.node).add(to: router)
+        let backups = BackupService(data: data, runtime: self.runtime)
+        defer { backups?.stop() }
+        BackupService.addRoutes(of: backups, to: router)
+        NodeRoutes(node: self.node, backups: backups).add(to: router)
         DashboardRoutes().add(to: router)
         router.refuseOtherMethods()
         let (address, connections) = (self.address, self.connections)
@@ -111,6 +119,7 @@ package struct ControlServer: Sendable {
             onServerRunning: { channel in
                 connections.listen(on: channel)
                 await onRunning(NodeAddress(host: address.host, port: channel.localAddress?.port ?? address.port))
+                if let backups { await self.node.attach(backups, observing: nil, receiving: nil) }
             },
             eventLoopGroupProvider: .singleton,
             logger: Logger(label: "weir") { _ in SwiftLogNoOpLogHandler() }

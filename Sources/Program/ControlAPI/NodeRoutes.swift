@@ -6,9 +6,14 @@ import ServingService
 /// The routes that report the status of a node and its cluster.
 struct NodeRoutes {
     let node: ClusterNode
+    let backups: BackupService?
 
     func add(to router: Router<ControlContext>) {
-        router.get("/v1/nodes") { _, _ in try Response.json(await self.node.status) }
+        router.get("/v1/nodes") { _, _ in
+            var status = await self.node.status
+            status.backupProblem = self.backups?.problem
+            return try Response.json(status)
+        }
         router.delete("/v1/nodes/:number") { _, context in
             let text = try context.parameters.require("number")
             guard let number = UInt32(text) else {
@@ -24,7 +29,10 @@ struct NodeRoutes {
             let body = ResponseBody(byteBuffer: .init(bytes: WebAsset.bytes(of: "openapi.json")))
             return Response(status: .ok, headers: [.contentType: "application/json"], body: body)
         }
-        router.get("/healthz") { _, _ in Response.text("ok\n") }
+        router.get("/healthz") { _, _ in
+            // A restart would not repair a backup, and this route needs no token, so it omits the reason.
+            Response.text(self.backups?.problem == nil ? "ok\n" : "ok\nwarning: backups are failing; see weir nodes\n")
+        }
         router.get("/readyz") { _, _ in
             let status = await self.node.status
             if let problem = status.problem { throw Problem(.serviceUnavailable, "not ready: \(problem)") }

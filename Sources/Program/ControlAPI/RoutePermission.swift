@@ -32,7 +32,7 @@ struct RoutePermission: Equatable {
             case "actors", "dead-letters": (isRead ? .read : .write, .program)
             case "jobs", "eval": (isRead ? .read : .admin, parts.count > 1 ? .job : .program)
             case "nodes", "load", "openapi.json": isRead ? (.read, .any) : (.admin, .cluster)
-            case "data", "snapshot", "services", "traces", "metrics": (isRead ? .read : .admin, .cluster)
+            case "data", "backups", "snapshot", "services", "traces", "metrics": (isRead ? .read : .admin, .cluster)
             default: (.admin, .cluster)
             }
     }

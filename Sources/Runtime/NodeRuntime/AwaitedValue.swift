@@ -2,11 +2,11 @@ internal import Platform
 internal import Synchronization
 
 /// A bridge that lets a thread block until an asynchronous operation has produced its result.
-final class AwaitedValue<Value: Sendable>: Sendable {
+package final class AwaitedValue<Value: Sendable>: Sendable {
     private let value = Mutex<Value?>(nil)
     private let wakeup = Wakeup()
 
-    init(_ body: @escaping @Sendable () async -> Value) {
+    package init(_ body: @escaping @Sendable () async -> Value) {
         // tidy:allow bridges to a thread that waits
         Task {
             let value = await body()
@@ -15,7 +15,7 @@ final class AwaitedValue<Value: Sendable>: Sendable {
         }
     }
 
-    func take() -> Value {
+    package func take() -> Value {
         while true {
             if let value = self.value.withLock({ $0 }) { return value }
             self.wakeup.wait()

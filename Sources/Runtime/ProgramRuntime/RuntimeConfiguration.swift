@@ -1,6 +1,8 @@
+package import BackupStorage
 package import ConnectorKit
 package import FluentSyntax
 import JobsCore
+package import ObjectStorage
 
 /// The connectors that this binary offers to programs.
 package struct RuntimeConfiguration: Sendable {
@@ -11,11 +13,27 @@ package struct RuntimeConfiguration: Sendable {
     /// Whether a service without `:tls` may listen on non-loopback interfaces.
     package var allowsInsecureServices = false
 
+    /// The node's backup settings, or nil if it takes no backups.
+    package var backups: BackupSettings?
+
     package init(
         connectors: @escaping @Sendable ([String: String]) -> any ConnectorResolver,
         checking: any ConnectorChecking & Sendable
     ) {
         self.connectors = connectors
         self.checking = checking
+    }
+
+    /// Opens a folder of savepoints with the node's credentials if it is among the backups, or else with a job's.
+    package func folder(
+        _ url: ObjectURL,
+        parameters: [String: String],
+        isCancelled: @escaping @Sendable () -> Bool
+    ) throws -> BucketFolder {
+        let own = self.backups.flatMap { $0.location.encloses(url) ? $0.stores : nil }
+        guard let stores = own ?? self.connectors(parameters).objectStores else {
+            throw BackupError("this build cannot access buckets")
+        }
+        return try BucketFolder(url, in: stores, isCancelled: isCancelled)
     }
 }

@@ -7,10 +7,10 @@ package import JobsCore
 package struct ProgramDocument: Encodable {
     private enum CodingKeys: CodingKey { case secrets }
 
-    private var submission: SubmissionDocument
+    package private(set) var submission: SubmissionDocument
 
     /// The names of the arguments whose values are secret.
-    private let secrets: [String]
+    package let secrets: [String]
 
     /// Creates the document.
     ///

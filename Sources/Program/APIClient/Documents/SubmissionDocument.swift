@@ -27,8 +27,11 @@ package struct SubmissionDocument: Codable, Sendable {
     package var restartDelay: UInt32?
     package var longestRestartDelay: UInt32?
 
-    /// The stopped job to resume from, or the absolute path of a savepoint.
+    /// The stopped job to resume from, or the absolute path or URL of a savepoint.
     package var from: String?
+
+    /// Whether the streams continue to write to the sinks of the job whose savepoint is in the bucket.
+    package var takeOver: Bool?
 
     /// The job to run on its own, or nil to run the whole program.
     ///

@@ -1,10 +1,12 @@
 import APIClient
 import ArgumentParser
+import BackupStorage
 import ClusterService
 import ControlAPI
 import DataCore
 import Environment
 import Foundation
+import ObjectStorage
 import Platform
 import Synchronization
 
@@ -80,29 +82,38 @@ struct SaveDataCommand: ToolCommand {
             """
     )
 
-    @Argument(help: "The file to write.", transform: OptionValue.path)
+    @Argument(help: "The file or s3:// object to write.", transform: OptionValue.fileOrObject)
     var file: String
 
+    @OptionGroup var bucket: BucketOptions
     @OptionGroup var address: ServerAddress
 
     func perform(_ console: Console) -> CommandStatus {
-        do {
-            let file = try SnapshotFile(self.file)
-            defer { file.discard() }
-            if let problem = DataSpace.receive("/v1/snapshot", from: self.address, file.take) {
-                console.note("error: \(problem.message)")
-                return problem.status
-            }
-            guard let count = try file.finish() else {
-                console.note("error: cannot save the data: the node stopped during the transfer; try again")
-                return .failed
-            }
+        console.reporting {
+            let count = try ObjectURL(self.file).map(self.upload) ?? self.save(to: self.file)
             console.note("saved \(count) rows and items")
             return .done
-        } catch {
-            console.note("error: \(error)")
-            return .failed
         }
+    }
+
+    /// Stages the snapshot in a file, so that a slow bucket does not make the node retain it.
+    private func upload(to url: ObjectURL) throws -> Int {
+        let object = try self.bucket.folder(url)
+        return try StagingDirectory().use { directory in
+            let count = try self.save(to: "\(directory)/data")
+            try object.upload(file: "\(directory)/data")
+            return count
+        }
+    }
+
+    private func save(to path: String) throws -> Int {
+        let file = try SnapshotFile(path)
+        defer { file.discard() }
+        if let problem = DataSpace.receive("/v1/snapshot", from: self.address, file.take) { throw problem }
+        guard let count = try file.finish() else {
+            throw BackupError("cannot save the data: the node stopped during the transfer; try again")
+        }
+        return count
     }
 }
 

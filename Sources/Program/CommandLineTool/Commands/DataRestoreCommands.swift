@@ -1,9 +1,11 @@
 import APIClient
 import ArgumentParser
+import BackupStorage
 import ClusterService
 import ControlAPI
 import Environment
 import Foundation
+import ObjectStorage
 import Platform
 
 /// The command `weir data import SPACE FILE`, which adds JSON lines to a map or a queue.
@@ -63,21 +65,43 @@ struct RestoreDataCommand: ToolCommand {
             """
     )
 
-    @Argument(help: "The backup file.", transform: OptionValue.path)
+    @Argument(help: "The backup file or s3:// object.", transform: OptionValue.fileOrObject)
     var file: String
 
     @Flag(help: "Before restoring, remove the cluster's existing copies of the spaces in the file.")
     var replace = false
 
+    @OptionGroup var bucket: BucketOptions
     @OptionGroup var address: ServerAddress
+
+    func perform(_ console: Console) -> CommandStatus {
+        let restore = DataRestore(address: self.address, replace: self.replace, console: console)
+        guard let url = ObjectURL(self.file) else { return restore.run(self.file, name: self.file) }
+        return console.reporting { try restore.run(self.bucket.folder(url)) }
+    }
+}
+
+/// The transfer of a snapshot into a cluster, which starts only if the snapshot is complete.
+struct DataRestore {
+    let address: ServerAddress
+    let replace: Bool
+    let console: Console
 
     private struct Head: Decodable { let spaces: [String] }
 
-    func perform(_ console: Console) -> CommandStatus {
+    func run(_ object: BucketFolder) throws -> CommandStatus {
+        try StagingDirectory().use { directory in
+            try object.download(to: "\(directory)/data")
+            return self.run("\(directory)/data", name: object.address)
+        }
+    }
+
+    func run(_ path: String, name: String) -> CommandStatus {
+        let console = self.console
         var sender = SnapshotSender(self.address)
         do {
-            guard let spaces = try self.spaces() else {
-                console.note("error: cannot restore '\(self.file)': it is not a complete backup from weir data save")
+            guard let spaces = try self.spaces(in: path) else {
+                console.note("error: cannot restore '\(name)': it is not a complete backup from weir data save")
                 return .refused
             }
             let server = ServerOptions(self.address)
@@ -85,14 +109,14 @@ struct RestoreDataCommand: ToolCommand {
             for space in spaces where known.contains(space) {
                 guard self.replace else {
                     console.note(
-                        "error: cannot restore '\(self.file)': \(space) already exists in the cluster; use --replace "
+                        "error: cannot restore '\(name)': \(space) already exists in the cluster; use --replace "
                             + "to replace the spaces that the file contains"
                     )
                     return .refused
                 }
                 _ = try server.reply(.delete, "/v1/data/\(URLText.encoded(space))", as: RemovalDocument.self)
             }
-            var lines = try LineFile(self.file, lineLimit: SnapshotSender.lineLimit)
+            var lines = try LineFile(path, lineLimit: SnapshotSender.lineLimit)
             while let line = try lines.next() { try sender.add(line) }
             try sender.flush()
         } catch {
@@ -104,8 +128,8 @@ struct RestoreDataCommand: ToolCommand {
     }
 
     /// Returns the names of the key spaces in the backup file, or nil if the file is incomplete.
-    private func spaces() throws(EnvironmentError) -> [String]? {
-        var lines = try LineFile(self.file, lineLimit: SnapshotSender.lineLimit)
+    private func spaces(in path: String) throws(EnvironmentError) -> [String]? {
+        var lines = try LineFile(path, lineLimit: SnapshotSender.lineLimit)
         guard let first = try lines.next(), let head = try? JSONDecoder().decode(Head.self, from: Data(first)) else {
             return nil
         }

@@ -34,7 +34,7 @@ struct SubmitCommand: ToolCommand {
 
             The new job inherits the parameters of job-12, unless -D overrides them.
 
-            To resume from a savepoint, give its absolute path, which all nodes must be able to access.
+            To resume from a savepoint, give its s3:// URL, or an absolute path that all nodes can access.
             """
     )
 
@@ -107,6 +107,9 @@ struct SubmitCommand: ToolCommand {
         )
     )
     var from: String?
+
+    @Flag(help: "With --from s3://..., continue the output of the job that was saved.")
+    var takeOver = false
 
     @Flag(help: "Show progress until the job has ended. Ctrl-C stops waiting but does not stop the job.")
     var wait = false
@@ -195,6 +198,7 @@ struct SubmitCommand: ToolCommand {
         submission.restartDelay = self.restartDelay.map { UInt32(clamping: $0.lowerBound) }
         submission.longestRestartDelay = self.restartDelay.map { UInt32(clamping: $0.upperBound) }
         submission.from = self.from
+        if self.takeOver { submission.takeOver = true }
         // Encoding strings cannot fail.
         guard let body = try? JSONEncoder().encode(submission) else { return .refused }
         var quiet = self.options

@@ -134,6 +134,8 @@ struct NodeCommand: ToolCommand {
     @Flag(help: "Allow listening on non-loopback addresses without encryption.")
     var insecure = false
 
+    @OptionGroup(title: "Backups") var backups: BackupOptions
+
     private static let slotsLimit = 4_096
 
     /// Whether other nodes must present a certificate to connect to this node.
@@ -231,6 +233,7 @@ struct NodeCommand: ToolCommand {
         }
         access.log = log
         var runtime = Self.runtime
+        runtime.backups = self.backups.activate()
         runtime.allowsInsecureServices = self.insecure
         let run = NodeProcess(configuration: configuration, runtime: runtime, http: http, access: access, log: log) {
             line in

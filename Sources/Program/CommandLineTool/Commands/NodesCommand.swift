@@ -46,7 +46,7 @@ struct NodesCommand: ToolCommand {
             return [String(node.id), state, role, node.address, node.http] + (hasLabels ? [labels(node)] : [])
         }
         let head = ["NODE", "STATUS", "ROLE", "ADDRESS", "HTTP"] + (hasLabels ? ["LABELS"] : [])
-        let text = TextTable.text([head] + rows)
+        let text = TextTable.text([head] + rows) + (status.backupProblem.map { "\nbackups are failing: \($0)\n" } ?? "")
         return status.hasLeader ? text : text + "\nno leader: a majority of the voters must be running\n"
     }
 }

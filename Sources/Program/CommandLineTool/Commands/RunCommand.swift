@@ -1,3 +1,5 @@
+import BackupStorage
+import JobExecution
 import QueryExecution
 import ArgumentParser
 import ConnectorCatalog
@@ -138,6 +140,10 @@ struct RunCommand: ToolCommand {
         options.settings.checkpointInterval = self.streaming.checkpointInterval
         options.settings.untilIdle = self.streaming.untilIdle
         options.streaming = self.streaming.options
+        let parameters = options.parameters
+        options.streaming.remote = self.streaming.savepoint.map { address in
+            RemoteSavepoint(address) { try BucketOptions.folder($0, parameters) }
+        }
         var runtime = NodeCommand.runtime
         (runtime.allowsInsecureServices, options.allowsInsecureServices) = (self.insecure, self.insecure)
         options.joining = ProgramNodes(runtime: runtime)

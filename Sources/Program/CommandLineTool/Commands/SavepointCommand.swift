@@ -1,7 +1,9 @@
 import APIClient
 import ArgumentParser
+import BackupStorage
 import ControlAPI
 import Foundation
+import ObjectStorage
 import Platform
 import ProgramRuntime
 import Storage
@@ -23,6 +25,7 @@ struct SavepointCommand: ToolCommand {
 
               weir savepoint job-12 /shared/savepoints
               weir submit job.fl --from /shared/savepoints
+              weir savepoint job-12 s3://bucket/savepoints
             """
     )
 
@@ -38,12 +41,18 @@ struct SavepointCommand: ToolCommand {
     var origin: String
 
     @Argument(
-        help: "The directory in which checkpoint-N is created. It may contain other savepoints.",
-        transform: OptionValue.path
+        help: "The directory or s3:// prefix in which checkpoint-N is created. It may contain other savepoints.",
+        transform: OptionValue.pathOrBucket
     )
     var target: String
 
+    @OptionGroup var bucket: BucketOptions
     @OptionGroup var options: ServerOptions
+
+    private struct Request: Encodable {
+        let directory: String
+        let args: [String: String]
+    }
 
     /// The request timeout, which is long because the state can be large.
     private static let seconds: Int64 = 3_600
@@ -53,8 +62,9 @@ struct SavepointCommand: ToolCommand {
     }
 
     private func copyJob(_ console: Console) -> CommandStatus {
+        let request = Request(directory: self.target, args: self.bucket.values)
         // Encoding strings cannot fail.
-        guard let body = try? JSONEncoder().encode(["directory": self.target]) else { return .refused }
+        guard let body = try? JSONEncoder().encode(request) else { return .refused }
         let path = "/v1/jobs/\(self.origin)/savepoint"
         switch self.options.ask(
             .post,
@@ -71,9 +81,22 @@ struct SavepointCommand: ToolCommand {
         }
     }
 
+    private func export(_ number: Int64, of store: DiskCheckpointStore) throws -> (String, CheckpointManifest) {
+        guard let url = ObjectURL(self.target) else {
+            let copies = DiskCheckpointStore(disk: LocalDisk(), directory: self.target)
+            return ("\(self.target)/checkpoint-\(number)", try store.export(number, to: copies))
+        }
+        // A running stream could remove the checkpoint before a slow upload has ended.
+        return try StagingDirectory().use { path in
+            let copy = DiskCheckpointStore(disk: PrivateDisk(), directory: path)
+            try copy.adopt(number, from: store)
+            let saved = try self.bucket.folder(url).upload(copy.manifest(number), of: copy)
+            return (saved.folder.address, saved.manifest)
+        }
+    }
+
     private func copyDirectory(_ console: Console) -> CommandStatus {
         let store = DiskCheckpointStore(disk: LocalDisk(), directory: self.origin)
-        let copies = DiskCheckpointStore(disk: LocalDisk(), directory: self.target)
         do {
             var problem: CheckpointError?
             for _ in 0..<Self.attemptLimit {
@@ -83,11 +106,11 @@ struct SavepointCommand: ToolCommand {
                     return .failed
                 }
                 do {
-                    let manifest = try store.export(number, to: copies)
-                    console.write("\(self.target)/checkpoint-\(number)")
+                    let (path, manifest) = try self.export(number, of: store)
+                    console.write(path)
                     console.note(CheckpointReport(manifest).line)
                     return .done
-                } catch {
+                } catch let error as CheckpointError {
                     // If the checkpoint was deleted during the copy, there is a newer one to try.
                     guard try store.list().numbers.last != number else { throw error }
                     problem = error

@@ -130,11 +130,13 @@ extension WorkerCommand {
     ) -> CommandStatus {
         // Nothing reads a worker's standard output, so redirect anything that streams print to the node's log.
         ProcessRank.sendOutputToErrors()
+        var runtime = NodeCommand.runtime
+        runtime.backups = BackupOptions.inherited
         let session = ProgramSession(
             stateDirectory: state,
             nodeDirectory: self.credentials,
             host: self.listen,
-            runtime: NodeCommand.runtime,
+            runtime: runtime,
             echo: { console.note($0) }
         ) { reason in
             console.note("a worker is exiting: \(reason)")

@@ -1,3 +1,4 @@
+import BackupStorage
 import JobExecution
 import ArgumentParser
 import FluentSyntax
@@ -54,10 +55,16 @@ struct StreamingArguments: ParsableArguments {
     var resume = false
 
     @Option(
-        help: ArgumentHelp("Start from this checkpoint, a directory named checkpoint-N.", valueName: "dir"),
-        transform: OptionValue.path
+        help: ArgumentHelp(
+            "Start from this checkpoint, a directory named checkpoint-N or an s3:// URL.",
+            valueName: "dir"
+        ),
+        transform: OptionValue.pathOrBucket
     )
     var from: String?
+
+    @Flag(help: "With --from s3://..., continue the output of the job that was saved.")
+    var takeOver = false
 
     @Option(
         help: ArgumentHelp("Stop when no input has arrived for this long.", valueName: "time"),
@@ -75,9 +82,19 @@ struct StreamingArguments: ParsableArguments {
     var allowDuplicates = false
 
     func validate() throws {
+        if self.takeOver, self.state == nil || self.savepoint == nil {
+            throw ValidationError("--take-over requires --state DIR, and --from with the s3:// URL of a savepoint")
+        }
         if self.resume, self.state == nil {
             throw ValidationError("--resume requires --state DIR, the directory that contains the checkpoints")
         }
+    }
+
+    /// The savepoint to start from, if it is in a bucket.
+    var savepoint: SavepointAddress? {
+        var address = self.from.flatMap { SavepointAddress($0) }
+        address?.takesOver = self.takeOver
+        return address
     }
 
     /// The names of the options that were given, as written on the command line.

@@ -25,7 +25,7 @@ struct SnapshotLines: Sendable {
     }
 
     private let store: DataStore
-    private let spaces: [String]
+    let spaces: [String]
     private let isWanted: Set<String>
     private var place = Place.start
 

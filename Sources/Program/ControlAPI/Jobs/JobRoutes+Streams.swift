@@ -6,12 +6,16 @@ import HTTPTypes
 import Hummingbird
 import JobManagement
 import JobsCore
+import ObjectStorage
 import ProgramRuntime
 import Telemetry
 
 extension JobRoutes {
     private struct Scale: Decodable { let parallelism: Int }
-    private struct SavepointTarget: Decodable { let directory: String }
+    private struct SavepointTarget: Decodable {
+        let directory: String
+        let args: [String: String]?
+    }
 
     /// The timeout for stopping a job's streams.
     private static let stopMilliseconds: Int64 = 60_000
@@ -76,12 +80,13 @@ extension JobRoutes {
     /// Copies the newest checkpoint of each stream from the nodes that store it, and responds when the copies are
     /// complete.
     func savepoint(_ request: Request, _ context: ControlContext) async throws -> Response {
-        let body = try await request.wholeBody(upTo: 2 * JobSubmission.nameBytesLimit)
+        let body = try await request.wholeBody(upTo: JobSubmission.parameterBytesLimit)
         guard let target = try? JSONDecoder().decode(SavepointTarget.self, from: Data(body)) else {
             throw Problem(.badRequest, #"cannot read the body: it must be an object like {"directory": "/backups"}"#)
         }
         try Problem.checkIsPath(target.directory)
-        guard target.directory.hasPrefix("/") else {
+        let url = ObjectURL(target.directory)
+        guard url != nil || target.directory.hasPrefix("/") else {
             throw Problem(
                 .badRequest,
                 "cannot create a savepoint in '\(target.directory)': the path must be absolute, because the node that "
@@ -93,6 +98,7 @@ extension JobRoutes {
             let name = JobName.text(of: job.id)
             throw Problem(.conflict, "cannot create a savepoint of \(name): none of its streams has a checkpoint")
         }
+        if let url { return try await self.savepoint(of: job, to: url, args: target.args ?? [:], context) }
         do {
             let directory = String(target.directory.reversed().drop { $0 == "/" }.reversed())
             let paths = try await self.jobs.save(job.id, to: directory)

@@ -196,7 +196,9 @@ struct JobRoutes {
         program.job = body.job ?? ""
         program.optionValues = Array(body.options ?? Data())
         if key != nil { program.payload = try Self.digest(of: body) }
-        if let from = body.from, from.hasPrefix("/") {
+        if let address = try await self.bucketSavepoint(of: body, context) {
+            program.savepoint = address
+        } else if let from = body.from, from.hasPrefix("/") {
             program.savepoint = try Self.savepoint(at: from)
         } else if let from = body.from {
             try await self.follow(from, with: &program, context)

@@ -11,7 +11,7 @@ import Synchronization
 ///
 /// A program that is slow to check therefore does not delay other clients' requests.
 final class ProgramReviews: Sendable {
-    private let runtime: RuntimeConfiguration
+    let runtime: RuntimeConfiguration
     private let openCount = Mutex(0)
 
     /// The thread pool, which is shared by all nodes in this process and never shut down.

@@ -1,3 +1,4 @@
+internal import BackupStorage
 internal import StreamingSQL
 internal import QueryExecution
 internal import CoreTypes
@@ -162,6 +163,13 @@ package final class ProgramSession: Sendable {
         options.clusterJob = self.stateDirectory.split(separator: "/").last.flatMap { JobName.number(of: String($0)) }
         options.streaming.resumes = true
         if !description.savepoint.isEmpty { options.streaming.beginning = description.savepoint }
+        options.streaming.remote = SavepointAddress(description.savepoint).map { address in
+            RemoteSavepoint(address) { url in
+                try self.runtime.folder(url, parameters: description.parameters) {
+                    self.state.withLock { $0.isStopRequested }
+                }
+            }
+        }
         options.streaming.agree = { self.agree($0, $1, $2) }
         options.trace = self.state.withLock { $0.trace }.map { trace in
             let recorder = SpanRecorder(place: trace.place, entropy: SystemEntropy()) { span in

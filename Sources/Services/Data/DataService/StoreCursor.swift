@@ -1,4 +1,4 @@
-internal import DataCore
+package import DataCore
 internal import WireFormat
 
 /// A page of records read from a queue or change feed, starting after a given position.
@@ -130,6 +130,20 @@ package struct QueueCursor: StoreCursor {
             let registration = DataKey(KeySpace.queueReaders.rawValue, name.utf8)
         else { return nil }
         (self.client, self.queue, self.registration, self.id) = (client, queue, registration, identity[0])
+    }
+
+    /// Returns the reader of each queue in a store, with the last item that it has removed and the first that remains.
+    package static func readers(in store: DataStore) -> [(id: UInt64, removed: UInt64, first: UInt64?)] {
+        let rows = (0..<DataKey.bucketCount).flatMap { bucket in
+            store.entries(.row, inBucket: bucket) { $0 == KeySpace.queueReaders.rawValue }
+        }
+        return rows.compactMap { row in
+            var reader = MessageReader(row.content)
+            guard let id = try? reader.read(UInt64.self), let removed = try? reader.read(UInt64.self),
+                let queue = DataKey(queue: String(decoding: row.key.key, as: UTF8.self))
+            else { return nil }
+            return (id, removed, store.extent(of: queue).first?.number)
+        }
     }
 
     /// Registers this stream as the queue's reader, replacing any previous one.

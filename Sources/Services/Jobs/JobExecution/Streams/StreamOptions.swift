@@ -21,6 +21,9 @@ package struct StreamOptions: Sendable {
     /// If it is set, ``store`` is empty.
     package var beginning: (store: any CheckpointStore, number: Int64)?
 
+    /// Whether the newest checkpoint is the savepoint of another run, whose sinks this run takes over.
+    var takesOver = false
+
     /// The idle timeout in milliseconds, after which a stream without input stops, or nil for no timeout.
     package var untilIdle: Int64?
 

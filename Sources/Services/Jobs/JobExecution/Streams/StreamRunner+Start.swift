@@ -29,7 +29,11 @@ extension StreamRunner {
     }
 
     /// Prepares the sinks for a new or resumed run.
-    func prepare() throws(ConnectorError) {
+    mutating func prepare() throws(ConnectorError) {
+        if self.job.options.takesOver, let manifest = self.recovery.manifest {
+            // The names of new files must differ from those that the earlier run has used.
+            return self.coordinator.skipNumbers(through: try self.takeOverSinks(from: manifest))
+        }
         if self.recovery.start.state == nil { try self.warnOfExistingEntries() }
         for (name, sink) in self.sinks {
             guard let manifest = self.recovery.manifest else {

@@ -208,7 +208,8 @@ struct StreamRunner {
     /// Otherwise a source that starts at the end of its log would start at a different position after a crash.
     private mutating func checkpointStartPositions() {
         let options = self.job.options
-        guard options.store != nil, options.checkpoints.interval != nil, self.recovery.manifest == nil,
+        guard options.store != nil, options.checkpoints.interval != nil,
+            self.recovery.manifest == nil || options.takesOver,
             !self.job.endpoints.sources.areBounded
         else { return }
         self.perform(self.coordinator.step(.requested(now: self.job.now)))

@@ -1,3 +1,4 @@
+package import BackupStorage
 package import ConnectorKit
 internal import Engine
 package import JobsCore
@@ -35,6 +36,9 @@ package struct StreamingOptions: Sendable {
     /// The checkpoint to start from, if any: either `…/checkpoint-N`, or a directory with a subdirectory of checkpoints
     /// for each stream.
     package var beginning: String?
+
+    /// The downloader of ``beginning``, if that is in a bucket.
+    package var remote: RemoteSavepoint?
 
     /// Whether all windows are fired when a stream is stopped.
     package var drains = false
@@ -79,12 +83,28 @@ extension StreamingOptions {
         options.resumes = self.resumes || incarnation > 1
         // A stream that resumes from its own checkpoint ignores the savepoint, which may no longer exist.
         let hasOwn = options.resumes && (try? options.store?.list())?.numbers.isEmpty == false
-        if let beginning, !hasOwn { options.beginning = try Self.checkpoint(beginning, of: name) }
+        if let beginning, !hasOwn, self.remote == nil { options.beginning = try Self.checkpoint(beginning, of: name) }
         options.untilIdle = settings.untilIdle
         options.drains = self.drains
         options.allowsDrop = self.allowsDrop
         options.allowsDuplicates = self.allowsDuplicates
+        do { try self.download(name, &options, hasOwn: hasOwn) } catch {
+            throw ConnectorError(.user, retry: .never, "cannot start from '\(self.remote?.name ?? "")': \(error)")
+        }
         return options
+    }
+
+    private func download(_ name: String, _ options: inout StreamOptions, hasOwn: Bool) throws {
+        guard let remote else { return }
+        if remote.address.takesOver, let directory = options.stateDirectory {
+            guard try remote.install(name, in: directory) else { return }
+            (options.takesOver, options.resumes, options.allowsDuplicates) = (true, true, true)
+        } else if !hasOwn, let copy = try remote.copy(of: name, in: options.stateDirectory) {
+            options.beginning = (copy.store, copy.number)
+            guard copy.hasPendingOutput else { return }
+            options.note =
+                "the savepoint's last output may not have been delivered; if its job was lost, use --take-over"
+        }
     }
 
     /// Returns a stream's parallelism, given `threadCount` available threads.

@@ -18,11 +18,6 @@ final class SavepointCopier: Sendable {
     /// The maximum number of queued copies.
     private static let waitingLimit = 16
 
-    /// The maximum number of copy attempts.
-    ///
-    /// A copy is retried if a newer checkpoint replaces the one being copied.
-    private static let attemptLimit = 20
-
     init(node: ClusterNode) throws(EnvironmentError) {
         self.node = node
         self.thread = try WorkThread(name: "weir-saves")
@@ -72,7 +67,7 @@ final class SavepointCopier: Sendable {
     ) throws(CheckpointError) -> [String] {
         var paths: [String] = []
         do throws(CheckpointError) {
-            for checkpoint in try self.checkpoints(of: job).sorted(by: { $0.stream < $1.stream }) {
+            for checkpoint in try self.fetcher.checkpoints(of: job).sorted(by: { $0.stream < $1.stream }) {
                 paths.append(try self.copy(checkpoint, of: job, to: "\(directory)/\(checkpoint.stream)", draft: draft))
             }
             return paths
@@ -92,7 +87,7 @@ final class SavepointCopier: Sendable {
         let draft = "\(target)/\(draft)"
         defer { disk.removeTree(draft) }
         let store = DiskCheckpointStore(disk: disk, directory: "\(draft)/shared")
-        let number = try self.adopt(checkpoint, of: job, in: store)
+        let number = try self.fetcher.adopt(checkpoint, of: job, in: store)
         _ = try store.export(number, to: DiskCheckpointStore(disk: disk, directory: "\(draft)/whole"))
         let path = "\(target)/checkpoint-\(number)"
         do throws(EnvironmentError) {
@@ -108,42 +103,5 @@ final class SavepointCopier: Sendable {
         return path
     }
 
-    private func checkpoints(of job: UInt64) throws(CheckpointError) -> [StreamCheckpoint] {
-        guard let known = CatalogClient(node: self.node, job: job).read() else {
-            throw .state("cannot read the job's checkpoints from the catalog; try again")
-        }
-        return known.checkpoints
-    }
-
-    /// Makes a complete copy of a stream's latest checkpoint and returns the checkpoint number.
-    ///
-    /// If the checkpoint is deleted during the copy, its successor is copied instead. The two share most blobs, which
-    /// are not read again, so the copy finishes even if checkpoints are frequent.
-    private func adopt(
-        _ checkpoint: StreamCheckpoint,
-        of job: UInt64,
-        in store: DiskCheckpointStore
-    ) throws(CheckpointError) -> Int64 {
-        var checkpoint = checkpoint
-        var problem = CheckpointError.state("no node has checkpoint \(checkpoint.number) of \(checkpoint.stream)")
-        for _ in 0..<Self.attemptLimit {
-            for holder in checkpoint.holders {
-                let source = DiskCheckpointStore(
-                    disk: PeerDisk(node: self.node, peer: holder) { !self.isClosed.withLock { $0 } },
-                    directory: "\(StateKeeper.folder(of: checkpoint.job))/\(checkpoint.stream)"
-                )
-                do throws(CheckpointError) {
-                    guard source.holds(checkpoint.number, digest: checkpoint.digest) else { continue }
-                    try store.adopt(checkpoint.number, from: source)
-                    return checkpoint.number
-                } catch {
-                    problem = error
-                }
-            }
-            let newest = try self.checkpoints(of: job).first { $0.stream == checkpoint.stream }
-            guard let newest, newest != checkpoint else { break }
-            checkpoint = newest
-        }
-        throw problem
-    }
+    private var fetcher: CheckpointFetcher { CheckpointFetcher(node: self.node) { !self.isClosed.withLock { $0 } } }
 }
