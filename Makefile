@@ -174,10 +174,10 @@ layers:          ## Check that imports respect the layers
 	scripts/check-layers
 
 # These fuzz targets require a second build of most of Weir, so only `make fuzz` runs them.
-NIGHT_FUZZ := History Messages
+NIGHT_FUZZ := Backups History Messages
 
 # The commit selects the part that `make verify` runs, so successive commits cover all parts and a rerun repeats one.
-PARTS := simulation cluster actors data streams savepoints jobs dashboard soak store sql sql-streams connectors
+PARTS := simulation cluster actors data streams savepoints backups jobs dashboard soak store sql sql-streams connectors
 COMMIT_NUMBER := 0x$(shell git rev-parse --short=7 HEAD 2>/dev/null || echo 0)
 PART ?= $(word $(shell echo $$(($(COMMIT_NUMBER) % $(words $(PARTS)) + 1))),$(PARTS))
 
@@ -236,6 +236,9 @@ verify-part-streams:
 
 verify-part-savepoints:
 	scripts/savepoint-cluster $(WEIR)
+
+verify-part-backups:
+	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k test_backups
 
 verify-part-jobs:
 	scripts/rebalance-cluster $(WEIR) --stay 5
