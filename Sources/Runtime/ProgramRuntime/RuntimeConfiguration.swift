@@ -29,11 +29,11 @@ package struct RuntimeConfiguration: Sendable {
         _ url: ObjectURL,
         parameters: [String: String],
         isCancelled: @escaping @Sendable () -> Bool
-    ) throws -> BucketFolder {
+    ) throws -> BackupFolder {
         let own = self.backups.flatMap { $0.location.encloses(url) ? $0.stores : nil }
         guard let stores = own ?? self.connectors(parameters).objectStores else {
             throw BackupError("this build cannot access buckets")
         }
-        return try BucketFolder(url, in: stores, isCancelled: isCancelled)
+        return try BackupFolder(url, in: stores, isCancelled: isCancelled)
     }
 }

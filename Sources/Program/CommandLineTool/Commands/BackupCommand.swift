@@ -27,13 +27,13 @@ struct BackupCommand: ParsableCommand {
 
 /// A complete backup in a bucket.
 struct StoredBackup {
-    let folder: BucketFolder
+    let folder: BackupFolder
 
     /// The name of the folder of the cluster that wrote the backup, or nil if the user named the backup itself.
     let series: String?
     let manifest: BackupManifest
 
-    private init?(_ folder: BucketFolder, series: String?, _ console: Console) throws {
+    private init?(_ folder: BackupFolder, series: String?, _ console: Console) throws {
         let object = folder[BackupSeries.manifestName]
         guard let bytes = try object.read(bytesLimit: BackupManifest.bytesLimit) else { return nil }
         guard let manifest = BackupManifest(parsing: bytes) else {
@@ -46,9 +46,9 @@ struct StoredBackup {
     /// Returns up to `limit` backups of each cluster, newest last.
     ///
     /// `root` is a backup, the folder of one cluster, or the location of `--backup-to`.
-    static func find(in root: BucketFolder, limit: Int = .max, _ console: Console) throws -> [StoredBackup] {
+    static func find(in root: BackupFolder, limit: Int = .max, _ console: Console) throws -> [StoredBackup] {
         if let backup = try StoredBackup(root, series: nil, console) { return [backup] }
-        let number = { (folder: BucketFolder) in BackupSeries.number(in: folder.name + "/") ?? 0 }
+        let number = { (folder: BackupFolder) in BackupSeries.number(in: folder.name + "/") ?? 0 }
         let all = try ([root] + root.folders().filter { number($0) == 0 }).map { series in
             var found: [StoredBackup] = []
             for folder in try series.folders().sorted(by: { number($0) > number($1) })

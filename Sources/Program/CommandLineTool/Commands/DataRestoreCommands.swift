@@ -89,7 +89,7 @@ struct DataRestore {
 
     private struct Head: Decodable { let spaces: [String] }
 
-    func run(_ object: BucketFolder) throws -> CommandStatus {
+    func run(_ object: BackupFolder) throws -> CommandStatus {
         try StagingDirectory().use { directory in
             try object.download(to: "\(directory)/data")
             return self.run("\(directory)/data", name: object.address)

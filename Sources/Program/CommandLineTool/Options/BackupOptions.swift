@@ -75,10 +75,10 @@ struct BucketOptions: ParsableArguments {
         return Dictionary(pairs.map { (String($0[0]), String($0[1])) }) { $1 }
     }
 
-    func folder(_ url: ObjectURL) throws -> BucketFolder { try Self.folder(url, self.values) }
+    func folder(_ url: ObjectURL) throws -> BackupFolder { try Self.folder(url, self.values) }
 
-    static func folder(_ url: ObjectURL, _ parameters: [String: String]) throws -> BucketFolder {
-        try BucketFolder(url, in: ConnectorCatalog(defaults: ConnectorDefaults.values(parameters)).stores)
+    static func folder(_ url: ObjectURL, _ parameters: [String: String]) throws -> BackupFolder {
+        try BackupFolder(url, in: ConnectorCatalog(defaults: ConnectorDefaults.values(parameters)).stores)
     }
 }
 

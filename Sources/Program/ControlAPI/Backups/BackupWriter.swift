@@ -33,7 +33,7 @@ struct BackupWriter {
     func run(_ status: BackupStatus) -> BackupSchedule.Outcome {
         let startedAt = SystemWallClock().millisecondsSince1970
         do {
-            let root = try BucketFolder(self.settings.location, in: self.settings.stores, isCancelled: self.isCancelled)
+            let root = try BackupFolder(self.settings.location, in: self.settings.stores, isCancelled: self.isCancelled)
             let series = root[status.series]
             let folder = series[BackupSeries.folder(of: status.attempt)]
             // The listing also reveals a wrong bucket or key while the cluster is still empty.
@@ -53,7 +53,7 @@ struct BackupWriter {
         }
     }
 
-    private func write(to folder: BucketFolder, at time: Int64, evenIfEmpty: Bool) throws -> Bool {
+    private func write(to folder: BackupFolder, at time: Int64, evenIfEmpty: Bool) throws -> Bool {
         var manifest = BackupManifest(createdAt: time)
         let jobs = try self.jobs().compactMap(self.stage)
         let snapshot = try self.snapshot(matching: jobs.map(\.staged))

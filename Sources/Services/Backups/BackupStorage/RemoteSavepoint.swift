@@ -41,15 +41,15 @@ package final class RemoteSavepoint: Sendable {
     package static let allStreamsName = "_ALL_STREAMS"
 
     package let address: SavepointAddress
-    private let open: @Sendable (ObjectURL) throws -> BucketFolder
+    private let open: @Sendable (ObjectURL) throws -> BackupFolder
     private let copies = Mutex<[String: Copy]>([:])
 
-    package init(_ address: SavepointAddress, open: @escaping @Sendable (ObjectURL) throws -> BucketFolder) {
+    package init(_ address: SavepointAddress, open: @escaping @Sendable (ObjectURL) throws -> BackupFolder) {
         self.address = address
         self.open = open
     }
 
-    private func find(_ stream: String) throws -> BucketFolder? {
+    private func find(_ stream: String) throws -> BackupFolder? {
         let folder = try self.open(self.address.url)
         if folder.checkpointNumber != nil { return folder }
         if let newest = try folder[stream].newestSavepoint() ?? folder.newestSavepoint() { return newest }

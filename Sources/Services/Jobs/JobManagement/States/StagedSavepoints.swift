@@ -39,7 +39,7 @@ package final class StagedSavepoints {
 
     /// Uploads each copy to `folder/STREAM/checkpoint-N`, without the read positions of the given splits.
     package func upload(
-        to folder: BucketFolder,
+        to folder: BackupFolder,
         omitting splits: Set<String> = []
     ) throws -> [(stream: String, url: String)] {
         try self.staging.use { _ in

@@ -6,7 +6,7 @@ package import Storage
 ///
 /// `checkpoint-N/` has the files of a local savepoint. Its folder `sinks-DIGEST/` has the stream's lineage, delivery
 /// records and undelivered output, which only a run that takes over the sinks reads.
-extension BucketFolder {
+extension BackupFolder {
     private static let checkpointPrefix = "checkpoint-"
     private static let tableNames = ["counts", "fingerprints"]
 
@@ -14,7 +14,7 @@ extension BucketFolder {
         self.name.hasPrefix(Self.checkpointPrefix) ? Int64(self.name.dropFirst(Self.checkpointPrefix.count)) : nil
     }
 
-    private func sinks(of manifest: CheckpointManifest) -> BucketFolder {
+    private func sinks(of manifest: CheckpointManifest) -> BackupFolder {
         self["sinks-\(String(manifest.digest, radix: 16))"]
     }
 
@@ -22,7 +22,7 @@ extension BucketFolder {
     package func upload(
         _ checkpoint: CheckpointManifest,
         of store: DiskCheckpointStore
-    ) throws -> (folder: BucketFolder, manifest: CheckpointManifest) {
+    ) throws -> (folder: BackupFolder, manifest: CheckpointManifest) {
         let (name, disk) = ("\(Self.checkpointPrefix)\(checkpoint.number)", LocalDisk())
         let (target, directory) = (self[name], store.directory)
         guard try target["manifest"].version() == nil else {
@@ -59,8 +59,8 @@ extension BucketFolder {
     /// Returns the complete savepoint in this folder that was written last.
     ///
     /// The highest number may be an older one, because a run that starts from a savepoint numbers from 1.
-    func newestSavepoint() throws -> BucketFolder? {
-        let found = try self.folders().compactMap { folder -> (folder: BucketFolder, order: (Int64, Int64))? in
+    func newestSavepoint() throws -> BackupFolder? {
+        let found = try self.folders().compactMap { folder -> (folder: BackupFolder, order: (Int64, Int64))? in
             guard let number = folder.checkpointNumber, let version = try folder["manifest"].version() else {
                 return nil
             }

@@ -12,7 +12,7 @@ package struct BackupError: Error, CustomStringConvertible {
 }
 
 /// The objects below a prefix, with blocking transfers whose memory does not depend on the size of an object.
-package struct BucketFolder: Sendable {
+package struct BackupFolder: Sendable {
     package private(set) var url: ObjectURL
     private let store: any ObjectStore
     private let isCancelled: @Sendable () -> Bool
@@ -32,7 +32,7 @@ package struct BucketFolder: Sendable {
         while self.url.key.hasSuffix("/") { self.url.key.removeLast() }
     }
 
-    package subscript(name: String) -> BucketFolder {
+    package subscript(name: String) -> BackupFolder {
         var child = self
         child.url.key = self.url.folderPrefix + name
         return child
@@ -74,7 +74,7 @@ package struct BucketFolder: Sendable {
     /// Returns the relative keys of all objects below this folder.
     package func keys() throws -> [String] { try self.list(isRecursive: true).objects.map { self.relative($0.key) } }
 
-    package func folders() throws -> [BucketFolder] {
+    package func folders() throws -> [BackupFolder] {
         try self.list(isRecursive: false).folders.map { self[String(self.relative($0).dropLast())] }
     }
 
