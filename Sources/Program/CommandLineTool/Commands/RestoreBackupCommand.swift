@@ -2,6 +2,7 @@ import APIClient
 import ArgumentParser
 import BackupCore
 import BackupStorage
+import CoreTypes
 import FluentSyntax
 import Foundation
 import ObjectStorage

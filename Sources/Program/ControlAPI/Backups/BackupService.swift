@@ -2,7 +2,9 @@ import APIClient
 import BackupCore
 import BackupStorage
 import ClusterService
+import CoreTypes
 import DataCore
+import Environment
 import FoundationEssentials
 import HTTPTypes
 import Hummingbird

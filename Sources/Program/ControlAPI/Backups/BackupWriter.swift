@@ -2,7 +2,9 @@ import APIClient
 import BackupCore
 import BackupStorage
 import ClusterService
+import CoreTypes
 import DataCore
+import Environment
 import FluentSyntax
 import FoundationEssentials
 internal import JobManagement

@@ -1,6 +1,8 @@
 import APIClient
 import BackupStorage
+import CoreTypes
 import Credentials
+import Environment
 import HTTPTypes
 import Hummingbird
 internal import JobManagement
