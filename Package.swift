@@ -316,6 +316,12 @@ let services: [Target] = [
             "CSHA256", "RowState",
         ]
     ),
+    target("Services/Backups/BackupCore", ["FluentSyntax"], isCold: true),
+    target(
+        "Services/Backups/BackupStorage",
+        ["BackupCore", "ConnectorKit", "Environment", "ObjectStorage", "Platform", "Storage"],
+        isCold: true
+    ),
     target(
         "Services/Jobs/WorkerService",
         [
@@ -326,6 +332,7 @@ let services: [Target] = [
     target(
         "Services/Jobs/JobExecution",
         [
+            "BackupStorage",
             "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "Platform",
             "Storage", "SecureChannels", "Telemetry", "WorkerService", "Counters",
             "ObjectStorage",
@@ -354,6 +361,7 @@ let services: [Target] = [
     target(
         "Services/Jobs/JobManagement",
         [
+            "BackupStorage",
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment",
             "ClusterCore", "ClusterService", "ClusterMessages", "Credentials", "Platform", "Storage", "SecureChannels",
             "WorkerService", "JobExecution", "Telemetry", "PathCalls", "Counters",
@@ -366,6 +374,7 @@ let runtime: [Target] = [
     target(
         "Runtime/ProgramRuntime",
         [
+            "BackupStorage", "ObjectStorage",
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment",
             "ClusterCore", "ClusterService", "Credentials", "RaftKV", "Platform", "Storage", "SecureChannels",
             "WorkerService", "JobExecution", "Telemetry", "PathCalls", "ActorsCore", "ActorService", "ActorSimulation",
@@ -407,6 +416,7 @@ let programs: [Target] = [
     target(
         "Program/APIClient",
         [
+            "BackupCore",
             "CoreTypes", "ClusterCore", "ClusterService", "JobsCore", "JobExecution", "JobManagement", "RaftKV",
             "DataCore", "DataService", "ProgramRuntime", "SecureChannels", "Environment", "Platform", "Telemetry",
             "Engine", "EventualService", http1,
@@ -416,6 +426,7 @@ let programs: [Target] = [
     target(
         "Program/ControlAPI",
         [
+            "BackupCore", "BackupStorage", "ObjectStorage",
             "CoreTypes", "ClusterCore", "JobsCore", "RaftKV", "ClusterService", "Environment", "Platform",
             "ProgramRuntime", "NodeRuntime", "JobExecution", "JobManagement", "Credentials", "SecureChannels",
             "Telemetry", "WireFormat", "Engine", "FluentSyntax", "ActorsCore", "ActorService", "DataCore",
@@ -437,6 +448,7 @@ let programs: [Target] = [
     target(
         "Program/CommandLineTool",
         [
+            "BackupCore", "BackupStorage", "ObjectStorage",
             "PostgresConnector", "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ClusterCore", "RaftKV", "Engine",
             "ConnectorKit",
             "ConnectorCatalog", "Credentials", "Environment", "Linearizability", "PathCalls", "Platform",
@@ -524,6 +536,7 @@ let testTargets: [Target] = [
             "SeedKit",
         ]
     ),
+    tests("BackupCoreTests", ["BackupCore", "CoreTypes", "SeedKit"]),
     tests("RaftKVTests", ["RaftKV", "ClusterCore", "CoreTypes"]),
     tests(
         "ClusterServiceTests",
@@ -779,6 +792,7 @@ let fuzzTargets: [Target] =
         fuzz("Eventual", ["EventualCore", "EventualService"]),
         fuzz("ActorMessages", ["ActorsCore", "Engine", "FluentSyntax"]),
         fuzz("Services", ["ServingCore", "Engine", "FluentSyntax"]),
+        fuzz("Backups", ["APIClient", "BackupCore"]),
         fuzz("History", ["CommandLineTool", "Engine", "JobPlan", "WireFormat"]),
     ]
 
