@@ -476,7 +476,7 @@ let testTargets: [Target] = [
     tests("RaftCoreTests", ["RaftCore", "CoreTypes"], resources: ["Scenarios"]),
     tests("ClusterMessagesTests", ["ClusterMessages", "CoreTypes"]),
     tests("GossipCoreTests", ["GossipCore", "CoreTypes", "SeedKit"]),
-    tests("ClusterCoreTests", ["ClusterCore", "CoreTypes"]),
+    tests("ClusterCoreTests", ["ClusterCore", "CoreTypes", "SeedKit"]),
     tests("DataCoreTests", ["DataCore", "ClusterCore", "CoreTypes", "WireFormat", "SeedKit"]),
     tests(
         "DataServiceTests",

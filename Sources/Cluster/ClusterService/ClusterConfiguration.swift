@@ -40,6 +40,12 @@ package struct ClusterConfiguration: Sendable {
     /// The token for joining a secured cluster, as printed by `weir cluster token`.
     package var joinToken: JoinToken?
 
+    /// The secret with which the node creates or joins a secured cluster, instead of using a join token.
+    package var secret: ClusterSecret?
+
+    /// The initial nodes of a cluster that has a secret.
+    package var peers: [NodeAddress] = []
+
     /// The roles of the node, which are fixed when it joins.
     package var roles: NodeRoles = .all
 

@@ -171,6 +171,7 @@ extension ClusterNode {
                 throw .unexpected("node \(sender) sent a Raft message that is malformed or names another sender")
             }
             guard let host = self.host(ofGroup: encoded.group) else { return }
+            if host.service == nil { self.directoryContactAt = self.now }
             self.perform(host.step(.received(message)), of: host)
         case .gossip(let encoded):
             try self.take(encoded, from: sender)

@@ -12,9 +12,23 @@ import SecureChannels
 ///
 /// A node that has a certificate communicates only with peers that also have one.
 extension ClusterNode {
-    private nonisolated var store: CredentialsStore { CredentialsStore(dataDirectory: self.configuration.directory) }
+    nonisolated var store: CredentialsStore {
+        var store = CredentialsStore(dataDirectory: self.configuration.directory)
+        store.secret = self.configuration.secret
+        return store
+    }
 
-    private nonisolated var time: Int64 { self.configuration.clock.millisecondsSince1970 }
+    /// The name for this node's certificate.
+    ///
+    /// It is only for display. Some hosts, such as IPv6 addresses, are not valid node names.
+    nonisolated var name: NodeName {
+        guard let name = NodeName(self.configuration.listen.host) ?? NodeName("node") else {
+            preconditionFailure("'node' is a valid name")
+        }
+        return name
+    }
+
+    nonisolated var time: Int64 { self.configuration.clock.millisecondsSince1970 }
 
     /// The cluster named in this node's certificate, or nil if the node has none.
     var securedCluster: String? { self.credentials.map { "\($0.identity.cluster)" } }
@@ -101,13 +115,9 @@ extension ClusterNode {
         guard let token = self.configuration.joinToken else { return nil }
         do {
             let key = try self.store.joiningKey(at: self.time)
-            // The node name is only for display. Some hosts, such as IPv6 addresses, are not valid node names.
-            guard let name = NodeName(self.address.host) ?? NodeName("node") else {
-                throw ClusterError.refused("\(self.address.host) is not a valid node name")
-            }
             request.secret = Array(token.secret)
             request.certificateRequest = Array(
-                CertificateRequest(name: name, key: key, authority: token.authority).bytes
+                CertificateRequest(name: self.name, key: key, authority: token.authority).bytes
             )
             return key
         } catch {
@@ -128,16 +138,20 @@ extension ClusterNode {
 
     // MARK: Admitting
 
-    /// Checks the token of a joining node before the node is assigned a number.
+    /// Checks the token or signature of a joining node before the node is assigned a number.
     func checkToken(_ request: Weir_Cluster_JoinRequest) async throws {
         guard self.credentials != nil else { return }
         let (store, time) = (self.store, self.time)
         let newcomer = try Self.newcomer(request)
         try await self.files.runIfActive {
-            guard try store.loadAuthority() != nil else {
+            guard let authority = try store.loadAuthority() else {
                 throw ClusterError.refused(
                     "this node cannot issue certificates; join through the node on which 'weir cluster init' ran"
                 )
+            }
+            guard request.signature.isEmpty else {
+                if authority.key.publicKey.verifies(request.signature, of: request.signedFields) { return }
+                throw ClusterError.refused("the join request was not signed with this cluster's secret")
             }
             try store.changeTokens { tokens throws(JoinRefusal) in
                 var tried = tokens
@@ -159,8 +173,10 @@ extension ClusterNode {
             guard let authority = try store.loadAuthority() else {
                 throw ClusterError.refused("the key of the certificate authority is missing")
             }
-            _ = try store.changeTokens { tokens throws(JoinRefusal) in
-                try tokens.redeem(newcomer.digest, for: newcomer.request.key, as: id, at: time)
+            if request.signature.isEmpty {
+                _ = try store.changeTokens { tokens throws(JoinRefusal) in
+                    try tokens.redeem(newcomer.digest, for: newcomer.request.key, as: id, at: time)
+                }
             }
             let certificate = try authority.certify(newcomer.request, as: id, at: time)
             return (authority.certificate.bytes, certificate.bytes)

@@ -378,16 +378,19 @@ extension ClusterNode {
         self.introduceIfNeeded()
         guard let metadata = self.hosts[Self.metadataGroup], let replica = metadata.replica else { return }
         if metadata.isLeader {
-            let view = ViewKeeper.View(
+            var view = ViewKeeper.View(
                 nodes: self.directory.sortedNodes,
                 unreachable: self.unreachable,
                 voters: replica.membership.voters,
                 learners: replica.membership.learners,
                 leader: self.id
             )
+            if !self.unreachable.isEmpty { view.superseded = self.supersededNodes }
             for decision in self.keeper.inspect(at: view, now: self.now) { self.carryOut(decision, metadata) }
         }
         self.leaveIfAsked()
+        self.checkStartup(replica.membership)
+        if let problem = self.directoryProblem { self.log("warning: \(problem)") }
         if !replica.membership.isJoint, replica.membership.voters != self.loggedVoters {
             self.loggedVoters = replica.membership.voters
             let names = self.loggedVoters.map(\.description).joined(separator: ", ")
@@ -408,7 +411,10 @@ extension ClusterNode {
         switch decision {
         case .judge(let node, let status): self.propose(.judge(node, status))
         case .changeMembership(let voters, let learners):
-            guard metadata.replica?.membership.isJoint == false else { return }
+            guard let replica = metadata.replica, !replica.membership.isJoint else { return }
+            // A node needs a quorum to finish joining, so the quorum must not depend on it before it has the log.
+            let added = voters.filter { !replica.membership.isVoter($0) }
+            guard added.allSatisfy({ replica.matchIndex(of: $0) ?? .zero > .zero }) else { return }
             self.change(metadata, voters, learners)
         }
     }

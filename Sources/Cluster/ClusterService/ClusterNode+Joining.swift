@@ -34,7 +34,9 @@ extension ClusterNode {
             self.identity.birth = .init((0..<16).map { _ in UInt8(truncatingIfNeeded: self.random.next()) })
             try file.write(self.identity)
         }
-        if self.configuration.seeds.isEmpty {
+        if let secret = self.configuration.secret {
+            try await self.form(with: secret)
+        } else if self.configuration.seeds.isEmpty {
             if !self.configuration.isAlone { self.logFounding() }
             self.found()
         } else {
@@ -74,7 +76,7 @@ extension ClusterNode {
         self.log("no node has used '\(directory)' before, so this node is creating a new cluster there\(files)")
     }
 
-    private func found() {
+    func found() {
         self.identity.cluster = self.securedCluster ?? String(self.random.next(), radix: 36)
         self.identity.clusterName = self.configuration.clusterName ?? ""
         self.identity.id = Weir_Cluster_NodeID(Self.firstNode)
@@ -103,7 +105,7 @@ extension ClusterNode {
         return state
     }
 
-    private func join() async throws(ClusterError) {
+    var joinRequest: Weir_Cluster_JoinRequest {
         var request = Weir_Cluster_JoinRequest()
         request.version = Self.protocolVersion
         request.birth = self.identity.birth
@@ -112,6 +114,11 @@ extension ClusterNode {
         request.roles = UInt32(self.configuration.roles.rawValue)
         request.clusterName = self.configuration.clusterName ?? ""
         request.labels = self.ownLabels.description
+        return request
+    }
+
+    private func join() async throws(ClusterError) {
+        var request = self.joinRequest
         let key = try self.prepareJoining(&request)
         let seeds = self.configuration.seeds.filter { $0 != self.address }
         var failure = "the only address specified is this node's own address"
@@ -135,7 +142,7 @@ extension ClusterNode {
         throw .node("cannot join the cluster of the node at \(names): \(failure)")
     }
 
-    private func become(_ reply: Weir_Cluster_JoinReply, _ key: PrivateKey?) throws(ClusterError) {
+    func become(_ reply: Weir_Cluster_JoinReply, _ key: PrivateKey?) throws(ClusterError) {
         do { try self.keepCredentials(reply, key) } catch { throw .node("\(error)") }
         self.identity.cluster = reply.cluster
         self.identity.clusterName = reply.clusterName
@@ -144,19 +151,24 @@ extension ClusterNode {
     }
 
     /// Connects to a member, sends a join request and waits for the reply.
-    private func ask(
+    func ask(
         _ member: NodeAddress,
         _ request: Weir_Cluster_JoinRequest
     ) async throws -> Weir_Cluster_JoinReply {
+        let (secret, clock) = (self.configuration.secret, self.configuration.clock)
+        let joining =
+            try secret.map { try JoiningTLS(secret: $0, clock: clock) }
+            ?? self.configuration.joinToken.map { try JoiningTLS($0, clock: clock) }
         let promise = self.loop.makePromise(of: Weir_Cluster_JoinReply.self)
         let timeout = self.loop.scheduleTask(in: .milliseconds(self.configuration.callTimeout + 1_000)) {
             promise.fail(TransportError.unexpected("the node did not respond"))
         }
         defer { timeout.cancel() }
         let channel: any Channel
-        let joining = try self.configuration.joinToken.map { try JoiningTLS($0, clock: self.configuration.clock) }
         do {
             channel = try await ClientBootstrap(group: self.loop)
+                // A round of probes takes as long as its slowest peer.
+                .connectTimeout(.seconds(request.isProbe ? 2 : 10))
                 .channelInitializer { channel in
                     channel.eventLoop.makeCompletedFuture {
                         try joining?.secureClient(channel)
@@ -188,6 +200,13 @@ extension ClusterNode {
 
     /// Handles a join request, and replies once the voters have admitted the node or it has been rejected.
     func admit(_ request: Weir_Cluster_JoinRequest, replying channel: any Channel) async {
+        let reply = request.isProbe ? self.probeReply : await self.admission(request)
+        let message = Weir_Cluster_ClusterMessage.with { $0.joined = reply }
+        guard let buffer = try? Frame.encode(message, channel.allocator) else { return }
+        channel.writeAndFlush(buffer, promise: nil)
+    }
+
+    private func admission(_ request: Weir_Cluster_JoinRequest) async -> Weir_Cluster_JoinReply {
         var reply = Weir_Cluster_JoinReply()
         // Include the cluster ID even in a rejection, so that the joining node knows whether a cluster exists.
         reply.cluster = self.identity.cluster
@@ -208,9 +227,7 @@ extension ClusterNode {
         } catch {
             reply.refusal = "\(error)"
         }
-        let message = Weir_Cluster_ClusterMessage.with { $0.joined = reply }
-        guard let buffer = try? Frame.encode(message, channel.allocator) else { return }
-        channel.writeAndFlush(buffer, promise: nil)
+        return reply
     }
 
     private func admit(_ request: Weir_Cluster_JoinRequest) async throws(ClusterError) -> ReplicaID {

@@ -15,7 +15,7 @@ struct NodeRequestTable {
     var open: [UInt64: NodeRequest] = [:]
     private var lastNumber: UInt64
 
-    /// The maximum number of pending requests.
+    /// The maximum number of pending requests, in addition to one for each member.
     ///
     /// Further requests are rejected.
     static let limit = 1_024
@@ -95,7 +95,9 @@ extension ClusterNode {
         _ give: @escaping @Sendable (Result<[UInt8], ClusterError>) -> Void
     ) {
         guard !self.isStopped else { return give(.failure(.node("this node is shutting down"))) }
-        guard self.requests.open.count < NodeRequestTable.limit else { return give(.failure(.overloaded)) }
+        guard self.requests.open.count < NodeRequestTable.limit + self.addresses.count else {
+            return give(.failure(.overloaded))
+        }
         let number = self.requests.add(NodeRequest(node: node, deadline: self.now + milliseconds, give: give))
         guard node != self.id else {
             return self.reply(request, to: service.name, from: node) { result in

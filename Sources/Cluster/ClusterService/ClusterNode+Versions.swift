@@ -39,6 +39,20 @@ extension ClusterNode {
         )
     }
 
+    /// The number of learners to which the leader of an older release replicates the directory.
+    private static let legacyLearnersLimit = 24
+    private static let directorySilenceMilliseconds: Int64 = 5_000
+
+    /// The problem of a node that may be beyond the limit of an older leader, or nil if it receives the directory.
+    var directoryProblem: String? {
+        guard self.addresses.count > Self.legacyLearnersLimit, let host = self.hosts[Self.metadataGroup],
+            host.replica?.membership.isVoter(self.id) == false,
+            self.now - self.directoryContactAt >= Self.directorySilenceMilliseconds
+        else { return nil }
+        return "this node does not receive the member list: either no leader is reachable, or the leader runs an "
+            + "older version that supports only \(Self.legacyLearnersLimit) followers and the voters must be upgraded"
+    }
+
     // MARK: Groups
 
     /// The maximum number of nodes that an error message lists.
@@ -96,7 +110,11 @@ extension ClusterNode {
             return id
         case .outdated:
             throw .refused("the format versions that the cluster's nodes support have just changed; try again")
-        case .refused, .unreadable, nil: throw .refused("the cluster has reached its maximum number of nodes")
+        case .refused, .unreadable, nil:
+            throw .refused(
+                "the cluster has reached its maximum of \(ClusterDirectory.nodesLimit) nodes; remove nodes that are "
+                    + "down with 'weir nodes --remove'"
+            )
         }
     }
 }

@@ -123,6 +123,14 @@ package actor ClusterNode {
     /// Whether a member of a cluster has replied to this node's join request.
     var hasFoundMember = false
 
+    /// The time of the last Raft message about the directory, or of this node's start.
+    var directoryContactAt: Int64 = 0
+
+    var formation: ClusterFormation?
+
+    /// The reason why a node with a cluster secret has not been ready since it started, or nil once it has been.
+    var startupProblem: String?
+
     /// The last time at which this node was still a voter after it was asked to leave.
     var decidedAt = Int64.min / 2
 
@@ -193,7 +201,16 @@ package actor ClusterNode {
             )
         }
         self.files.start()
-        try self.loadCredentials()
+        if let secret = self.configuration.secret {
+            self.startupProblem = Self.unconfirmed
+            if let http = NodeAddress(httpAddress), http.isWildcard {
+                self.httpAddress = NodeAddress(host: self.configuration.listen.host, port: http.port).description
+            }
+            try self.loadCredentials(with: secret)
+            try await self.waitForOwnName()
+        } else {
+            try self.loadCredentials()
+        }
         if self.configuration.isAlone {
             self.address = self.configuration.listen
         } else {
@@ -204,6 +221,7 @@ package actor ClusterNode {
         self.warnIfLabelsAreFull()
         for node in self.identity.nodes { self.learn(ReplicaID(node.id), node.address) }
         self.startGossip()
+        self.directoryContactAt = self.now
         try self.open(Self.metadataGroup, of: nil, founding: founding)
         try self.openKnownGroups()
         self.perform(self.gossip.step(.tick(now: self.now)))

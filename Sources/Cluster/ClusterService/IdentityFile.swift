@@ -7,7 +7,7 @@ import FoundationEssentials
 /// It is written atomically.
 struct IdentityFile: Sendable {
     static let name = "identity.json"
-    private static let bytesLimit: Int64 = 1 << 20
+    private static let bytesLimit: Int64 = 4 << 20
 
     let disk: any Disk
     let directory: String

@@ -107,6 +107,7 @@ extension ClusterNode {
         }
         var status = NodeStatus(cluster: self.identity.cluster, node: self.id.node, nodes: nodes, groups: groups)
         if !self.identity.clusterName.isEmpty { status.name = self.identity.clusterName }
+        status.problem = self.directoryProblem ?? self.startupProblem
         if let failure = self.failure, self.now < failure.end { status.problem = failure.reason }
         return status
     }

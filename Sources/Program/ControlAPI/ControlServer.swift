@@ -60,7 +60,7 @@ package struct ControlServer: Sendable {
 
     /// Stops accepting connections.
     ///
-    /// ``run(onRunning:)`` returns once all pending requests have completed.
+    /// ``run(hasStarted:onRunning:)`` returns once all pending requests have completed.
     package func close() { self.connections.close() }
 
     /// Closes all connections immediately.
@@ -68,8 +68,12 @@ package struct ControlServer: Sendable {
 
     /// Serves until the server is closed or the task is cancelled.
     ///
-    /// `onRunning` receives the listening address.
-    package func run(onRunning: @escaping @Sendable (NodeAddress) async -> Void) async throws {
+    /// `onRunning` receives the listening address, and no request is served until it returns. While `hasStarted`
+    /// returns false, only the liveness check succeeds.
+    package func run(
+        hasStarted: (@Sendable () -> Bool)? = nil,
+        onRunning: @escaping @Sendable (NodeAddress) async -> Void
+    ) async throws {
         let router = Router(context: ControlContext.self, options: .autoGenerateHeadEndpoints)
         router.add(middleware: ProblemMiddleware())
         router.add(middleware: AuditMiddleware(log: AuditLog(self.access.log)))
@@ -81,6 +85,7 @@ package struct ControlServer: Sendable {
             AccessMiddleware(tokens: tokens) { try await jobs.job($0).map { String($0.program.programName) } }
         }
         if let access { router.add(middleware: access) }
+        if let hasStarted { router.add(middleware: StartupMiddleware(node: self.node, hasStarted: hasStarted)) }
         let maps = KnownMaps()
         KeyValueRoutes(node: self.node, maps: maps).add(to: router)
         let data = DataAccess(node: self.node, log: self.data, groups: maps)

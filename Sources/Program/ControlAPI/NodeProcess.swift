@@ -14,6 +14,9 @@ import Telemetry
 package final class NodeProcess: Sendable {
     private struct State {
         var task: Task<Void, Never>?
+
+        /// The startup of a node that may wait indefinitely for its peers, and meanwhile responds to liveness checks.
+        var startup: Task<Void, Never>?
         var problem: String?
         var isOver = false
         var isStopping = false
@@ -62,6 +65,9 @@ package final class NodeProcess: Sendable {
         )
         let task = Task {
             await self.serve(http, access, ready)
+            let startup = self.state.withLock { $0.startup }
+            startup?.cancel()
+            await startup?.value
             self.services.stop()
             await node.stop()
             await node.shutDown()
@@ -79,19 +85,24 @@ package final class NodeProcess: Sendable {
         _ ready: @escaping @Sendable (String) -> Void
     ) async {
         let node = self.services.node
-        do {
-            try await self.server.run { address in
-                do {
-                    try await node.start(httpAddress: address.description)
-                    await node.whenRemoved { self.stop() }
-                    try self.services.start(as: await node.id)
-                    self.state.withLock { $0.isServing = true }
-                    let scheme = access.certificate == nil ? "http" : "https"
-                    ready("ready \(scheme)://\(address) node \(await node.id) at \(await node.address)")
-                } catch {
-                    self.fail("\(error)")
-                }
+        let start: @Sendable (NodeAddress) async -> Void = { address in
+            do {
+                try await node.start(httpAddress: address.description)
+                await node.whenRemoved { self.stop() }
+                try self.services.start(as: await node.id)
+                self.state.withLock { $0.isServing = true }
+                let scheme = access.certificate == nil ? "http" : "https"
+                ready("ready \(scheme)://\(address) node \(await node.id) at \(await node.address)")
+            } catch {
+                if !Task.isCancelled { self.fail("\(error)") }
             }
+        }
+        do {
+            guard node.configuration.secret != nil else { return try await self.server.run(onRunning: start) }
+            try await self.server.run(
+                hasStarted: { self.state.withLock { $0.isServing } },
+                onRunning: { address in self.state.withLock { $0.startup = Task { await start(address) } } }
+            )
         } catch is CancellationError {
             // Cancellation means that a stop was requested, so it is not an error.
         } catch let error as ControlAccessError {

@@ -75,9 +75,13 @@ struct MakeJoinTokenCommand: ToolCommand {
     @OptionGroup var data: NodeDirectory
     @OptionGroup var tokens: JoinTokenOptions
 
+    @Option(help: ArgumentHelp("The secret of a cluster that was formed with --peer.", valueName: "file"))
+    var clusterSecret: String?
+
     func perform(_ console: Console) -> CommandStatus {
-        let store = CredentialsStore(dataDirectory: self.data.path)
+        var store = CredentialsStore(dataDirectory: self.data.path)
         do {
+            store.secret = try self.clusterSecret.map { try ClusterSecret.read($0) }
             let time = SystemWallClock().millisecondsSince1970
             guard let credentials = try store.load(at: time) else {
                 console.note(
@@ -89,7 +93,7 @@ struct MakeJoinTokenCommand: ToolCommand {
             guard try store.loadAuthority() != nil else {
                 console.note(
                     "error: cannot create a join token: this node does not have the key of the cluster's certificate "
-                        + "authority; run the command on the node that created the cluster"
+                        + "authority; run the command on the node that created the cluster, or pass its --cluster-secret"
                 )
                 return .failed
             }

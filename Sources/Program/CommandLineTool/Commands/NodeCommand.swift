@@ -82,6 +82,8 @@ struct NodeCommand: ToolCommand {
     @Option(help: "The join token from 'weir cluster token', to join a secured cluster.")
     var token: String?
 
+    @OptionGroup var formation: FormationOptions
+
     @Option(
         help: ArgumentHelp(
             "The roles of a new node: a 'voter' may take part in consensus, and a 'worker' runs jobs. (default: "
@@ -141,10 +143,11 @@ struct NodeCommand: ToolCommand {
         let store = CredentialsStore(dataDirectory: self.data)
         // The node reports invalid credentials when it starts.
         let credentials = try? store.load(at: SystemWallClock().millisecondsSince1970)
-        return self.token != nil || credentials != nil
+        return self.token != nil || self.formation.clusterSecret != nil || credentials != nil
     }
 
     func validate() throws {
+        try self.formation.check(with: self)
         let joined = self.join.map { ("--join", $0) }
         for (name, text) in [("--listen", self.listen), ("--http", self.http)] + joined {
             guard let address = NodeAddress(text) else {
@@ -196,7 +199,8 @@ struct NodeCommand: ToolCommand {
             "credentials", "eventual", "groups", "metadata", "streams", "identity.json", "lock", "store-relay",
         ]
         let state = names.map { "\(self.data)/\($0)" }
-        return state + [self.httpKey, self.httpTokens, self.config].compactMap(\.self) + ["/proc"]
+        let files = [self.httpKey, self.httpTokens, self.config, self.formation.clusterSecret].compactMap(\.self)
+        return state + files.map(FormationOptions.guardedPath) + ["/proc"]
     }
 
     func perform(_ console: Console) -> CommandStatus {
@@ -219,6 +223,7 @@ struct NodeCommand: ToolCommand {
         if let chain = self.httpCertificate, let key = self.httpKey { access.certificate = (chain, key) }
         do {
             if let file = self.httpTokens { try access.readTokens(file) }
+            try self.formation.apply(to: &configuration)
             configuration.joinToken = try self.token.map { text throws(JoinTokenError) in try JoinToken(text) }
         } catch {
             console.note("error: \(error)")
