@@ -177,7 +177,7 @@ layers:          ## Check that imports respect the layers
 NIGHT_FUZZ := History Messages
 
 # The commit selects the part that `make verify` runs, so successive commits cover all parts and a rerun repeats one.
-PARTS := simulation cluster actors data streams savepoints jobs dashboard soak store sql sql-streams connectors
+PARTS := simulation kubernetes cluster actors data streams savepoints jobs dashboard soak store sql sql-streams connectors
 COMMIT_NUMBER := 0x$(shell git rev-parse --short=7 HEAD 2>/dev/null || echo 0)
 PART ?= $(word $(shell echo $$(($(COMMIT_NUMBER) % $(words $(PARTS)) + 1))),$(PARTS))
 
@@ -220,6 +220,11 @@ verify-part-simulation: simulator
 verify-part-cluster:
 	scripts/chaos-cluster $(WEIR) --nodes 5 --faults 10 --network auto
 	scripts/eval-cluster $(WEIR)
+
+verify-part-kubernetes:
+	@scripts/setup --kubernetes
+	.build/kubernetes/bin/python scripts/test-kubernetes $(WEIR)
+	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k LargeCluster
 
 verify-part-actors:
 	scripts/chaos-actors $(WEIR) --faults 5 --tokens 500 --hops 10 --network auto
@@ -316,7 +321,7 @@ bench-actors: build ## Benchmark actors against Erlang and etcd, and measure fai
 	@scripts/setup --bench-cluster
 	scripts/bench-actors $(WEIR) $(if $(FILTER),--filter '$(FILTER)')
 
-bench-scale: build simulator ## Measure joins, failure detection and idle costs with up to 25 real and 200 simulated nodes
+bench-scale: build simulator ## Measure joins, failure detection and idle costs with up to 50 real and 500 simulated nodes
 	scripts/bench-scale $(WEIR) --simulator $(SIMULATE)
 
 bench-eventual: build ## Benchmark calls per second on eventually consistent data, and the idle cost of a large map
