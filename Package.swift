@@ -176,6 +176,7 @@ let language: [Target] = [
     target("Language/FluentSyntax", ["CoreTypes", "Units"]),
     target("Language/JobPlan", ["CoreTypes", "WireFormat", "FluentSyntax"]),
     target("Language/ConnectorKit", ["CoreTypes", "Units"]),
+    target("Language/ObjectStorage", ["ConnectorKit", "PathCalls"]),
 ]
 
 let engine: [Target] = [
@@ -322,7 +323,7 @@ let services: [Target] = [
         ]
     ),
     target(
-        "Services/Jobs/QueryExecution",
+        "Services/SQL/QueryExecution",
         [
             "CoreTypes", "JobsCore", "ConnectorKit", "Engine", "WorkerService", "Columns", "Environment", "Expressions",
             "FluentSyntax", "JobExecution", "PathCalls", "Platform", "QueryEngine", "QueryPlan", "SQLBinder",
@@ -331,7 +332,7 @@ let services: [Target] = [
         ]
     ),
     target(
-        "Services/Jobs/StreamingSQL",
+        "Services/SQL/StreamingSQL",
         [
             "Columns", "ConnectorKit", "Engine", "Environment", "Expressions", "FluentSyntax", "JobPlan", "Platform",
             "QueryEngine", "QueryExecution", "QueryPlan", "RowState", "StreamFormats", "StreamOperators",

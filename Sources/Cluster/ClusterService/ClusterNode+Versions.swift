@@ -1,6 +1,7 @@
 package import ClusterCore
 import ClusterMessages
 import CoreTypes
+import RaftCore
 
 /// Tracking of the formats that nodes of different versions can read, which allows rolling upgrades.
 extension ClusterNode {
