@@ -83,6 +83,13 @@ struct HybridDecoder {
         return true
     }
 
+    /// Returns the bitmap of unread definition levels, unless they are wider than a bit or one run without NULLs.
+    func nullBitmap(entries: Range<Int>) -> NullBitmap? {
+        var copy = self
+        guard self.width == 1, self.offset == 0, (try? copy.take(entries.count, ifAll: 1)) == false else { return nil }
+        return NullBitmap(self.bytes, entries: entries)
+    }
+
     mutating func skip(_ count: Int) throws(QueryError) {
         var rest = count
         while rest > 0 {

@@ -34,6 +34,9 @@ final class ChunkReader {
 
     private var repetitions = HybridDecoder(.none, width: 0)
     private var definitions = HybridDecoder(.none, width: 0)
+
+    /// The decoded form of ``definitions``, which replaces it if the caller needs no levels.
+    private var bitmap: NullBitmap?
     private var repackedLevels: [Buffer] = []
     private var encoded: (values: EncodedValues, encoding: Int)?
 
@@ -63,7 +66,7 @@ final class ChunkReader {
         var done = 0
         while done < column.count {
             let first = selection.map { Int($0.rows[done]) } ?? done
-            try self.seek(to: rows.lowerBound + first)
+            try self.seek(to: rows.lowerBound + first, needsLevels: false)
             var end = min(self.pageEnd, rows.upperBound) - rows.lowerBound
             var (picks, wanted): (Picks?, Int) = (nil, end - first)
             if let chosen = selection?.rows {
@@ -139,7 +142,7 @@ final class ChunkReader {
     /// Returns an empty column at the end of the chunk.
     func readEntries(limit: Int, repetitions: Cells<UInt32>, definitions: Cells<UInt32>) throws(QueryError) -> Column {
         guard self.position < self.entryCount else { return Column(self.leaf.type.storage, count: 0) }
-        try self.seek(to: self.position)
+        try self.seek(to: self.position, needsLevels: true)
         var column = Column(self.leaf.type.storage, count: min(limit, self.pageEnd - self.position))
         let count = column.count
         if self.leaf.repetitionLevel > 0 {
@@ -161,6 +164,7 @@ final class ChunkReader {
 
     private func takeIfAllDefined(_ count: Int) throws(QueryError) -> Bool {
         guard self.leaf.definitionLevel > 0 else { return true }
+        guard self.bitmap == nil else { return false }
         return try self.definitions.take(count, ifAll: self.leaf.definitionLevel)
     }
 
@@ -181,12 +185,18 @@ final class ChunkReader {
         into column: inout Column,
         at offset: Int
     ) throws(QueryError) {
-        let valueCount = try self.readDefinitions(count, into: levels)
+        let entries = self.position..<self.position + count
+        let valueCount =
+            if let bitmap = self.bitmap { bitmap.valueCount(in: entries) } else {
+                try self.readDefinitions(count, into: levels)
+            }
         guard valueCount < count else { return try self.values().read(count, picks, into: &column, at: offset) }
         let nulls = column.nulls ?? Buffer(byteCount: column.count, isZeroed: true)
         let (flags, defined) = (nulls.cells(UInt8.self).dropping(offset), UInt32(self.leaf.definitionLevel))
         var valuePicks: Picks?
-        if let picks {
+        if let bitmap = self.bitmap {
+            valuePicks = bitmap.read(entries, picks, flags: flags, rows: self.workspace.picks.cells())
+        } else if let picks {
             let rows = self.workspace.picks.cells(UInt32.self)
             var (entry, rank, found): (Int, UInt32, Int) = (0, 0, 0)
             for index in 0..<picks.count {
@@ -232,7 +242,7 @@ final class ChunkReader {
     }
 
     /// Seeks to an entry, skipping the bodies of the preceding pages.
-    private func seek(to entry: Int) throws(QueryError) {
+    private func seek(to entry: Int, needsLevels: Bool) throws(QueryError) {
         precondition(entry >= self.position, "a column must be read only once for each batch")
         while entry >= self.pageEnd {
             let header = try self.pages.next()
@@ -245,9 +255,14 @@ final class ChunkReader {
             guard self.pageEnd <= self.entryCount else {
                 throw .damaged("the column chunk has more values than the footer states")
             }
-            if entry < self.pageEnd { try self.load(header) }
+            guard entry < self.pageEnd else { continue }
+            try self.load(header)
+            self.bitmap = needsLevels ? nil : self.definitions.nullBitmap(entries: self.position..<self.pageEnd)
         }
         var valueCount = 0
+        if let bitmap = self.bitmap {
+            (valueCount, self.position) = (bitmap.valueCount(in: self.position..<entry), entry)
+        }
         while self.position < entry {
             let step =
                 self.leaf.definitionLevel == 0
