@@ -359,7 +359,7 @@ let runtime: [Target] = [
             "ClusterCore", "ClusterService", "Credentials", "RaftKV", "Platform", "Storage", "SecureChannels",
             "WorkerService", "JobExecution", "Telemetry", "PathCalls", "ActorsCore", "ActorService", "ActorSimulation",
             "DataCore", "DataService", "ServingCore", "ServingService", "HTTPCore", "HTTPCalls", "EventualService",
-            "QueryExecution", "StreamingSQL", "Calendars",
+            "QueryExecution", "StreamingSQL", "Calendars", "TableKit",
         ]
     ),
     target(

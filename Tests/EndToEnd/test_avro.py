@@ -3,6 +3,7 @@
 import itertools
 import json
 import os
+import re
 import shutil
 import ssl
 import subprocess
@@ -33,6 +34,19 @@ def record(*fields):
     return json.dumps({"type": "record", "name": "Card", "fields": fields})
 
 
+def field(name, kind, **more):
+    return {"name": name, "type": kind, **more}
+
+
+def decimal(precision, scale, **more):
+    return {"type": "bytes", "logicalType": "decimal", "precision": precision, "scale": scale, **more}
+
+
+def unscaled(value):
+    size = (~value if value < 0 else value).bit_length() // 8 + 1
+    return long(size) + value.to_bytes(size, "big", signed=True)
+
+
 def long(value):
     rest, parts = (value << 1) ^ (value >> 63), []
     while rest > 127:
@@ -45,6 +59,17 @@ def container(schema, *blocks):
     marker = bytes(range(100, 116))
     header = b"Obj\x01\x02\x16avro.schema" + long(len(schema)) + schema.encode() + b"\0" + marker
     return header + b"".join(long(1) + long(len(block)) + block + marker for block in blocks)
+
+
+MICROS = {"type": "long", "logicalType": "timestamp-micros"}
+EXACT = ":bytes 'hex :floats 'text :times 'text :decimals 'text"
+LOSSY = record(field("b", "bytes"), field("f", ["null", "double"]), field("t", MICROS),
+               field("d", {"type": "array", "items": decimal(30, 10)}))
+LOST = b"\4\xff\x80\2" + bytes(6) + b"\xf0\x7f" + long(1_234_567) + b"\2" + unscaled(10**29 + 1) + b"\0"
+KEPT = b"\4ok\0" + long(1_234_000) + b"\2" + unscaled(15 * 10**20) + b"\0"
+ITEM = {"type": "record", "name": "Item", "fields": [field("x", ["int", "null"], default=3), field("y", "int", default=4)]}
+DEFAULTS = record(field("s", ["string", "null"], default="x"), field("b", "bytes", default="\xff"), field("t", MICROS, default=1),
+                  field("items", {"type": "array", "items": ITEM}, default=[]))
 
 
 class WithFixtures(harness.WithDirectory):
@@ -65,6 +90,17 @@ class WithFixtures(harness.WithDirectory):
         for row in map(json.loads, done.stdout.splitlines()):
             (rows.append if row.pop("op", "+") == "+" else rows.remove)(list(row.values()))
         return rows
+
+    def copy(self, source, sink, *options):
+        """Returns the columns and the options that the warnings of a FluentAI copy name."""
+        job = self.write("copy.fl", f"(define-dataflow copy (source s {source}) (sink s {sink}))")
+        return self.losses(job, *options)
+
+    def losses(self, job, *options):
+        done = subprocess.run([harness.WEIR, "run", job, *options], cwd=self.directory, capture_output=True, text=True, timeout=90)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.output = done.stdout
+        return sorted(map("".join, re.findall(r"the column '(\w+)' of .* the source (:\w+)", done.stderr)))
 
     def assert_fails(self, text, message, *options):
         done = self.run_sql(text, *options)
@@ -142,6 +178,43 @@ class AvroFiles(WithFixtures):
             :output (distributed-path "sums" :format 'avro :compression 'xz :columns [[:suit 'string] [:total 'integer]])
             :map (lambda (card) (emit (get card :suit) (get card :id))) :reduce (lambda (suit ids) (emit suit (sum ids))))""")
         self.assertEqual(self.rows("FROM 'sums/*.avro' ORDER BY 1"), [["BLACK", 15_000], ["RED", 14_700]])
+
+    def test_a_renamed_field_is_one_column_in_any_order_of_files(self):
+        for number, name, aliases in [(1, "a", []), (2, "b", ["a"]), (3, "c", ["b"])]:
+            inner = {"type": "record", "name": "Inner", "fields": [field(name, "int", aliases=aliases)]}
+            schema = record(field(name, "int", aliases=aliases), field("r" + name, ["null", inner], aliases=["r" + old for old in aliases]))
+            (self.directory / f"m{number}.avro").write_bytes(container(schema, long(number) + b"\2" + long(number)))
+        for files, options in [("'m?.avro'", []), ("['m3.avro', 'm1.avro', 'm2.avro']", ["--processes", "2"])]:
+            self.assertEqual(self.rows(f"FROM read_avro({files}) ORDER BY c", "", *options), [[n, {"c": n}] for n in (1, 2, 3)])
+        self.assertEqual(self.rows("FROM t ORDER BY 1", "CREATE TABLE t (b INT) WITH (path = 'm?.avro');"), [[1], [2], [3]])
+
+    def test_wide_decimals_and_nulls_are_written_with_their_schema(self):
+        schema = record(field("d", decimal(76, 38)), field("n", "null"), field("f", decimal(76, 38, type="fixed", name="F", size=33)))
+        values = [unscaled(n) + n.to_bytes(33, "big", signed=True) for n in (-15 * 10**37, 0, -128, 128, -129, 10**76 - 1, 1 - 10**76)]
+        (self.directory / "wide.avro").write_bytes(container(schema, *values))
+        self.rows("SELECT 1", f"COPY (FROM 'wide.avro') TO 'wide-copy.avro' (SCHEMA '{schema}', COMPRESSION 'none');")
+        self.assertIn(b"".join(values), (self.directory / "wide-copy.avro").read_bytes())
+        copy = f"COPY (SELECT %s AS d, %s AS n, 1.5::DOUBLE AS f) TO 'rounded.avro' (SCHEMA '{schema}');"
+        self.assert_fails(copy % ("'1e38'", "NULL"), "fits in decimal(76,38)")
+        self.assert_fails(copy % ("1", "'x'"), "only NULL")
+        self.assertEqual(self.rows("FROM 'rounded.avro'", copy % ("'995e-39'", "NULL")), [[f"0.{100:038}", None, "1.5" + "0" * 37]])
+
+    def test_a_job_warns_once_about_each_column_that_loses_values(self):
+        for name, value in [("lost-1", LOST), ("lost-2", LOST), ("kept", KEPT)]:
+            (self.directory / f"{name}.avro").write_bytes(container(LOSSY, value))
+        job = self.write("lost.fl", """(define-mapreduce m :input (distributed-files "lost-*.avro" :format 'avro)
+            :output (stdout :format 'json) :map (lambda (r) (emit 1 r)))""")
+        for options in ([], ["--processes", "2"]):
+            self.assertEqual(self.losses(job, *options), ["b:bytes", "d:decimals", "f:floats", "t:times"])
+        self.assertEqual(self.copy("""(distributed-files "kept.avro" :format 'avro)""", "(stdout)"), [])
+
+    def test_long_numbers_in_json_values_can_be_kept(self):
+        self.rows("SELECT 1", """COPY (SELECT '[0.30000000000000004,"0.12345678901234567891"]'::JSON AS a,
+            '[1.5,-0.12345678901234567891]'::JSON AS b) TO 'json.avro';""")
+        source = """(distributed-files "json.avro" :format 'avro %s)"""
+        self.assertEqual(self.copy(source % "", "(stdout)"), ["b:decimals"])
+        self.assertEqual(self.copy(source % EXACT, "(stdout :format 'json)"), [])
+        self.assertEqual(json.loads(self.output)["b"], [1.5, "-0.12345678901234567891"])
 
     def test_a_stream_reads_and_writes_files(self):
         done = self.run_sql("COPY (FROM 'types.avro') TO 'parts' (FORMAT avro)", "--mode", "stream")
@@ -284,6 +357,36 @@ class AvroTopics(WithFixtures):
         self.printed(f"""(define-stream-processor copy :source (kafka-topic "clicks" {options} :schema "copy.avsc")
             :sink (kafka-topic "{topic}" {options} :subject "clicks-value") (filter (lambda (click) (> (get click :id) 0))))""", *ONCE)
         self.assertEqual((self.batch(self.table(topic)), self.registry.schemas), (CLICKS[:3], RECORDED["schemas"]))
+
+    def call(self, topic, options=""):
+        return f"""(kafka-topic "{topic}" :brokers "{self.address}" :format 'avro {options})"""
+
+    def test_a_copy_warns_about_changed_values_and_can_keep_them(self):
+        self.write("lossy.avsc", LOSSY)
+        source, schema = self.topic([(b"", LOST, b"")] * 2), ':schema "lossy.avsc" '
+        for end, options in [(":until 'latest ", ["--processes", "2"]), ("", ONCE), ("", [*ONCE, "--processes", "2"])]:
+            found = self.copy(self.call(source, schema + end), "(stdout :format 'json)", *options)
+            self.assertEqual(found, ["b:bytes", "d:decimals", "f:floats", "t:times"])
+            sink = self.topic([])
+            self.assertEqual(self.copy(self.call(source, schema + end + EXACT), self.call(sink, schema), *options), [])
+            self.assertEqual(subprocess.check_output(["kcat", "-C", "-b", self.address, "-t", sink, "-e", "-q", "-f", "%s"]), LOST * 2)
+
+    def test_omitted_fields_get_their_defaults_in_files_and_topics(self):
+        self.write("defaults.avsc", DEFAULTS)
+        self.write("sparse.jsonl", '{}\n{"s": null, "b": "A", "items": [{}, {"x": null}, {"y": 1}]}\n')
+        source, time = """(distributed-files "sparse.jsonl" :format 'json)""", "1970-01-01T00:00:00.000001+00:00"
+        expected = [["x", "\\xff", time, []], [None, "\\x41", time, [{"x": 3, "y": 4}, {"x": None, "y": 4}, {"x": 3, "y": 1}]]]
+        self.copy(source, """(distributed-path "filled" :format 'avro :schema "defaults.avsc")""")
+        self.assertCountEqual(self.rows("FROM 'filled/*.avro'"), expected)
+        topic = self.topic([])
+        for schema in (':schema "defaults.avsc"', ""):
+            self.copy(source, self.call(topic, f':registry "{self.registry.url}" {schema}'))
+        self.assertCountEqual(self.batch(self.table(topic)), expected * 2)
+
+    def test_avro_that_is_read_as_json_suggests_the_format(self):
+        for columns, registry in [("", self.registry.url), ("id INT", self.registry.url), ("", "")]:
+            table = self.table("clicks", columns, format="", registry=registry)
+            self.assert_fails(table + "FROM t", "format to 'avro'", "--mode", "batch")
 
     def test_the_records_of_a_job_have_the_fields_of_their_own_schemas(self):
         for topic, kind, expected in [("clicks", "avro", ["2", "3", "2", "2"]), ("notes", "json", ["1"]), ("lines", "protobuf", ["1"])]:

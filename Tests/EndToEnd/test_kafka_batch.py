@@ -61,6 +61,31 @@ class BatchQueries(WithCommands):
         self.sql(table + f"INSERT INTO t SELECT n, to_timestamp({START // 1000} + n) FROM (VALUES (0), (2), (1), (9), (3), (5), (4)) v(n)")
         found = self.sql(f"FROM read_kafka('timed', from => {START + 2000}, until => '2023-11-14 22:13:25')")
         self.assertEqual(found, [[2], [3], [4]])
+        local = """SET timezone = 'Asia/Tokyo';
+            FROM read_kafka('timed', from => TIMESTAMP '2023-11-15 07:13:22', until => '2023-11-14 22:13:25Z')"""
+        for extra in ([], ["--workers", "2"]):
+            self.assertEqual(self.sql(local, *extra), found)
+        self.assertEqual(self.sql(f"FROM read_kafka('timed', until => {START // 1000})"), [])
+        self.assertIn(f"if it is in seconds, write {START}", self.errors)
+
+    def test_an_empty_topic_can_be_counted(self):
+        self.topic("nothing")
+        self.assertEqual(self.sql("SELECT count(*) FROM read_kafka('nothing')"), [[0]])
+
+    def test_a_tombstone_with_a_raw_key_suggests_the_key_format(self):
+        options = self.topic("gone", '1|{"id":1}\n1|\n', "-K|")
+        job = self.write("job.sql", f"CREATE TABLE t (id INT PRIMARY KEY) WITH ({options}); FROM t")
+        for extra in (["--mode", "batch"], ONCE):
+            self.command("run", job, *extra, code=1)
+            self.assertIn("key_format = 'raw'", self.errors)
+            self.assertNotIn("on_error", self.errors)
+
+    def test_a_raw_copy_with_keys_keeps_tombstones(self):
+        table = "CREATE TABLE {} (v BYTES, k BYTES METADATA FROM 'key') WITH ({}, format = 'raw');"
+        source = table.format("s", self.topic("compacted", "a|1\na|\n", "-K|"))
+        for name, extra in [("copied", ["--mode", "batch"]), ("streamed", ONCE)]:
+            self.command("run", self.write("job.sql", source + table.format("t", self.topic(name)) + "INSERT INTO t FROM s"), *extra)
+            self.assertEqual(self.messages(name, "%k %S"), ["a -1", "a 1"])
 
     def test_changes_are_applied(self):
         options = self.topic("stock", 'a|{"n":1}\nb|{"n":2}\na|{"n":3}\nb|\nc|\n', "-K|")
@@ -79,13 +104,14 @@ class BatchQueries(WithCommands):
 
     def test_a_file_reads_what_its_earlier_statements_wrote(self):
         self.topic("fresh")
-        job = "COPY (SELECT 7 AS n) TO 'fresh' (connector 'kafka'); COPY (FROM read_kafka('fresh')) TO '-'"
+        job = "COPY (SELECT 7 AS n) TO 'fresh' (connector 'kafka'); COPY (SELECT n FROM read_kafka('fresh')) TO '-'"
         self.assertEqual(self.command("run", self.write("job.sql", job)), "n\n7\n")
 
     def test_output_is_atomic(self):
         table = f"CREATE TABLE t (n BIGINT) WITH ({self.topic('whole')});"
         self.sql(table + "INSERT INTO t SELECT (CASE WHEN n = 9000 THEN 'x' ELSE '1' END)::INT FROM range(9001) r(n)", code=1)
         self.sql("COPY (SELECT repeat('x', n) FROM (VALUES (1), (2000000)) v(n)) TO 'whole' (connector 'kafka')", code=1)
+        self.assertIn("raise message.max.bytes in the properties", self.errors)
         self.sql(table + "INSERT INTO t FROM range(40000)", "--workers", "2")
         self.assertEqual(self.messages("whole", "%s"), sorted(f'{{"n":{n}}}' for n in range(40000)))
 
@@ -151,6 +177,23 @@ class BatchPrograms(WithCommands):
         self.assertEqual(self.lisp(job.format("csv")), ["2\t1", "2\t1"])
         self.lisp(job.format("json"), code=1)
         self.assertIn("notes/0", self.errors)
+
+    def test_a_quoted_field_does_not_continue_into_the_next_message(self):
+        self.topic("quotes", '0,"x,"""\n0,5" disk\n1,"a\n2,b\n3,c"\n', "-p", "0")
+        job = """(define-dataflow d (source s (kafka-topic "quotes" :format 'csv :until 'latest {})) (sink s (stdout)))"""
+        self.lisp(job.format(""), code=1)
+        self.assertIn("offset 2 of 'quotes/0': a quoted field is not closed", self.errors)
+        self.assertEqual(len(self.lisp(job.format(":quote false"))), 5)
+
+    def test_a_dataflow_does_not_drop_keys_silently(self):
+        self.topic("named", "a|{}\nb|{}\n", "-K|")
+        self.topic("unnamed")
+        job = """(define-dataflow d (source s (kafka-topic "named" :until 'latest)) (sink s (kafka-topic "unnamed" {})))"""
+        for option, extra, count in [("", [], 1), ("", ["--processes", "2"], 1), (":keep-key false", [], 0)]:
+            self.lisp(job.format(option), *extra)
+            self.assertEqual(self.errors.count("does not copy the message keys"), count)
+        self.lisp(job.format(":keep-key true"), code=1)
+        self.assertIn("run a stream with --until-idle", self.errors)
 
     def test_csv_is_read_from_the_middle_of_a_partition(self):
         broker.create_topic(self.address, "rows", 1)

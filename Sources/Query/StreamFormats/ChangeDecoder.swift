@@ -15,6 +15,9 @@ package struct DecodedChanges {
 
         /// Whether the record reports a truncated table, so that skipping it would keep deleted rows.
         package var isTruncation: Bool { self.reason == DebeziumEnvelope.truncation }
+
+        /// Whether the reason ends with a suggestion, which replaces the advice to skip the record.
+        var suggestsOption: Bool { self.reason.hasSuffix("?") }
     }
 
     /// The decoded changes.

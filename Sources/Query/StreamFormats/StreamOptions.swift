@@ -1,6 +1,7 @@
 internal import Columns
 package import ConnectorKit
 internal import CoreTypes
+internal import Expressions
 internal import SQLBinder
 internal import TableFormats
 internal import TableKit
@@ -101,6 +102,7 @@ struct StreamOptions {
         if let name = self.traits.argumentOption, let argument = try self.table.takeText(name) {
             self.table.arguments.append(argument)
         }
+        if self.hasMessages { self.resolveLocalTimes() }
         let formats = self.hasMessages ? factories.messageFormats : nil
         try self.messages.take(from: &self.table, formats: formats)
         self.hasAddedFormat = formats?.flatMap(\.names).contains(self.format ?? "") == true
@@ -118,6 +120,17 @@ struct StreamOptions {
         }
         let isMonitored = try self.table.takeDuration("source.monitor-interval") != nil
         self.follows = try self.table.take("follow", among: Self.flags) ?? isMonitored
+    }
+
+    /// Converts the times that bound a topic from the session's time zone to UTC, which connectors assume.
+    private mutating func resolveLocalTimes() {
+        for name in ["from", "until"] where TimeContext.current.zone != nil {
+            guard let text = self.rest[name]?.text, text.first?.isNumber == true, Int64(text) == nil,
+                let time = try? Expression.makeCast(.literal(.text(text), .text), to: .timestamptz).folded()
+                    .literalValue
+            else { continue }
+            self.table.rest[name]?.value = .text(TextConversion.text(of: time, .timestamptz))
+        }
     }
 
     static let flags = TableOptions.flags

@@ -230,6 +230,7 @@ final class ProgramContext: Sendable {
         at range: SourceRange
     ) throws(EvaluationError) -> any JobDriver {
         var endpoints = try self.endpoints(of: definition)
+        endpoints = endpoints.reading(endpoints.source.reportingLosses(to: compiled.warnings))
         endpoints.tables = try StreamAssembly(connectors: self.connectors).tables(of: compiled, processCount: 1)
         let note = self.warning(ofJob: definition.name)
         compiled.warnings?.deliver(to: note)

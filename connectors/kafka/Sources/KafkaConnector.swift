@@ -22,7 +22,7 @@ public struct KafkaConnector: ConnectorFactory {
         let names = OptionDeclaration.formats + ["raw"] + added
         let keyFormat = OptionDeclaration("key-format", .word(["raw", "json"] + added))
         let options = KafkaConfiguration.options + formats.declaredOptions + (formats.isEmpty ? [] : [keyFormat])
-        let values = formats.isEmpty ? [] : OptionDeclaration.typedValues
+        let values = formats.isEmpty ? [] : OptionDeclaration.typedValues + OptionDeclaration.binaryValues
         let read = OptionDeclaration.readFormat(names, ofMessages: true) + options + values
         let written = options + [OptionDeclaration("format", .format(names))]
         self.defaults = KafkaDefaults(defaults)
@@ -70,8 +70,7 @@ public struct KafkaConnector: ConnectorFactory {
     ) -> ConnectorDeclaration {
         let streamed =
             OptionDeclaration.writtenStreamFormat.filter { $0.name != "format" } + [
-                OptionDeclaration("keep-key", .boolean),
-                OptionDeclaration("keep-headers", .either([.boolean, .texts("the name of a header")])),
+                OptionDeclaration("keep-headers", .either([.boolean, .texts("the name of a header")]))
             ]
         let own = role == .streamSink ? streamed : [OptionDeclaration("timestamp", .text("a field such as :time"))]
         return ConnectorDeclaration(
@@ -81,7 +80,7 @@ public struct KafkaConnector: ConnectorFactory {
                 TopicSelection.problem(withName: text)
             },
             options: options + own + [
-                OptionDeclaration("exactly-once", .boolean),
+                OptionDeclaration("exactly-once", .boolean), OptionDeclaration("keep-key", .boolean),
                 OptionDeclaration(
                     "headers",
                     .map(example: "{\"type\" \"payment\" \"tenant\" :tenant}", check: Self.headerProblem)

@@ -215,12 +215,20 @@ package struct AvroEncoder {
     private func scalar(_ index: Int, from type: SQLType, name: String) throws(QueryError) -> ColumnConversion {
         var node = self.schema[index]
         if type.isInteger, node.kind == .int || node.kind == .long { node.logical = nil }
-        if case .decimal(let precision, let scale) = node.logical, scale <= SQLType.precisionLimit {
-            node.logical = .decimal(precision: min(precision, SQLType.precisionLimit), scale: scale)
+        if node.kind == .null {
+            return { column throws(QueryError) in
+                guard (0..<column.count).allSatisfy({ column.isNull($0) }) else {
+                    throw QueryError.malformed("its type allows only NULL")
+                }
+                return column
+            }
+        }
+        if case .decimal(let precision, let scale) = node.logical, precision > SQLType.precisionLimit {
+            return try WideDecimal(precision: precision, scale: scale, size: node.size).encoding(of: type, name: name)
         }
         guard node.logical?.type != .text || node.logical == .uuid else {
             throw .incompatible(
-                "the field '\(name)' needs a decimal type with a fixed scale of at most 38 to be written"
+                "the field '\(name)' needs a decimal type with a fixed scale to be written"
             )
         }
         let cast = try Conversions.cast(from: type, to: node.scalarType ?? .null, of: name)

@@ -139,6 +139,44 @@ package struct AvroSchema: Sendable {
         self.nodes[index] = node
     }
 
+    package var hasFieldAliases: Bool { self.nodes.contains { $0.members.contains { !$0.aliases.isEmpty } } }
+
+    /// Renames the fields whose names are aliases in another schema, and returns whether there were any.
+    ///
+    /// A field is not renamed if `declared` contains only its old name, in lower case.
+    package mutating func adoptNames(of other: AvroSchema, declared: Set<String>) -> Bool {
+        var (pending, seen, isChanged) = ([(self.root, other.root)], Set<[Int]>(), false)
+        while seen.count < Conversions.memberLimit, let (index, counterpart) = pending.popLast() {
+            guard seen.insert([index, counterpart]).inserted else { continue }
+            let node = self[index]
+            guard node.kind != .union else {
+                pending += node.children.map { ($0, counterpart) }
+                continue
+            }
+            let alike = other.branches(of: counterpart).map { other[$0] }.filter { $0.kind == node.kind }
+            guard let newer = alike.first(where: { alike.count == 1 || $0.names.contains(where: node.names.contains) })
+            else { continue }
+            if node.kind != .record { pending += Array(zip(node.children, newer.children)) }
+            let names = NameIndex(newer.members.map(\.name), aliases: newer.members.map(\.aliases))
+            for (position, member) in node.members.enumerated() {
+                guard let found = names[member.name] ?? member.aliases.compactMap({ names[$0] }).first else { continue }
+                pending.append((node.children[position], newer.children[found]))
+                let name = newer.members[found].name
+                guard newer.members[found].aliases.contains(member.name),
+                    !self[index].members.contains(where: { $0.name == name }),
+                    !declared.contains(member.name.lowercased()) || declared.contains(name.lowercased())
+                else { continue }
+                self.nodes[index].members[position] = Member(
+                    name: name,
+                    aliases: member.aliases + [member.name],
+                    defaultValue: member.defaultValue
+                )
+                isChanged = true
+            }
+        }
+        return isChanged
+    }
+
     /// Appends the binary encoding of a default value, or returns false if it does not have the given type.
     func append(
         _ value: JSONValue,

@@ -112,7 +112,8 @@ final class LogTable: Table {
                     throw QueryError(
                         "invalid-record",
                         "cannot read \(cursor.place(of: rejected.record)): \(rejected.reason)",
-                        help: rejected.isTruncation ? "" : "set on_error = 'skip' to skip such records"
+                        help: rejected.isTruncation || rejected.suggestsOption
+                            ? "" : "set on_error = 'skip' to skip such records"
                     )
                 }
                 self.rejectedCount += Int64(decoded.rejected.count)

@@ -30,7 +30,7 @@ extension StreamFormats {
         let layout = try self.layout([], format: format, text: text, options, summary: source.summary)
         // Debezium's JSON does not show which numbers are times, and which strings are decimals.
         guard let log = source as? any LogSource, layout.envelope == nil || !(layout.values is TextCodec),
-            var fields = try layout.values.fields(of: log, .value)
+            var fields = try self.fields(of: log, layout, isBounded: !options.isUnbounded)
         else { return nil }
         if layout.envelope != nil {
             guard let members = fields.first(where: { $0.name == "after" })?.type.members else { return nil }
@@ -41,6 +41,18 @@ extension StreamFormats {
             if let index { fields[index] = Field(fields[index].name, declared.type) } else { fields.append(declared) }
         }
         return RowSchema(fields: fields)
+    }
+
+    /// Returns the columns of the values, or a placeholder if a batch query has no message to infer them from.
+    private func fields(of log: any LogSource, _ layout: MessageLayout, isBounded: Bool) throws(QueryError) -> [Field]?
+    {
+        do { return try layout.values.fields(of: log, .value) } catch {
+            guard isBounded, error.code == "missing-option", (try? log.sample(.value))?.isEmpty == true else {
+                throw error
+            }
+            layout.warn("\(log.summary) has no messages to infer columns from, so its only column is 'value'")
+            return [Field("value", .json)]
+        }
     }
 
     /// Returns the destination of a batch query that writes to a topic, or nil for any other table.

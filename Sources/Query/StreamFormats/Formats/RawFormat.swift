@@ -14,7 +14,7 @@ struct RawFormat: MessageFormat {
     }
 }
 
-private struct RawCodec: MessageCodec {
+struct RawCodec: MessageCodec {
     let json: TextCodec
     let part: MessageContext.Part
 

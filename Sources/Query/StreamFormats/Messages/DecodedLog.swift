@@ -6,14 +6,16 @@ internal import TableKit
 /// A log whose readers hold back each block until its formats can decode it, and may then convert its messages.
 ///
 /// The subtask keeps taking checkpoints while a block waits, because it has not received the block yet.
-struct DecodedLog: LogSource {
+struct DecodedLog: LogSource, ConvertingSource {
     /// A function that appends the converted messages of the first block to the second.
     typealias Conversion = (MessageBlock, MessageBlock) throws(QueryError) -> Void
 
     var base: any LogSource
     let values: (any MessageCodec)?
     let keys: (any MessageCodec)?
-    var makeConversion: (@Sendable () throws(QueryError) -> Conversion)?
+    var losses = LossWarnings()
+    var quoting: CSVQuoting?
+    var makeConversion: (@Sendable (LossWarnings) throws(QueryError) -> Conversion)?
 
     var summary: String { self.base.summary }
     var discoveryMilliseconds: Int64 { self.base.discoveryMilliseconds }
@@ -81,7 +83,7 @@ struct DecodedLog: LogSource {
                     return
                 }
                 self.waiting = []
-                if self.convert == nil { self.convert = try self.source.makeConversion?() }
+                if self.convert == nil { self.convert = try self.source.makeConversion?(self.source.losses) }
                 if let convert = self.convert { return try convert(held, block) }
             } catch {
                 throw ConnectorError(error)

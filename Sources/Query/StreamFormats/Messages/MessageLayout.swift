@@ -32,6 +32,12 @@ struct MessageLayout: Sendable {
         self.valueColumns.map { self.spacedColumns.contains($0) ? Field(self.fields[$0].name, .text) : self.fields[$0] }
     }
 
+    /// Whether a tombstone is a row whose raw value is NULL, because another column has its key.
+    var hasTombstoneRows: Bool {
+        self.values is RawCodec && self.primaryKey.isEmpty
+            && (self.metadata.values.contains(.key) || self.keyColumns.contains { !self.valueColumns.contains($0) })
+    }
+
     /// Assigns the columns that are not only in the value.
     mutating func assign(
         primaryKey: [Int],

@@ -47,8 +47,11 @@ struct RecordDecoding {
     func decode(_ block: MessageBlock, in range: Range<Int>) throws(QueryError) -> DecodedMessages {
         var decoded = try self.values.decode(block, in: range)
         guard !self.layout.values.carriesChanges else { return decoded }
-        if !self.layout.primaryKey.isEmpty, self.layout.envelope == nil, decoded.records.count < range.count {
+        if decoded.records.count < range.count, self.layout.envelope == nil,
+            !self.layout.primaryKey.isEmpty || self.layout.hasTombstoneRows
+        {
             Self.addDeletions(of: block, in: range.lowerBound..<(decoded.end ?? range.upperBound), to: &decoded)
+            if self.layout.hasTombstoneRows { decoded.changes = ChangeBatch(decoded.changes.rows) }
         }
         try self.complete(&decoded, from: block)
         return decoded
@@ -121,8 +124,8 @@ struct RecordDecoding {
         }
         let problems = Dictionary(found.malformed.map { ($0.index, $0.reason) }) { first, _ in first }
         let malformed = missing.enumerated().compactMap { index, row -> MalformedRecord? in
-            let hasKey = unsafe messages[index].value != nil
-            let reason = self.problem(withKeyOf: row, in: decoded.changes, positions, problems[row], hasKey: hasKey)
+            let key = unsafe messages[index].value.map(Bytes.init)
+            let reason = self.problem(withKeyOf: row, in: decoded.changes, positions, problems[row], key: key)
             return reason.map { MalformedRecord(Int(decoded.records.rows[row]), $0) }
         }
         decoded.reject(malformed)
@@ -133,7 +136,7 @@ struct RecordDecoding {
         in changes: ChangeBatch,
         _ positions: [Int?],
         _ cause: String?,
-        hasKey: Bool
+        key: Bytes?
     ) -> String? {
         let isPrimary = !self.layout.primaryKey.isEmpty
         if !isPrimary, let cause { return "the key of the message is invalid: \(cause)" }
@@ -141,12 +144,19 @@ struct RecordDecoding {
         where changes.rows.columns[position].isNull(row) && (isPrimary || !self.layout.fields[index].isNullable) {
             guard isPrimary else { return self.layout.fields[index].missingValue }
             if changes.weights?.int64s[row] ?? 1 < 0 {
-                if let cause { return "the key to delete is invalid: \(cause)" }
-                if !hasKey, self.layout.envelope == nil { return "the tombstone has no key" }
+                if let cause { return "the key to delete is invalid: \(cause)\(self.advice(forKey: key))" }
+                if key == nil, self.layout.envelope == nil { return "the tombstone has no key" }
             }
             return "its primary key is NULL, and the key of the message does not contain a valid one"
         }
         return nil
+    }
+
+    /// Suggests another format for a key that is not a JSON object, because skipping a tombstone would keep its row.
+    private func advice(forKey key: Bytes?) -> String {
+        guard self.layout.keys is TextCodec, let key, key.count > 0, key[0] != UInt8(ascii: "{") else { return "" }
+        let format = key[0] == 0 ? "avro" : self.layout.keyColumns.count == 1 ? "raw" : "csv"
+        return "; did you mean to set key_format = '\(format)'?"
     }
 
     /// Handles the rows that contain Debezium's placeholder for an unchanged value.

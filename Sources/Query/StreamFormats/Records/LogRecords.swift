@@ -1,5 +1,6 @@
 internal import Columns
 internal import ConnectorKit
+internal import CoreTypes
 internal import TableKit
 
 /// The records of a log for FluentAI batch jobs.
@@ -30,16 +31,20 @@ private final class LogRecords: SourceReader {
     private var cursor: LogCursor?
     private let isText: Bool
     private let isCSV: Bool
+    private let quoting: CSVQuoting?
+    private let summary: String
+    private var losses: LossWarnings
 
     /// Whether the CSV reader still expects the start of the resource, from which it takes no records.
     private var needsHead: Bool
     private var next = 0
     private var line = TextWriter()
 
-    init(_ source: any LogSource, _ split: Split, framing: Framing) throws(ConnectorError) {
+    init(_ source: DecodedLog, _ split: Split, framing: Framing) throws(ConnectorError) {
         // The only split of a CSV resource loses its end, but its weight still gives its length.
         let end = split.end ?? split.start + split.weightBytes / LogRange.messageBytes
         self.cursor = try LogCursor(source, [LogRange(split.resource, split.start..<end)])
+        (self.quoting, self.summary, self.losses) = (source.quoting, source.summary, source.losses)
         self.isText = source.scan.isText
         self.isCSV = framing == .stream
         self.needsHead = framing == .stream && split.start > 0
@@ -58,6 +63,12 @@ private final class LogRecords: SourceReader {
                 self.next += 1
                 continue
             }
+            if self.losses.dropsKeys, unsafe message.key != nil { self.reportKeys() }
+            if self.isCSV, unsafe self.quoting?.endsInQuotes(Bytes(value)) == true {
+                let problem = "cannot read \(cursor.place(of: self.next)): a quoted field is not closed"
+                let advice = "set :quote false, or skip such messages with a stream or with SQL"
+                throw ConnectorError(.user, retry: .never, "\(problem); \(advice)")
+            }
             block.grow(to: value.count + 1, preserving: 0)
             unsafe UnsafeMutableRawBufferPointer(start: block.base, count: value.count).copyMemory(from: value)
             (block.count, block.consumedBytes) = (value.count, LogRange.messageBytes)
@@ -71,6 +82,14 @@ private final class LogRecords: SourceReader {
             return .block
         }
         return .end
+    }
+
+    private func reportKeys() {
+        self.losses.dropsKeys = false
+        self.losses.report(
+            "a batch job does not copy the message keys of \(self.summary), so only records with the field :key are "
+                + "written with a key; \(MessageRecords.keyAdvice); otherwise give the sink :keep-key false"
+        )
     }
 
     private func makeLine(_ block: SourceBlock) {
@@ -92,4 +111,37 @@ private final class LogRecords: SourceReader {
     }
 
     func close() { self.cursor = nil }
+}
+
+/// A check for CSV messages whose last field would continue into the next message.
+struct CSVQuoting {
+    private let separators: [UInt8]
+    private let escape: UInt8?
+    private let comment: UInt8?
+
+    /// Returns nil if quotes are ordinary characters.
+    init?(_ call: ConnectorSettings) {
+        guard call.boolean("quote") != false else { return nil }
+        // Without the option, the CSV reader may detect any of these separators.
+        self.separators = Array(((call.text("separator") ?? ",;|\t") + "\n").utf8)
+        (self.escape, self.comment) = (call.text("escape")?.utf8.first, call.text("comment")?.utf8.first)
+    }
+
+    func endsInQuotes(_ message: Bytes) -> Bool {
+        guard message.count > 0, message[0] != self.comment else { return false }
+        var (isQuoted, mayOpen, index) = (false, true, 0)
+        while index < message.count {
+            let byte = message[index]
+            if byte == UInt8(ascii: "\"") {
+                // A doubled quote closes the field and opens it again.
+                if mayOpen { isQuoted.toggle() }
+            } else if isQuoted {
+                if byte == self.escape { index += 1 }
+            } else {
+                mayOpen = self.separators.contains(byte) || mayOpen && byte == UInt8(ascii: " ")
+            }
+            index += 1
+        }
+        return isQuoted
+    }
 }

@@ -9,6 +9,8 @@ package struct MessageRecords: Sendable {
     /// The formats that the engine decodes and encodes itself.
     private static let direct = OptionDeclaration.formats + ["raw"]
 
+    static let keyAdvice = "to copy them, run a stream with --until-idle, or use SQL with a column METADATA FROM 'key'"
+
     private let call: ConnectorSettings
     private let connectors: any ConnectorResolver
 
@@ -41,9 +43,10 @@ package struct MessageRecords: Sendable {
     package func adapted(_ source: any Source) throws(ConnectorError) -> any Source {
         guard let log = source as? any LogSource else { return source }
         let (values, keys) = try self.codecs(source.summary)
-        return DecodedLog(base: log, values: values?.codec, keys: keys?.codec) { [call] () throws(QueryError) in
-            let decoders = (values.map { MessageObjects($0, log, call) }, keys.map { MessageObjects($0, log, call) })
-            return RecordConversion(values: decoders.0, keys: decoders.1).convert
+        return DecodedLog(base: log, values: values?.codec, keys: keys?.codec, quoting: CSVQuoting(self.call)) {
+            [call] losses throws(QueryError) in
+            func objects(_ typed: Typed) -> MessageObjects { MessageObjects(typed, log, call, warn: losses.report) }
+            return RecordConversion(values: values.map(objects), keys: keys.map(objects)).convert
         }
     }
 
@@ -68,6 +71,9 @@ package struct MessageRecords: Sendable {
         guard factory.declarations.first(where: { $0.name == self.call.name })?.traits.resource == .messages,
             let sink = try factory.makeStreamSink(self.call)
         else { return nil }
+        guard self.call.boolean("keep-key") != true else {
+            throw self.call.error("a batch job cannot keep the keys of messages; \(Self.keyAdvice)")
+        }
         let (values, keys) = try self.codecs(sink.summary)
         return SpooledSink(sink) { [call] () throws(QueryError) in
             let results = ResultMessages(call, isJSON: values != nil || call.text("format") == "json")
@@ -165,7 +171,8 @@ private struct RecordTranscoder {
         init(_ typed: MessageRecords.Typed) throws(QueryError) {
             let fields = try typed.fields(in: nil)
             self.summary = typed.summary
-            self.rows = RecordRows(fields, summary: typed.summary)
+            let defaults = try (typed.codec as? any EvolvingCodec)?.defaultValues() ?? [:]
+            self.rows = RecordRows(fields, summary: typed.summary, schema: RecordSchema(defaults: defaults))
             self.messages = try typed.codec.makeEncoder(fields, primaryKey: [])
             self.prefix = fields.count == 1 ? "{".utf8 + TextConversion.json(name: fields[0].name) + ":".utf8 : nil
         }

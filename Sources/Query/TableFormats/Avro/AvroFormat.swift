@@ -33,23 +33,32 @@ struct AvroFormat: TableFormat {
     ) throws(QueryError) -> any Table {
         let reader = try Self.schema(options)
         var (fields, seen, statistics) = (try reader?.fields(), Set<[UInt8]>(), TableStatistics(rowCount: 0))
+        var (renames, schemas) = (AvroRenames(declared: columns.fields ?? []), [(String, AvroSchema)]())
         for file in try input.files() where file.byteCount > 0 {
             try AvroTable.reading(file.resource) { () throws(QueryError) in
                 let container = try AvroTable.open(file.resource, of: input)
                 statistics.rowCount += try container.estimatedRecordCount()
                 guard reader == nil, seen.insert(container.schemaText).inserted else { return }
-                let own = try container.schema().fields()
+                let schema = try container.schema()
+                try renames.add(schema)
+                schemas.append((file.resource, schema))
+            }
+        }
+        for (path, schema) in schemas {
+            try AvroTable.reading(path) { () throws(QueryError) in
+                let own = try renames.applied(to: schema).fields()
                 fields = try fields?.united(with: own) ?? own
             }
         }
         guard let fields = fields ?? columns.fields, !fields.isEmpty else {
             throw QueryError("invalid-schema", "cannot read '\(input.summary)' as Avro: it is empty or has no fields")
         }
+        renames.write(to: &description)
         description.write(Array((reader?.document.text ?? "").utf8))
         description.write(fields) { field, writer in field.write(to: &writer) }
         statistics.write(to: &description)
         fields.writeNarrowTypes(to: &description)
-        return AvroTable(input, fields: fields, statistics: statistics, reader: reader)
+        return AvroTable(input, fields: fields, statistics: statistics, reader: reader, renames: renames)
     }
 
     func reopen(
@@ -57,6 +66,7 @@ struct AvroFormat: TableFormat {
         options: FormatOptions,
         from description: inout MessageReader
     ) throws(QueryError) -> any Table {
+        let renames = try AvroRenames(from: &description)
         let (text, fields, statistics) = try description.described { reader throws(MessageError) in
             let text = try reader.readBytes()
             var fields = try reader.readArray(Field.init(from:))
@@ -68,7 +78,8 @@ struct AvroFormat: TableFormat {
             input,
             fields: fields,
             statistics: statistics,
-            reader: try text.isEmpty ? nil : AvroSchema(parsing: text)
+            reader: try text.isEmpty ? nil : AvroSchema(parsing: text),
+            renames: renames
         )
     }
 
@@ -82,6 +93,12 @@ struct AvroFormat: TableFormat {
         let codec = options.text("compression").flatMap { Self.aliases[$0] ?? AvroCodec(rawValue: $0) } ?? .deflate
         _ = try AvroEncoder(schema, fields: fields)
         return { () throws(QueryError) in try AvroFileWriter(schema, fields: fields, codec: codec) }
+    }
+
+    func recordSchema(_ call: ConnectorSettings) throws(QueryError) -> RecordSchema? {
+        guard let option = call.text("schema") else { return RecordSchema(defaults: [:]) }
+        let schema = try SchemaFile.load(option, AvroSchema.init(parsing:))
+        return RecordSchema(fields: try schema.fields(), defaults: try schema.defaultValues())
     }
 
     private static func schema(_ options: FormatOptions) throws(QueryError) -> AvroSchema? {

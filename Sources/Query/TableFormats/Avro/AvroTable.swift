@@ -11,8 +11,10 @@ final class AvroTable: Table {
     let statistics: TableStatistics
     private let input: TableInput
     private let reader: AvroSchema?
+    private let renames: AvroRenames
 
-    init(_ input: TableInput, fields: [Field], statistics: TableStatistics, reader: AvroSchema?) {
+    init(_ input: TableInput, fields: [Field], statistics: TableStatistics, reader: AvroSchema?, renames: AvroRenames) {
+        self.renames = renames
         (self.input, self.fields, self.statistics, self.reader) = (input, fields, statistics, reader)
     }
 
@@ -69,7 +71,11 @@ final class AvroTable: Table {
                 let file = try AvroTable.open(split.resource, of: self.table.input, listedBytes: split.end ?? 0)
                 let decoder =
                     if let last = self.current, last.file.schemaText == file.schemaText { last.decoder } else {
-                        try AvroDecoder(writer: file.schema(), reader: self.table.reader, fields: self.fields)
+                        try AvroDecoder(
+                            writer: self.table.renames.applied(to: file.schema()),
+                            reader: self.table.reader,
+                            fields: self.fields
+                        )
                     }
                 try file.select(Int(split.start)..<Int(split.end ?? .max))
                 self.current = (split, file, decoder, self.consumedBytes)

@@ -52,6 +52,9 @@ protocol TableFormat: Sendable {
         options: FormatOptions,
         warnings: TableWarnings
     ) throws(QueryError) -> @Sendable () throws(QueryError) -> any TableEncoder
+
+    /// Returns the schema with which a FluentAI sink writes, or nil if the format has no option for one.
+    func recordSchema(_ call: ConnectorSettings) throws(QueryError) -> RecordSchema?
 }
 
 /// The columns and types that a statement declares for a table.

@@ -28,7 +28,10 @@ extension FormatCatalog {
             warnings: TableWarnings { _ in }
         )
         func failure(_ reason: String) -> QueryError {
-            let help = "list them in CREATE TABLE, or look at the messages with format = 'raw'"
+            let help =
+                messages.first?.first == 0
+                ? "if the messages start with a schema ID, set the option registry, and format to 'avro' or 'protobuf'"
+                : "list them in CREATE TABLE, or look at the messages with format = 'raw'"
             return QueryError("missing-option", "cannot infer the columns of \(summary): \(reason)", help: help)
         }
         guard !messages.isEmpty else { throw failure("it has no messages") }

@@ -9,10 +9,10 @@ package struct RecordLines {
     private let rules: RecordRules
     private let encoder: JSONRowEncoder
 
-    /// Creates an encoder that follows the options `:times` and `:decimals` of a call.
-    package init(_ fields: [Field], _ call: ConnectorSettings) {
+    /// Creates an encoder that follows options such as `:times`, and warns once about each column that loses values.
+    package init(_ fields: [Field], _ call: ConnectorSettings, summary: String, warn: @escaping (String) -> Void) {
         self.fields = fields
-        self.rules = RecordRules(call)
+        self.rules = RecordRules(call, summary: summary, warn: warn)
         self.encoder = JSONRowEncoder(fields.map { Field($0.name, .json) }, isArray: false, keepsNames: true)
     }
 
@@ -25,16 +25,51 @@ package struct RecordLines {
 }
 
 /// The rules for converting typed SQL values to the values of a FluentAI record.
-struct RecordRules: Sendable {
+///
+/// Isolation: one thread.
+private final class RecordRules {
     private let times: String?
     private let decimals: String?
+    private let bytes: String?
+    private let floats: String?
+
+    /// Whether nested values ignore the options and no loss is reported, which released jobs over Parquet rely on.
+    private let isFrozen: Bool
+    private let summary: String
+    private let warn: (String) -> Void
+    private var reported: Set<String> = []
 
     /// The number of significant digits that a float always preserves.
     private static let floatDigitLimit = 15
 
-    init(_ call: ConnectorSettings) {
+    init(_ call: ConnectorSettings, summary: String, warn: @escaping (String) -> Void) {
         self.times = call.text("times")
         self.decimals = call.text("decimals")
+        (self.bytes, self.floats) = (call.text("bytes"), call.text("floats"))
+        (self.isFrozen, self.summary, self.warn) = (call.text("format") == "parquet", summary, warn)
+    }
+
+    /// Warns if a row loses its value, unless the program has chosen a representation with `option`.
+    @inline(__always) private func check(
+        _ column: Column,
+        of field: Field,
+        unless option: String?,
+        _ loss: Loss,
+        isLost: (Int) -> Bool
+    ) {
+        guard option == nil, !self.isFrozen, !self.reported.contains(field.name),
+            (0..<column.count).contains(where: { isLost($0) && !column.isNull($0) })
+        else { return }
+        self.reported.insert(field.name)
+        self.warn("the column '\(field.name)' of '\(self.summary)' has \(loss.rawValue)")
+    }
+
+    private enum Loss: String {
+        case times = "times that are rounded down to milliseconds; give the source :times 'text to keep them"
+        case digits = "numbers with more digits than a float preserves; give the source :decimals 'text to keep them"
+        case floats =
+            "NaN or infinite values, which sinks may write as null; give the source :floats 'text to keep them"
+        case bytes = "bytes that are not plain text, which sinks may change; give the source :bytes 'hex to keep them"
     }
 
     /// Returns the JSON text of each value.
@@ -42,6 +77,11 @@ struct RecordRules: Sendable {
         switch field.type {
         case .date, .time, .timestamp, .timestamptz:
             guard self.times != "text" else { break }
+            if field.type != .date {
+                self.check(column, of: field, unless: self.times, .times) { [times = column.int64s] in
+                    times[$0] % 1_000 != 0
+                }
+            }
             return try self.instants(column, of: field)
         case .decimal(let precision, let scale):
             if self.decimals == "scaled" {
@@ -53,12 +93,83 @@ struct RecordRules: Sendable {
                 try Self.checkDigits(text, of: field)
             }
             return text
-        // The engine reads NaN and the infinities without quotes.
-        case .double: return TextConversion.format(column, .double)
-        case .bytea: return try TextConversion.json(column, .text)
+        case .double where self.floats != "text":
+            self.check(column, of: field, unless: self.floats, .floats) { [values = column.doubles] in
+                !values[$0].isFinite
+            }
+            // The engine reads NaN and the infinities without quotes.
+            return TextConversion.format(column, .double)
+        case .bytea where self.bytes != "hex":
+            self.check(column, of: field, unless: self.bytes, .bytes) { [texts = column.texts] in
+                !texts.bytes(at: $0).isUTF8 || texts.bytes(at: $0).isHexLiteral
+            }
+            return try TextConversion.json(column, .text)
+        case .json, .list, .map, .structure:
+            if !self.isFrozen { return try self.documents(column, of: field) }
         default: break
         }
         return try TextConversion.json(column, field.type)
+    }
+
+    /// Returns the JSON text of nested values, to whose numbers `:decimals` applies.
+    private func documents(_ column: Column, of field: Field) throws(QueryError) -> Column {
+        let type =
+            self.decimals == "text" || self.decimals == "scaled" ? Self.withDecimalsAsJSON(field.type) : field.type
+        let values = try column.converted(from: field.type, to: type) { leaf, own, _ throws(QueryError) in
+            try self.json(leaf, of: Field(field.name, own))
+        }
+        let json = try TextConversion.json(values, type)
+        guard type.leaves.contains(where: { $0 == .json || $0.isDecimal }) else { return json }
+        defer { extendLifetime(json) }
+        let texts = json.texts
+        guard self.decimals == "text" else {
+            // A number in a JSON value has no scale, so `'scaled` does not apply to it.
+            self.check(json, of: field, unless: self.decimals == "scaled" ? nil : self.decimals, .digits) {
+                Self.firstInexactNumber(in: texts.bytes(at: $0)) != nil
+            }
+            return json
+        }
+        return try .nested(count: json.count, nulls: json.nulls) { row, writer in
+            var rest = texts.bytes(at: row)
+            while let number = Self.firstInexactNumber(in: rest) {
+                writer.append(rest[0..<number.lowerBound])
+                writer.append(jsonString: rest[number])
+                rest = rest[number.upperBound..<rest.count]
+            }
+            writer.append(rest)
+        }
+    }
+
+    private static func withDecimalsAsJSON(_ type: SQLType) -> SQLType {
+        switch type {
+        case .decimal: .json
+        case .list(let element): .list(self.withDecimalsAsJSON(element))
+        case .map(let key, let value): .map(key: key, value: self.withDecimalsAsJSON(value))
+        case .structure(let members): .structure(members.map { .init($0.name, self.withDecimalsAsJSON($0.type)) })
+        default: type
+        }
+    }
+
+    /// Returns the range of the first number in JSON text whose digits change if it is read as a float.
+    private static func firstInexactNumber(in json: Bytes) -> Range<Int>? {
+        func digits(_ number: String) -> [Character] {
+            let all: [Character] = Array(number.prefix { !$0.isLetter }).filter(\.isNumber)
+            return Array(all.drop { $0 == "0" }.reversed().drop { $0 == "0" })
+        }
+        var cursor = TextCursor(json)
+        while !cursor.isAtEnd {
+            let (start, isNumber) = (cursor.offset, cursor.next == UInt8(ascii: "-") || json.isDigit(at: cursor.offset))
+            guard isNumber || cursor.next == UInt8(ascii: "\""), let value = cursor.takeJSONValue() else {
+                cursor.offset = start + 1
+                continue
+            }
+            // Integers of any length are exact.
+            guard isNumber, value.count > self.floatDigitLimit + 1,
+                !(1..<value.count).allSatisfy({ value.isDigit(at: $0) })
+            else { continue }
+            if digits(value.string) != digits("\(Double(value.string) ?? 0)") { return start..<start + value.count }
+        }
+        return nil
     }
 
     private func instants(_ column: Column, of field: Field) throws(QueryError) -> Column {

@@ -8,6 +8,9 @@ package final class RecordRows {
     private let fields: [Field]
     private let summary: String
     private let names: [[UInt8]]
+    private let defaults: [FieldDefaults]
+    private let decodesHex: Bool
+    private var completed = TextWriter()
     private var lines = JSONMemberIndex()
     private var object = JSONMemberIndex()
     private var unescaped = Arena(limitBytes: 1 << 30)
@@ -15,7 +18,10 @@ package final class RecordRows {
     /// The JSON text of each column in the current result.
     private var row: [Columns.Bytes?]
 
-    package init(_ fields: [Field], summary: String) {
+    /// Creates a converter; with a schema, a string such as `\x00ff` in a column of bytes is hexadecimal.
+    package init(_ fields: [Field], summary: String, schema: RecordSchema? = nil) {
+        self.defaults = fields.map { FieldDefaults($0.type, path: [$0.name], in: schema?.defaults ?? [:]) }
+        self.decodesHex = schema != nil
         self.fields = fields
         self.summary = summary
         self.names = fields.map { Array($0.name.utf8) }
@@ -61,9 +67,7 @@ package final class RecordRows {
                 try self.placeFields(parts, in: buffer.bytes)
             }
             for index in fields.indices {
-                let view = try self.row[index].flatMap { value throws(QueryError) in
-                    try self.cell(value, of: fields[index], in: &cells[index].arena)
-                }
+                let view = try self.cell(at: index, in: &cells[index].arena)
                 if let view { cells[index].set(number, view) } else { cells[index].setNull(number) }
             }
         }
@@ -153,6 +157,20 @@ package final class RecordRows {
         }
     }
 
+    /// Returns the cell of a column in the current row, in which omitted fields have their default values.
+    private func cell(at index: Int, in arena: inout TextArena) throws(QueryError) -> TextView? {
+        guard let value = self.row[index] ?? self.defaults[index].value?.bytes else { return nil }
+        guard self.defaults[index].hasNested, value[0] != UInt8(ascii: "n") else {
+            return try self.cell(value, of: self.fields[index], in: &arena)
+        }
+        self.completed.count = 0
+        self.defaults[index].complete(value, to: &self.completed)
+        guard !self.completed.isTooLong else {
+            throw self.error("a value of the column '\(self.fields[index].name)' is too long")
+        }
+        return arena.store(self.completed.bytes)
+    }
+
     /// Returns the text to parse for a cell, or nil for NULL.
     private func cell(
         _ value: Columns.Bytes,
@@ -186,6 +204,16 @@ package final class RecordRows {
     private static let numberMarker: UInt8 = 0xFF
 
     private func converted(_ cells: Column, to field: Field) throws(QueryError) -> Column {
+        if field.type == .bytea, self.decodesHex {
+            return try .nested(count: cells.count, nulls: cells.nulls) { row, writer in
+                let text = cells.texts.bytes(at: row)
+                guard text.isHexLiteral else { return writer.append(text) }
+                func digit(_ index: Int) -> UInt8 { TextCursor.hexValue(text[index]) ?? 0 }
+                for index in stride(from: 2, to: text.count, by: 2) {
+                    writer.append(byte: digit(index) << 4 | digit(index + 1))
+                }
+            }
+        }
         guard field.type.storage != .bytes || field.type.isNested else { return cells }
         var values =
             field.type.isNested

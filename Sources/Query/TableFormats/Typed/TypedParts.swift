@@ -5,6 +5,7 @@ internal import TableKit
 /// The encoding of part files in a typed format, such as Parquet.
 package struct TypedParts: PartEncoding {
     let fields: [Field]
+    var schema: RecordSchema?
     private let format: any TableFormat
     private let options: FormatOptions
 
@@ -57,7 +58,9 @@ package struct TypedParts: PartEncoding {
         do { encoder = try self.encoders(for: self.fields)() } catch {
             throw ConnectorError(error)
         }
-        return self.recordSink.map { TypedRecordWriter(self.fields, summary: $0, encoder: encoder, writer: file) }
+        return self.recordSink.map {
+            TypedRecordWriter(self.fields, summary: $0, schema: self.schema, encoder: encoder, writer: file)
+        }
             ?? BatchWriter(storages: self.fields.map(\.type.storage), encoder: encoder, file: file)
     }
 

@@ -10,6 +10,7 @@ struct TypedRecordSink: Sink {
 
     private var sink: any Sink
     private let fields: [Field]
+    private var schema: RecordSchema?
     private let makeEncoder: @Sendable (any Sink) throws(QueryError) -> any TableEncoder
 
     init(_ sink: any RowSink, fields: [Field]) {
@@ -25,6 +26,7 @@ struct TypedRecordSink: Sink {
         }
         self.sink = names == nil ? files.namingParts(suffix: parts.suffix) : files.partitioned(suffix: parts.suffix)
         self.fields = parts.fields
+        self.schema = parts.schema
         self.makeEncoder = { sink throws(QueryError) in
             guard let partitioning else { return try parts.encoders(for: parts.fields)() }
             let memory = MemoryBudget(limitBytes: .max, threadCount: 1, tableBytes: Self.sortBytes)
@@ -53,7 +55,13 @@ struct TypedRecordSink: Sink {
         let encoder: any TableEncoder
         do { encoder = try self.makeEncoder(self.sink) } catch { throw ConnectorError(error) }
         let writer = try self.sink.makeWriter(partition: partition, attempt: attempt, contentType: .bytes)
-        return TypedRecordWriter(self.fields, summary: self.summary, encoder: encoder, writer: writer)
+        return TypedRecordWriter(
+            self.fields,
+            summary: self.summary,
+            schema: self.schema,
+            encoder: encoder,
+            writer: writer
+        )
     }
 }
 
@@ -67,8 +75,8 @@ final class TypedRecordWriter: SinkWriter {
     private let writer: any SinkWriter
     private var waiting: [UInt8] = []
 
-    init(_ fields: [Field], summary: String, encoder: any TableEncoder, writer: any SinkWriter) {
-        self.rows = RecordRows(fields, summary: summary)
+    init(_ fields: [Field], summary: String, schema: RecordSchema?, encoder: any TableEncoder, writer: any SinkWriter) {
+        self.rows = RecordRows(fields, summary: summary, schema: schema)
         self.encoder = encoder
         self.writer = writer
     }

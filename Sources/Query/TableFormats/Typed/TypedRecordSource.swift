@@ -18,7 +18,7 @@ protocol NumberedTable: Table {
 ///
 /// A streaming job instead reads each file as a single split, as it does a compressed file. Positions are then byte
 /// offsets in the generated JSON lines.
-struct TypedRecordSource: DecodingSource {
+struct TypedRecordSource: DecodingSource, ConvertingSource {
     fileprivate typealias Run = (split: TableSplit, rows: Range<Int64>)
 
     /// A cache of the most recently opened table, shared by its splits.
@@ -33,6 +33,7 @@ struct TypedRecordSource: DecodingSource {
     private static let reservedRows: Int64 = 1 << 26
 
     let summary: String
+    var losses = LossWarnings()
     fileprivate let call: ConnectorSettings
     private let files: (any FileSource)?
     private let open: @Sendable (_ path: String) throws(QueryError) -> any Table
@@ -248,7 +249,12 @@ private final class TypedRecordReader: SourceReader {
         weightBytes: Int64
     ) throws(ConnectorError) {
         let (request, fields) = (source.request(for: table), table.fields)
-        self.encoder = RecordLines(request.columns.map { fields[$0] }, source.call)
+        self.encoder = RecordLines(
+            request.columns.map { fields[$0] },
+            source.call,
+            summary: source.summary,
+            warn: source.losses.report
+        )
         self.weightLeft = weightBytes
         self.nextOffset = source.isStreamed ? 0 : nil
         self.runs = runs.reversed()

@@ -104,13 +104,15 @@ package enum TypedRecords {
 
     private static func parts(of call: ConnectorSettings, summary: String) throws(ConnectorError) -> TypedParts? {
         guard let format = Self.format(of: call) else { return nil }
-        guard let fields = Self.columns(of: call) else {
+        let schema = try Self.checking(call) { () throws(QueryError) in try format.recordSchema(call) }
+        guard let fields = Self.columns(of: call) ?? schema?.fields else {
             let subject = "\(format.names[0].capitalisedName) output"
             throw call.error(
                 "\(subject) needs the names and types of its columns, as in :columns \(OutputColumn.example)"
+                    + (schema == nil ? "" : ", or the option :schema")
             )
         }
-        return try Self.checking(call) { () throws(QueryError) in
+        var parts = try Self.checking(call) { () throws(QueryError) in
             try TypedParts(
                 format: format.names[0],
                 fields: fields,
@@ -118,6 +120,8 @@ package enum TypedRecords {
                 recordSink: summary
             )
         }
+        parts.schema = schema
+        return parts
     }
 
     /// Returns the fields that the option `:columns` declares, or nil if it is not set.
@@ -145,7 +149,7 @@ extension FormatCatalog {
     package static let typedFormats = Self.formats.filter { $0.content == .bytes }.map {
         TypedFormat(
             $0.names[0],
-            readOptions: $0.readOptions.map(\.declaration),
+            readOptions: $0.readOptions.map(\.declaration) + OptionDeclaration.binaryValues,
             writeOptions: $0.writeOptions.map(\.declaration)
         )
     }
@@ -188,6 +192,8 @@ extension ConnectorSettings {
 }
 
 extension TableFormat {
+    func recordSchema(_ call: ConnectorSettings) throws(QueryError) -> RecordSchema? { nil }
+
     func openRecords(_ path: String, of source: any FileSource, options: FormatOptions) throws(QueryError) -> any Table
     {
         try self.open([path], of: source, options: options)

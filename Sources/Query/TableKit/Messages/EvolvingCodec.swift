@@ -7,6 +7,9 @@ package protocol EvolvingCodec: MessageCodec {
     ///
     /// Messages whose schema is unknown have no fields, and any decoder reports them as malformed.
     func groups(in block: MessageBlock) throws(QueryError) -> [(fields: [Field], messages: [Int])]?
+
+    /// Returns the JSON text of the default values of the written schema, by the path of their fields.
+    func defaultValues() throws(QueryError) -> [[String]: [UInt8]]
 }
 
 /// A codec whose messages contain JSON, which FluentAI reads without converting it to columns.

@@ -12,12 +12,14 @@ internal import WorkerService
 struct DataflowEndpoints: DataflowConnectors {
     let connectors: StoreConnectors
     var warnings: DataWarnings?
+    var dropsKeys = false
 
     /// A function that returns whether a sink's existing output should be overwritten.
     var overwrites: (ConnectorCall) -> Bool = { _ in false }
 
     func makeSource(_ call: ConnectorCall) throws(ConnectorError) -> any Source {
         try self.connectors.makeSource(call.settings(overwriting: false))
+            .reportingLosses(to: self.warnings, dropsKeys: self.dropsKeys)
     }
 
     func makeSink(_ call: ConnectorCall) throws(ConnectorError) -> any Sink {
@@ -26,6 +28,13 @@ struct DataflowEndpoints: DataflowConnectors {
 
     func makeTables(_ calls: [ConnectorCall]) throws(EvaluationError) -> [TableSource] {
         try StreamAssembly(connectors: self.connectors).tables(calls, warnings: self.warnings)
+    }
+}
+
+extension DataflowDefinition {
+    /// Whether a sink writes a topic, and the program has not stated that it needs no keys from its sources.
+    var dropsKeys: Bool {
+        self.sinks.contains { $0.call.hasMessages && $0.call.settings(overwriting: false).options["keep-key"] == nil }
     }
 }
 
@@ -42,7 +51,11 @@ extension ProgramContext {
         var description = JobDescription()
         self.describeResources(in: &description, memoryBytes: self.processBytes(of: dataflow), limits: limits)
         description.parameters = self.options.parameters
-        let endpoints = DataflowEndpoints(connectors: self.connectors, warnings: limits.warnings) { call in
+        let endpoints = DataflowEndpoints(
+            connectors: self.connectors,
+            warnings: limits.warnings,
+            dropsKeys: dataflow.dropsKeys
+        ) { call in
             self.options.settings.overwritesOutput
                 || call.outputDirectory.map { JobOutput(directory: $0).isOf(self.options.ownOutputs) } == true
         }

@@ -75,11 +75,12 @@ struct StreamAssembly {
         }
     }
 
-    func sources(of stream: StreamDefinition) throws(EvaluationError) -> StreamSources {
+    func sources(of stream: StreamDefinition, warnings: DataWarnings?) throws(EvaluationError) -> StreamSources {
         var parts: [StreamSources.Part] = []
         for (part, source) in stream.sources.enumerated() {
             do throws(ConnectorError) {
                 var made = try self.connectors.makeSource(source.call.settings(overwriting: false))
+                    .reportingLosses(to: warnings)
                 made = (made as? any DecodingSource)?.streamed ?? made
                 made = (made as? any PipeSource)?.pipeStream ?? made
                 if case .csv = stream.settings(ofPart: part).format {
@@ -116,6 +117,7 @@ struct StreamAssembly {
             do {
                 let definition = try TableDefinition(call)
                 let made = try self.connectors.makeSource(definition.source.settings(overwriting: false))
+                    .reportingLosses(to: warnings)
                 let source = InferringSource.wrapping(made, decodedBy: DecodeStep(format: definition.format))
                 tables.append(TableSource(definition, source: source, warnings: warnings))
             } catch let error as ConnectorError {

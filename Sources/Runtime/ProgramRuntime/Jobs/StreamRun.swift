@@ -27,11 +27,11 @@ extension ProgramContext {
             throw EvaluationError(.unsetParameter(name: unset.name), at: unset.range)
         }
         if self.options.cluster != nil { try ProgramDefinition.stream(stream).checkHasNoPipe() }
-        // Each run creates its own endpoints, but creating them now reveals errors before the stream starts.
-        let endpoints = try self.endpoints(of: stream)
-        try Self.checkHasEventTime(stream, endpoints.sources)
         let memoryBytes = self.memoryBytes(stream.settings.memoryBytes)
         let limits = self.recordLimits(memoryBytes: memoryBytes)
+        // Each run creates its own endpoints, but creating them now reveals errors before the stream starts.
+        let endpoints = try self.endpoints(of: stream, limits.warnings)
+        try Self.checkHasEventTime(stream, endpoints.sources)
         let parallelism = try self.parallelism(of: stream)
         // A restart under a different ordering assumption would repeat increments to eventually consistent data.
         let mayRestart = self.isAlone(parallelism) && !self.mayUseEventual && queries == nil
@@ -58,13 +58,13 @@ extension ProgramContext {
         let first = try self.makeJob((id, number), stream, compiled, told, distribution, incarnation: 1)
         if let distribution {
             return RestartingStream(first, note: distribution.note) { incarnation throws(EvaluationError) in
-                let opened = try self.endpoints(of: stream)
+                let opened = try self.endpoints(of: stream, limits.warnings)
                 return try self.makeJob((id, number), stream, compiled, opened, distribution, incarnation: incarnation)
             }
         }
         guard order == .assumed else { return first }
         return ReorderedStream(first, note: self.warn(of: stream)) { () throws(EvaluationError) in
-            let (compiled, endpoints) = (try compile(.unknown), try self.endpoints(of: stream))
+            let (compiled, endpoints) = (try compile(.unknown), try self.endpoints(of: stream, limits.warnings))
             let note = ReorderedStream.summaryNote
             return try self.makeJob((id, number), stream, compiled, endpoints, nil, incarnation: 1, note: note)
         }
@@ -219,7 +219,10 @@ extension ProgramContext {
         }
     }
 
-    private func endpoints(of stream: StreamDefinition) throws(EvaluationError) -> StreamEndpoints {
+    private func endpoints(
+        of stream: StreamDefinition,
+        _ warnings: DataWarnings?
+    ) throws(EvaluationError) -> StreamEndpoints {
         var deadLetters: (any StreamSink)?
         if case .deadLetter(let call) = stream.settings.onError { deadLetters = try self.streamSink(call) }
         let output = try self.streamSink(
@@ -238,7 +241,7 @@ extension ProgramContext {
             )
         }
         return StreamEndpoints(
-            sources: try StreamAssembly(connectors: self.connectors).sources(of: stream),
+            sources: try StreamAssembly(connectors: self.connectors).sources(of: stream, warnings: warnings),
             sink: output,
             alerts: alerts,
             late: late,

@@ -79,7 +79,7 @@ package struct WorkerProgram: Sendable {
         }
         let input = try self.connectors.makeSource(definition.input.settings(overwriting: false))
         let job = try CompiledJob(planned.graph, limits: MachineLimits(description), source: source)
-        let typed = InferringSource.wrapping(input, decodedBy: job.decode)
+        let typed = InferringSource.wrapping(input.reportingLosses(to: job.warnings), decodedBy: job.decode)
         let text = FailureText(source: source, sight: RecordExcerpt([typed is InferringSource ? input : typed]))
         (typed as? InferringSource)?.adoptEvidence(of: description)
         var endpoints = WorkerEndpoints(
@@ -116,10 +116,15 @@ package struct WorkerProgram: Sendable {
         _ description: JobDescription,
         _ source: SourceFile
     ) throws -> PreparedJob {
+        let limits = MachineLimits(description)
         let environment = DataflowEnvironment(
             program: source,
-            connectors: DataflowEndpoints(connectors: self.connectors),
-            limits: MachineLimits(description),
+            connectors: DataflowEndpoints(
+                connectors: self.connectors,
+                warnings: limits.warnings,
+                dropsKeys: definition.dropsKeys
+            ),
+            limits: limits,
             description: description,
             isDistributed: true
         )
@@ -138,12 +143,12 @@ package struct WorkerProgram: Sendable {
             throw WorkerRefusal(reason: "a newer version planned the stream; use the same version of Weir on all nodes")
         }
         let assembly = StreamAssembly(connectors: self.connectors)
-        let sources = try assembly.sources(of: definition)
+        let limits = MachineLimits(description)
+        let sources = try assembly.sources(of: definition, warnings: limits.warnings)
         var options = RunOptions()
         options.tableBytes = description.tableBytes
         options.kernelsEnabled = description.kernelsEnabled
         let plan = StreamPlan(definition, options: PlanOptions(description))
-        let limits = MachineLimits(description)
         let stream = try StreamAssembly.compile(
             plan,
             parallelism: min(description.parallelism, CompiledStream.keyGroupCount),
@@ -154,7 +159,7 @@ package struct WorkerProgram: Sendable {
             external: try assembly.operators(of: queries, description, limits: limits),
             limits: limits
         )
-        let tables = try assembly.tables(stream.tables)
+        let tables = try assembly.tables(stream.tables, warnings: limits.warnings)
         // Remove the files left by workers that were killed earlier.
         if stream.keepsKeys { LocalScratchSpace().removeLeftovers(in: description.spillDirectory) }
         return PreparedStream(

@@ -5,6 +5,8 @@ internal import TableKit
 
 /// The codec of JSON messages that refer to a registered schema, which is not needed to decode them.
 struct FramedJSONCodec: DocumentCodec {
+    private static let advice = "did you mean to set the option format to 'avro' or 'protobuf'?"
+
     private let json: any MessageCodec
     private let framing: MessageFraming
 
@@ -20,7 +22,10 @@ struct FramedJSONCodec: DocumentCodec {
 
     func fields(sample: () throws(QueryError) -> [[UInt8]]) throws(QueryError) -> [Field]? {
         let values = try sample().map { Array($0.dropFirst(self.framing.frame(in: $0)?.byteCount ?? 0)) }
-        return try self.json.fields { values }
+        let isBinary = values.contains { $0.first != UInt8(ascii: "{") }
+        do throws(QueryError) { return try self.json.fields { values } } catch {
+            throw isBinary ? QueryError(error.code, error.message, help: Self.advice) : error
+        }
     }
 
     func forEachDocument(in block: MessageBlock, _ body: (Int, Bytes) -> Void) {
@@ -45,10 +50,11 @@ struct FramedJSONCodec: DocumentCodec {
         init(_ json: any MessageDecoder, _ framing: MessageFraming) { (self.json, self.framing) = (json, framing) }
 
         func decode(_ block: MessageBlock, in range: Range<Int>) throws(QueryError) -> DecodedMessages {
-            var indexes: [Int] = []
+            var (indexes, binary) = ([Int](), Set<Int>())
             self.plain.removeAll()
             // No JSON text starts as a frame does, so messages without one can be read too.
-            self.framing.forEach(in: block, range) { index, _, bytes in
+            self.framing.forEach(in: block, range) { index, frame, bytes in
+                if frame != nil, bytes.count > 0, bytes[0] != UInt8(ascii: "{") { binary.insert(indexes.count) }
                 let value = unsafe UnsafeRawBufferPointer(start: bytes.base, count: bytes.count)
                 unsafe self.plain.append(StreamMessage(value: value, key: nil, timestamp: nil, position: 0, split: 0))
                 indexes.append(index)
@@ -56,7 +62,12 @@ struct FramedJSONCodec: DocumentCodec {
             guard !indexes.isEmpty else { return try self.json.decode(block, in: range) }
             var decoded = try self.json.decode(self.plain, in: indexes.indices)
             decoded.records = Selection(indexes).selecting(decoded.records)
-            decoded.malformed = decoded.malformed.map { MalformedRecord(indexes[$0.index], $0.reason) }
+            decoded.malformed = decoded.malformed.map {
+                MalformedRecord(
+                    indexes[$0.index],
+                    binary.contains($0.index) ? "\($0.reason); \(FramedJSONCodec.advice)" : $0.reason
+                )
+            }
             decoded.tombstones = decoded.tombstones.map { indexes[$0] }
             return decoded
         }

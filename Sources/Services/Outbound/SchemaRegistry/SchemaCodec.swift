@@ -236,6 +236,14 @@ final class SchemaCodec<Schema: MessageSchema>: EvolvingCodec {
         return try AvroSchema(for: fields, name: self.context.part == .key ? "Key" : "Row")
     }
 
+    func defaultValues() throws(QueryError) -> [[String]: [UInt8]] {
+        var schema = self.given
+        if let registry = self.registry {
+            schema = try registry.waiting { wake throws(QueryError) in try self.reader(in: registry, wake: wake) }
+        }
+        return try (schema as? AvroSchema)?.defaultValues() ?? [:]
+    }
+
     func checkWritable(_ fields: [Field]) throws(QueryError) {
         if let schema = try self.writtenSchema(fields) { _ = try AvroEncoder(schema, fields: fields) }
     }

@@ -99,7 +99,7 @@ struct KafkaClient: ~Copyable {
             let verdict = native.set(name, value)
             guard verdict != .accepted else { continue }
             let reason = configuration.redacted("\(verdict)")
-            let message = "cannot set \(name) for \(configuration): \(reason); check :properties"
+            let message = "cannot set \(name) for \(configuration): \(reason); check the properties"
             throw ConnectorError(.user, retry: .never, message)
         }
         let logs = configuration.value(of: "debug") != nil
@@ -129,7 +129,7 @@ struct KafkaClient: ~Copyable {
             // The library takes ownership of the settings only if it succeeds.
             unsafe rd_kafka_conf_destroy(settings)
             let reason = configuration.redacted(message)
-            throw ConnectorError(.user, retry: .never, "cannot use \(configuration): \(reason); check :properties")
+            throw ConnectorError(.user, retry: .never, "cannot use \(configuration): \(reason); check the properties")
         }
         return unsafe handle
     }

@@ -122,7 +122,7 @@ enum FailureKind: Hashable, Sendable {
             "check that the brokers are running, that :brokers lists them, that this machine can reach them, and that "
                 + "security.protocol matches theirs"
         case .notAuthenticated:
-            "check security.protocol and the sasl.… and ssl.… settings in :properties against those of the brokers"
+            "check security.protocol and the sasl.… and ssl.… settings in the properties against those of the brokers"
         case .notAuthorized:
             "grant this user the required permission (an ACL on the topic, the transactional id or the cluster)"
         case .groupNotAuthorized:
@@ -133,13 +133,13 @@ enum FailureKind: Hashable, Sendable {
             "these records were deleted before the job read them, or the topic was recreated; increase retention.ms, "
                 + "and start the job without its checkpoints, with :from 'earliest or 'latest"
         case .tooLarge:
-            "raise message.max.bytes in :properties and max.message.bytes on the topic, or write smaller records; the "
-                + "topic's limit applies to a whole batch, so if the record is smaller than that limit, set batch.size "
-                + "in :properties below it"
+            "raise message.max.bytes in the properties and max.message.bytes on the topic, or write smaller records; "
+                + "the topic's limit applies to a whole batch, so if the record is smaller than that limit, set batch.size "
+                + "in the properties below it"
         case .invalidRecord:
             "a compacted topic accepts only records with a key, so give every record a key or change the topic's "
                 + "cleanup.policy; for other causes, see the brokers' logs"
-        case .largerThanQueue: "raise queue.buffering.max.kbytes in :properties, or write smaller records"
+        case .largerThanQueue: "raise queue.buffering.max.kbytes in the properties, or write smaller records"
         case .timeRefused:
             "raise message.timestamp.before.max.ms or message.timestamp.after.max.ms on the topic, or check the clocks "
                 + "of its brokers"
@@ -150,9 +150,9 @@ enum FailureKind: Hashable, Sendable {
         case .unsettled: "the cluster is changing leaders; retry shortly"
         case .corrupt: "check the broker's disk and network; the read can be retried"
         case .unsupported: "upgrade the broker or librdkafka"
-        case .wrongSetting: "check :properties"
+        case .wrongSetting: "check the properties"
         case .transactionTooLong:
-            "lower transaction.timeout.ms in :properties, or raise transaction.max.timeout.ms on the brokers"
+            "lower transaction.timeout.ms in the properties, or raise transaction.max.timeout.ms on the brokers"
         case .dropped, .other: "see the brokers' logs"
         }
     }

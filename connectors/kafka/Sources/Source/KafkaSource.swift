@@ -5,6 +5,9 @@ package import TableKit
 ///
 /// Each partition is a split named `topic/partition`, whose positions are its offsets.
 public struct KafkaSource: Source, StreamSource {
+    /// The times that were probably given in seconds by mistake.
+    private static let timesIn1970: Range<Int64> = 1..<10_000_000_000
+
     let topics: TopicSelection
     let start: StartPosition
     let configuration: KafkaConfiguration
@@ -87,6 +90,12 @@ public struct KafkaSource: Source, StreamSource {
         }
         if !isWhole, self.start == .latest {
             note("\(self.summary) is read from its end, so the job reads no messages")
+        }
+        for (name, time) in [("from", self.scan.times?.lowerBound), ("until", self.scan.times?.upperBound)] {
+            guard !isWhole, let time, Self.timesIn1970.contains(time) else { continue }
+            note(
+                "the option \(name) counts milliseconds, so \(time) is a time in 1970; if it is in seconds, write \(time)000"
+            )
         }
         return zip(splits, ends).filter { $0.position < $1 }.map { LogRange($0.name, $0.position..<$1) }
     }
