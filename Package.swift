@@ -318,7 +318,7 @@ let services: [Target] = [
         "Services/Jobs/JobExecution",
         [
             "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "Platform",
-            "Storage", "SecureChannels", "Telemetry", "WorkerService", "Counters",
+            "Storage", "SecureChannels", "TableKit", "Telemetry", "WorkerService", "Counters",
         ]
     ),
     target(

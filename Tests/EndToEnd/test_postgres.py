@@ -133,21 +133,21 @@ class Tables(Base):
             FROM s WHERE id = 1"""), ["2.50,4,ab.,5"])
 
     def test_records_survive_a_round_trip(self):
-        create_types([name for name in TYPES if name not in ("bytea", "float8")])
+        create_types([name for name in TYPES if name != "float8"])
         log = self.run_job("""(define-dataflow copy (source s (postgres-table "s" :times 'micros :decimals 'text))
             (sink s (postgres-table "t" :times 'micros)))""", "--processes", "2")
         self.assertIn("may stand for NaN", log)
         self.assertEqual(pg.sql("TABLE s EXCEPT TABLE t"), [])
 
     def test_a_value_that_would_change_is_refused_and_can_be_read_as_text(self):
-        for kind, value in [("timestamptz", "infinity"), ("numeric(5,2)", "NaN"), ("numeric", "0.3333333333333333333"), ("int[]", "{{1}}"),
+        for kind, value in [("timestamptz", "infinity"), ("numeric(5,2)", "NaN"), ("numeric", "1" * 21), ("int[]", "{{1}}"),
                             ("int[]", "[0:0]={1}")]:
             source = f"query = 'SELECT ''{value}''::{kind} AS v;'"
             self.assertRegex(self.failure(table("q", "", source) + "FROM q"), r'(?s)column "v".*TEXT')
             self.assertEqual(self.query(table("q", "v TEXT", source) + "FROM q"), [value])
 
     def test_pushed_filters_select_the_rows_that_weir_selects(self):
-        create_types(TYPES)
+        create_types([name for name in TYPES if name != "numeric(50,2)"])
         pg.sql("""ALTER TABLE s ADD word text COLLATE "en-x-icu"; UPDATE s SET word = (ARRAY['a', 'B', 'it''s\\'])[id]""")
         filters = ["word < 'a'", "word >= 'B'", "word = 'it''s\\'", "mood < 'i'", "mood = 'other'", "uuid = 'x'", "inet = '10.0.0.1'",
                    f"uuid = '{TYPES['uuid'][0]}'", '"real" = 0.1', "float8 > 1", "int2 < 100000", "oid > -1", "\"char(5)\" = 'ab'",

@@ -64,6 +64,9 @@ final class Binder {
     /// The modifiers of the values that the PostgreSQL dialect has converted to a declared type.
     var modifiers: [Expression: TypeModifier] = [:]
 
+    /// The names of the provided numbers that the statement only copies, and therefore reads as text.
+    var copiedNumbers: Set<String> = []
+
     /// The source ranges of the arguments that must be lists.
     var listArguments: Set<Range<Int>> = []
 

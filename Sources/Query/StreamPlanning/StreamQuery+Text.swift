@@ -38,13 +38,26 @@ extension StreamQuery {
         return lines.map { $0 + "\n" }.joined()
     }
 
-    /// One warning for each operator whose state can grow without bound and never expires.
+    /// One warning for each operator whose state can grow without bound and never expires, or loses deletions.
     package var warnings: [QueryError] {
-        self.stages.compactMap { stage in
-            guard let growth = stage.growth, stage.timeToLive == nil else { return nil }
+        let tables = self.stages.filter { if case .normalise = $0.operation { true } else { false } }.map(\.name)
+        return self.stages.compactMap { stage in
+            guard let growth = stage.growth else { return nil }
+            guard stage.timeToLive == nil else {
+                guard tables.contains(stage.name) else { return nil }
+                let message = "state_ttl expires the rows of \(stage.name), so later deletions of these rows are lost"
+                return QueryError(
+                    "expiring-rows",
+                    message,
+                    help: "remove state_ttl unless old rows never change",
+                    at: stage.range
+                )
+            }
             let help =
                 switch stage.operation {
                 case .session: "choose a gap short enough that every session eventually ends"
+                case _ where !tables.isEmpty:
+                    "provide space for it, because updates and deletions need the earlier rows"
                 case .join: "bound the join by event time, or set state_ttl if old rows no longer need to match"
                 default: "use a window, or set state_ttl if the state of old keys can be discarded"
                 }

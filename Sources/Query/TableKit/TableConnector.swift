@@ -9,6 +9,8 @@ package protocol TableConnector: ConnectorFactory {
     /// Returns the columns and the primary key of a table, after checking that it can be read or written.
     ///
     /// If columns are declared, the result must have the same fields, but it may add the primary key.
+    /// Otherwise, the narrow type `float` marks a decimal that only approximates the system's type. SQL writes such a
+    /// column as text, and also reads it as text if it only copies it.
     func schema(of call: ConnectorSettings, declared: RowSchema?, isWritten: Bool) throws(QueryError) -> RowSchema
 
     /// Opens a bounded table with the given columns, and describes it for ``reopen(_:as:from:)``.
@@ -18,6 +20,9 @@ package protocol TableConnector: ConnectorFactory {
         _ call: ConnectorSettings,
         as schema: RowSchema
     ) throws(QueryError) -> (table: any Table, description: [UInt8])
+
+    /// Opens a bounded table whose rows become the records of FluentAI.
+    func openForRecords(_ call: ConnectorSettings) throws(QueryError) -> any Table
 
     /// Opens the table that another process has described.
     func reopen(
@@ -63,6 +68,10 @@ extension TableConnector {
         as schema: RowSchema
     ) throws(QueryError) -> (table: any Table, description: [UInt8]) {
         throw QueryError("unsupported", "a batch query cannot read from \(call.name)")
+    }
+
+    package func openForRecords(_ call: ConnectorSettings) throws(QueryError) -> any Table {
+        try self.open(call, as: self.schema(of: call, declared: nil, isWritten: false)).table
     }
 
     package func reopen(

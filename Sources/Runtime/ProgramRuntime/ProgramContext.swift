@@ -364,7 +364,7 @@ final class ProgramContext: Sendable {
         do {
             let isOwn = call.outputDirectory.map { JobOutput(directory: $0).isOf(self.options.ownOutputs) } ?? false
             return try self.connectors.makeSink(
-                call.settings(overwriting: self.options.settings.overwritesOutput || isOwn)
+                call.settings(overwriting: self.overwrites(call) || isOwn)
             )
         } catch {
             throw EvaluationError(.host(message: error.message), at: call.range)

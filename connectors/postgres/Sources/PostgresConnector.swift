@@ -16,7 +16,8 @@ package struct PostgresConnector: TableConnector {
             as: [.batchSource, .streamSource],
             count: 0...1,
             OptionDeclaration.typedValues + [
-                OptionDeclaration("query", .text("a SELECT statement")), OptionDeclaration("connections", .integer(1...256)),
+                OptionDeclaration("query", .text("a SELECT statement")),
+                OptionDeclaration("connections", .integer(1...256)),
             ]
         ),
         Self.declaration(
@@ -55,7 +56,11 @@ package struct PostgresConnector: TableConnector {
         do { return try TableAddress(call, self.context) } catch { throw error.queryError("use the PostgreSQL table") }
     }
 
-    package func schema(of call: ConnectorSettings, declared: RowSchema?, isWritten: Bool) throws(QueryError) -> RowSchema {
+    package func schema(
+        of call: ConnectorSettings,
+        declared: RowSchema?,
+        isWritten: Bool
+    ) throws(QueryError) -> RowSchema {
         let address = try self.address(call, as: isWritten ? .batchSink : .batchSource)
         do {
             return try address.outage.connected { connection throws(PostgresError) in
@@ -67,7 +72,10 @@ package struct PostgresConnector: TableConnector {
         }
     }
 
-    package func open(_ call: ConnectorSettings, as schema: RowSchema) throws(QueryError) -> (table: any Table, description: [UInt8]) {
+    package func open(
+        _ call: ConnectorSettings,
+        as schema: RowSchema
+    ) throws(QueryError) -> (table: any Table, description: [UInt8]) {
         let address = try self.address(call, as: .batchSource)
         do {
             let description = try address.outage.connected { connection throws(PostgresError) in
@@ -79,9 +87,30 @@ package struct PostgresConnector: TableConnector {
         }
     }
 
-    package func reopen(_ call: ConnectorSettings, as schema: RowSchema, from description: [UInt8]) throws(QueryError) -> any Table {
+    package func openForRecords(_ call: ConnectorSettings) throws(QueryError) -> any Table {
+        let address = try self.address(call, as: .batchSource)
+        do {
+            var description = try address.outage.connected { connection throws(PostgresError) in
+                try TableDescription(address, declared: nil, connection)
+            }
+            description.adaptToRecords(decimals: call.text("decimals"))
+            return PostgresTable(address, description, isForRecords: true)
+        } catch {
+            throw error.queryError("read \(address)")
+        }
+    }
+
+    package func reopen(
+        _ call: ConnectorSettings,
+        as schema: RowSchema,
+        from description: [UInt8]
+    ) throws(QueryError) -> any Table {
         guard let description = try? TableDescription(description, schema: schema) else {
-            throw QueryError("different-plan", "the description of a table is invalid", help: "use the same version of Weir on all nodes")
+            throw QueryError(
+                "different-plan",
+                "the description of a table is invalid",
+                help: "use the same version of Weir on all nodes"
+            )
         }
         return PostgresTable(try self.address(call, as: .batchSource), description)
     }
@@ -90,7 +119,10 @@ package struct PostgresConnector: TableConnector {
         PostgresBatchSink(SinkTarget(try self.address(call, as: .batchSink), schema: schema))
     }
 
-    package func makeStreamSink(_ call: ConnectorSettings, writing schema: RowSchema) throws(QueryError) -> any RowStreamSink {
+    package func makeStreamSink(
+        _ call: ConnectorSettings,
+        writing schema: RowSchema
+    ) throws(QueryError) -> any RowStreamSink {
         PostgresStreamSink(SinkTarget(try self.address(call, as: .streamSink), schema: schema))
     }
 
@@ -108,7 +140,9 @@ package struct PostgresConnector: TableConnector {
 
     private func recordTarget(_ call: ConnectorSettings) throws(ConnectorError) -> SinkTarget {
         _ = try self.accepts(call, as: .batchSink)
-        do { return SinkTarget(try TableAddress(call, self.context), schema: nil) } catch { throw call.error("\(error)") }
+        do { return SinkTarget(try TableAddress(call, self.context), schema: nil) } catch {
+            throw call.error("\(error)")
+        }
     }
 }
 

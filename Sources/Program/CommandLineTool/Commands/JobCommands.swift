@@ -239,12 +239,22 @@ struct CancelCommand: ToolCommand {
     @OptionGroup var options: ServerOptions
 
     func perform(_ console: Console) -> CommandStatus {
+        // Only a running job reports its replication slots, and one that does not respond must still be cancelled.
+        let running =
+            self.options.json
+            ? nil : try? self.options.reply(.get, "/v1/jobs/\(self.id)", seconds: 3, as: JobDocument.self).0
         switch self.options.ask(.delete, "/v1/jobs/\(self.id)", as: JobDocument.self, console) {
         case .failure(let problem): return problem.status
         case .success(let job):
             guard !self.options.json else { return .done }
             let stopping = "\(job.id) is stopping; use 'weir job \(job.id) --wait' to wait for it to end"
             console.write(job.hasEnded ? job.report.text : MarkedText(stopping))
+            if running?.progress?.statuses.contains(where: { $0.retainedLogBytes != nil }) == true {
+                console.note(
+                    "warning: the job's replication slot still retains the log of its database, which can fill that "
+                        + "server's disk; unless the job will resume, drop it with 'weir postgres slots URL --drop NAME'"
+                )
+            }
             return .done
         }
     }

@@ -46,7 +46,7 @@ struct RunCommand: ToolCommand {
     @Flag(help: "With --json, also print the metrics of each stream every second, one object per line.")
     var watch = false
 
-    @Flag(help: "Show no progress, no summary and no warnings.")
+    @Flag(help: "Show no progress, no summary and no routine warnings.")
     var quiet = false
 
     @Option(

@@ -103,7 +103,7 @@ final class RunReporter: RunObserver {
     }
 
     func log(_ level: LogLevel, _ message: String) {
-        guard self.style.showsWarnings || level == .error else { return }
+        guard self.style.showsWarnings || level == .error || message.contains(JobWarning.wrongResults) else { return }
         self.console.note("\(level.rawValue): \(message)")
     }
 

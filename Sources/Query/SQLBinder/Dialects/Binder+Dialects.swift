@@ -21,7 +21,10 @@ extension Binder {
         let range = self.range(of: syntax)
         guard self.dialect == .postgres else {
             self.trackDifferences(value, syntax, scope)
-            return value
+            switch syntax.kind {
+            case .compare, .isSame, .inList: return try self.adaptingLiterals(value, at: range)
+            default: return value
+            }
         }
         switch syntax.kind {
         case .number(let text) where value.type == .double:

@@ -11,6 +11,10 @@ enum TypeModifier: Hashable, Sendable {
     case length(Int, isPadded: Bool)
     case secondPlaces(Int)
     case uuid
+    /// A UUID of a database, which literals match in every dialect.
+    case providedUUID
+    /// A number of a database, which only text holds exactly.
+    case providedNumber
 
     init?(_ name: TypeName?, _ type: SQLType) {
         guard let name else { return nil }
@@ -90,15 +94,17 @@ extension Binder {
             return isPadded ? try .makeCall("rtrim", [text], at: range) : text
         case .secondPlaces(let places): return try .makeCall("::time", [value, .bigint(places)], at: range)
         case .uuid: return try .makeCall(isLenient ? "::uuid?" : "::uuid", [value], at: range)
-        case .plainNumeric, nil: return value
+        case .plainNumeric, .providedUUID, .providedNumber, nil: return value
         }
     }
 
     /// Records the modifiers that the stored rows of a table are known to satisfy.
     func trackModifiers(of table: TableDefinition, in rows: BoundQuery) {
-        guard table.enforcesModifiers, table.external == nil else { return }
+        let isEnforced = table.enforcesModifiers && table.external == nil
         for (field, column) in zip(rows.fields, rows.plan.columns) {
-            self.modifiers[column.expression] = table.modifiers[field.name]
+            let modifier = table.modifiers[field.name]
+            guard isEnforced || modifier == .providedUUID || modifier == .providedNumber else { continue }
+            self.modifiers[column.expression] = modifier
         }
     }
 
@@ -107,6 +113,8 @@ extension Binder {
         guard !self.modifiers.isEmpty, value.arguments.first?.type == .text else { return value }
         let function: String
         switch value.arguments.compactMap({ self.modifiers[$0] }).first {
+        case .providedUUID: function = "::uuid?"
+        case _ where self.dialect != .postgres: return value
         case .uuid: function = "::uuid"
         case .length(_, isPadded: true): function = "rtrim"
         default: return value
@@ -114,7 +122,8 @@ extension Binder {
         var result = value
         for (index, argument) in value.arguments.enumerated() where argument.literalValue != nil {
             let evaluator = try Evaluator([.makeCall(function, [argument], at: range)])
-            result.arguments[index] = .literal(try evaluator.evaluate(ColumnBatch([], count: 1))[0][0], .text)
+            let adapted = try evaluator.evaluate(ColumnBatch([], count: 1))[0][0]
+            if adapted != .null { result.arguments[index] = .literal(adapted, .text) }
         }
         return result
     }
@@ -140,6 +149,7 @@ extension Binder {
         at range: Range<Int>
     ) throws(QueryError) -> Expression {
         let modifier = table.modifiers[field.name]
+        if modifier == .providedNumber, field.type == .text { return try self.digits(of: value, at: range) }
         if modifier == .plainNumeric { self.checkDigits(of: value, keptBy: field.type, at: range) }
         let source = try self.dialectConversion(value, to: field.type, at: range) ?? value
         let result = try self.converted(source, to: field.type, at: range)

@@ -1,4 +1,6 @@
 internal import Columns
+internal import Expressions
+internal import QueryPlan
 internal import SQLSyntax
 
 /// The tables whose columns or primary key come from their connector.
@@ -43,10 +45,79 @@ extension Binder {
             table.external?.watermark = nil
         }
         (table.fields, table.primaryKey) = (schema.fields, schema.primaryKey)
-        for position in schema.primaryKey { table.fields[position].isNullable = false }
-        table.external?.fields = schema.fields.map { Field($0.name, $0.type, nested: $0.nested) }
+        let options = table.external?.options ?? [:]
+        let skips = options["on_error"]?.text?.lowercased() == "skip" || options["dead_letter_table"] != nil
+        // A sink that skips refused rows also skips those without a key.
+        for position in schema.primaryKey { table.fields[position].isNullable = columns != nil && skips }
+        if schema.hasDefaults { self.applyProvidedTypes(to: &table, isWritten: columns != nil) }
+        table.external?.fields = table.fields.map { Field($0.name, $0.type, nested: $0.nested) }
         table.external?.primaryKey = schema.primaryKey
         return table
+    }
+
+    /// Turns the narrow types by which a connector marks its columns into modifiers.
+    private func applyProvidedTypes(to table: inout TableDefinition, isWritten: Bool) {
+        for (index, field) in table.fields.enumerated() {
+            if field.type == .text, field.narrow == [.uuid], !isWritten { table.modifiers[field.name] = .providedUUID }
+            guard field.narrow == [.float], field.type.leaves[0].isDecimal else { continue }
+            table.fields[index].narrow = []
+            guard isWritten || table.computed.isEmpty && table.external?.watermark == nil else { continue }
+            table.modifiers[field.name] = .providedNumber
+            guard isWritten || self.copiedNumbers.contains(field.name) else { continue }
+            table.fields[index].type = field.type.mappingScalars { _ in .text }
+        }
+    }
+
+    /// Binds the query of an insert, so that numbers that it only copies from one table keep all their digits.
+    func query(
+        _ syntax: QuerySyntax,
+        writtenTo positions: [Int],
+        of table: TableDefinition
+    ) throws(QueryError) -> BoundQuery {
+        let rows = try self.query(syntax, outer: nil)
+        guard case .project(let values) = rows.plan.operation else { return rows }
+        var (input, copied, used) = (rows.plan.inputs[0], [Expression](), [Expression]())
+        while case .filter(let condition) = input.operation {
+            used.append(condition)
+            input = input.inputs[0]
+        }
+        guard case .scan(let source, _) = input.operation else { return rows }
+        for (value, position) in zip(values, positions) {
+            let isCopy =
+                self.modifiers[value] == .providedNumber
+                && table.modifiers[table.fields[position].name] == .providedNumber
+            if isCopy { copied.append(value) } else { used.append(value) }
+        }
+        while !copied.isEmpty, let value = used.popLast() {
+            copied.removeAll { $0 == value }
+            used += value.arguments
+        }
+        guard !copied.isEmpty else { return rows }
+        self.copiedNumbers = Set(
+            zip(source.fields, input.columns).filter { copied.contains($1.expression) }.map(\.0.name)
+        )
+        // An operation that leaves a number unchanged is absent from the plan, and may not accept text.
+        return (try? self.query(syntax, outer: nil)) ?? rows
+    }
+
+    /// Returns the text of a number, which the database rounds or refuses by the rules of its column.
+    func digits(of value: Expression, at range: Range<Int>) throws(QueryError) -> Expression {
+        let isDirect = value.type.isNumeric || value.type == .text || value.type == .json
+        let text = try self.converted(
+            isDirect ? value : self.converted(value, to: .numeric, at: range),
+            to: .text,
+            at: range
+        )
+        if value.type == .json {
+            let unquoted = try Expression.makeCall("trim", [text, .literal(.text("\""), .text)], at: range)
+            return try .makeCall("nullif", [unquoted, .literal(.text("null"), .text)], at: range)
+        }
+        guard value.type == .decimal(precision: SQLType.precisionLimit, scale: 18) || value.type == .numeric else {
+            return text
+        }
+        // These types stand for numbers without a declared scale, whose column would keep the trailing zeros.
+        let trimmed = try Expression.makeCall("rtrim", [text, .literal(.text("0"), .text)], at: range)
+        return try .makeCall("rtrim", [trimmed, .literal(.text("."), .text)], at: range)
     }
 
     /// Adds the primary key to the destination of `COPY … TO`.

@@ -253,7 +253,7 @@ extension Binder {
             rows = try self.values(values, types: positions.map { table.fields[$0].type }, plain: plain, outer: nil)
             try self.checkDepth(of: rows.plan, at: syntax.range)
         } else {
-            rows = try self.query(syntax, outer: nil)
+            rows = try self.query(syntax, writtenTo: positions, of: table)
         }
         return try self.assign(rows, to: positions, of: table, at: syntax.range)
     }

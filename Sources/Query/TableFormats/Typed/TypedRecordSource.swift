@@ -59,7 +59,7 @@ struct TypedRecordSource: DecodingSource {
         self.call = call
         self.files = nil
         self.open = { _ throws(QueryError) in
-            try connector.open(call, as: connector.schema(of: call, declared: nil, isWritten: false)).table
+            try connector.openForRecords(call)
         }
     }
 

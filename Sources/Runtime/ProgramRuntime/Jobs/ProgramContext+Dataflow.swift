@@ -43,7 +43,7 @@ extension ProgramContext {
         self.describeResources(in: &description, memoryBytes: self.processBytes(of: dataflow), limits: limits)
         description.parameters = self.options.parameters
         let endpoints = DataflowEndpoints(connectors: self.connectors, warnings: limits.warnings) { call in
-            self.options.settings.overwritesOutput
+            self.overwrites(call)
                 || call.outputDirectory.map { JobOutput(directory: $0).isOf(self.options.ownOutputs) } == true
         }
         var environment = DataflowEnvironment(
@@ -67,6 +67,18 @@ extension ProgramContext {
 
     func warning(ofJob name: String) -> @Sendable (String) -> Void {
         { [observer] in observer.log(.warning, "job \(name): \($0)") }
+    }
+
+    /// Returns whether `--overwrite` is set, and warns if it has no effect because the sink is a database's table.
+    func overwrites(_ sink: ConnectorCall) -> Bool {
+        guard self.options.settings.overwritesOutput else { return false }
+        if sink.traits.contains(.refusesRecords) {
+            self.observer.log(
+                .warning,
+                JobWarning.notOverwritten(sink.settings(overwriting: false).texts.first ?? sink.name)
+            )
+        }
+        return true
     }
 
     /// Creates the driver that runs a batch dataflow, either in this process or in several worker processes.

@@ -252,7 +252,7 @@ extension ProgramContext {
     private func streamSink(_ call: ConnectorCall) throws(EvaluationError) -> any StreamSink {
         do {
             return try self.connectors.makeStreamSink(
-                call.settings(overwriting: self.options.settings.overwritesOutput)
+                call.settings(overwriting: self.overwrites(call))
             )
         } catch {
             throw EvaluationError(.host(message: error.message), at: call.range)

@@ -113,6 +113,7 @@ struct JobEnds: Sendable {
         _ outputs: [SubtaskAttempt: SubtaskOutput],
         of attempts: [SubtaskAttempt]
     ) -> BatchCoordinator.Input {
+        var committed: [String] = []
         do {
             if let deadLetters = self.work.mapReduce?.endpoints.deadLetters {
                 let ordered = outputs.sorted { $0.key.subtask.index < $1.key.subtask.index }
@@ -123,10 +124,17 @@ struct JobEnds: Sendable {
                 try ConnectorCaller.naming(output: "\(index)") { () throws(ConnectorError) in
                     try sink.commit(writers.flatMap { outputs[$0]?.parts ?? [] })
                 }
+                committed.append(sink.summary)
             }
             return .sinksCommitted
         } catch {
-            return .commitFailed(JobFailure(error))
+            guard !committed.isEmpty else { return .commitFailed(JobFailure(error)) }
+            let message =
+                "\(error.message); the output to \(committed.joined(separator: ", ")) was already committed, and remains "
+                + "unless it consists of new files"
+            return .commitFailed(
+                JobFailure(ConnectorError(error.domain, retry: error.retry, message, cause: error.cause))
+            )
         }
     }
 

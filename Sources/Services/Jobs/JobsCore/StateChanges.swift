@@ -82,10 +82,12 @@ package enum StateChanges {
         var words = text.split(separator: " ")
         while words.count > 1, let last = words.last,
             ["of", "and", "rows"].contains(last)
-                || last.first?.isUppercase == true && last.contains("(") == last.contains(")")
+                || last.first?.isUppercase == true && Self.isBalanced(last)
         { words.removeLast() }
         return words.joined(separator: " ")
     }
+
+    private static func isBalanced(_ word: Substring) -> Bool { word.count { $0 == "(" } == word.count { $0 == ")" } }
 
     /// Splits a list at the separators that are outside parentheses.
     private static func split(_ list: Substring, atBrackets: Bool) -> [String] {

@@ -8,6 +8,7 @@ struct ChangeRecords {
 
     private var text: TextRows?
     private var writer = TextWriter()
+    private var losses: ValueLosses?
 
     /// Appends one message for each change.
     ///
@@ -28,7 +29,8 @@ struct ChangeRecords {
         }
         guard text.count == entries.count else { throw MessageCursor.malformed }
         let texts = text.take().columns
-        let values = zip(texts, layout.columns).map { Self.json($0.removingUnchanged().column, of: $1) }
+        if self.losses == nil { self.losses = ValueLosses(of: layout.table, isForRecords: true) }
+        let values = zip(texts, layout.columns).map { self.json($0.removingUnchanged().column, of: $1) }
         let names = layout.columns.map { Buffer(copying: TextConversion.json(name: $0.name) + [UInt8(ascii: ":")]) }
         let table = Buffer(copying: TextConversion.json(name: layout.table))
         defer { withExtendedLifetime((texts, values, names, table)) {} }
@@ -93,11 +95,13 @@ struct ChangeRecords {
     /// Converts values to JSON.
     ///
     /// A value that its type in Weir cannot hold, such as `infinity`, remains a string.
-    private static func json(_ text: Column, of column: PostgresColumn) -> Column {
+    private func json(_ text: Column, of column: PostgresColumn) -> Column {
         if column.type.sqlType.isInteger { return text }
         let scalar = column.type.builtin == .numeric ? .text : column.type.scalarType
-        let type = (0..<column.type.dimensions).reduce(scalar) { type, _ in .list(type) }
-        if let values = try? TextConversion.json(column.values(text, as: type), type) { return values }
+        let type = column.type.sqlType(of: scalar)
+        if let values = try? TextConversion.json(column.values(text, as: type, losses: self.losses), type) {
+            return values
+        }
         guard text.count > 1 else { return (try? TextConversion.json(text, .text)) ?? text }
         var builder = ColumnBuilder(.bytes)
         for half in [0..<text.count / 2, text.count / 2..<text.count] {

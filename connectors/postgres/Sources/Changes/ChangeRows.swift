@@ -39,6 +39,7 @@ struct ChangeFormat: MessageFormat, MessageCodec {
 final class ChangeRows: MessageDecoder {
     private let types: [SQLType]
     private lazy var text = TextRows(width: self.types.count)
+    private var losses: ValueLosses?
 
     init(_ types: [SQLType]) { self.types = types }
 
@@ -47,6 +48,7 @@ final class ChangeRows: MessageDecoder {
             throw MessageCursor.malformed.queryError("read a change")
         }
         let layout = unsafe Unmanaged<ChangeLayout>.fromOpaque(handle).takeUnretainedValue()
+        if self.losses == nil { self.losses = ValueLosses(of: layout.table, isForRecords: false) }
         let weights = Column(.int64, count: range.count)
         let text = try Self.split(block, range, into: &self.text, weights: weights.int64s)
         var (changes, records) = (ChangeBatch(text, weights: weights), Selection(range: range))
@@ -90,7 +92,9 @@ final class ChangeRows: MessageDecoder {
     private func convert(_ text: ColumnBatch, _ layout: ChangeLayout) throws(QueryError) -> ColumnBatch {
         let columns = try self.types.indices.map { index throws(QueryError) in
             let (known, unchanged) = text.columns[index].removingUnchanged()
-            let values = try layout.columns[index].values(known, as: self.types[index])
+            // Rounding could make two keys equal.
+            let losses = layout.key.contains(index) ? nil : self.losses
+            let values = try layout.columns[index].values(known, as: self.types[index], losses: losses)
             guard !unchanged.isEmpty else { return values }
             guard values.storage == .bytes else {
                 throw QueryError(

@@ -3,9 +3,10 @@ internal import ConnectorKit
 internal import CoreTypes
 internal import Platform
 internal import Synchronization
+internal import TableKit
 
 /// The snapshot and the later changes of one table.
-struct ChangeSource: TransactionalSource, WarningSource {
+struct ChangeSource: FingerprintedSource, WarningSource {
     let server: PostgresServer
     let table: String
     let slot: String?
@@ -34,6 +35,12 @@ struct ChangeSource: TransactionalSource, WarningSource {
 
     func logWarnings(to log: @escaping @Sendable (String) -> Void) { self.monitor.logWarnings(to: log) }
 
+    var fingerprint: [String: UInt64] { self.monitor.fingerprint }
+
+    func compare(with fingerprint: [String: UInt64], reporting report: @escaping @Sendable (String) -> Void) {
+        self.monitor.compare(with: fingerprint, reporting: report)
+    }
+
     func discoverLaterSplits() -> [StreamSplit] {
         self.monitor.refresh()
         return []
@@ -53,7 +60,7 @@ struct ChangeSource: TransactionalSource, WarningSource {
             }
             restored.append(own.first { !restored.contains($0) } ?? own.first)
         }
-        // A job that resumes does not connect here, so that it waits for an unavailable server like a running one.
+        // A job that resumes needs no connection here, so that it waits for an unavailable server like a running one.
         var splits = restored.compactMap(\.self)
         if let added = restored.firstIndex(of: nil) {
             guard splits.isEmpty, !known.joined().contains(where: { TableBookmark($0.name) != nil }) else {
@@ -64,7 +71,13 @@ struct ChangeSource: TransactionalSource, WarningSource {
                 StreamSplit(name: $0.name, position: LogPosition.beforeSnapshot)
             }
         }
-        self.monitor.watch(Array(zip(sources.map(\.server), splits.compactMap { TableBookmark($0.name) })))
+        let tables = zip(sources, splits.compactMap { TableBookmark($0.name) }).map { (source: $0, bookmark: $1) }
+        let unread = splits.filter { $0.position == LogPosition.beforeSnapshot }.compactMap {
+            TableBookmark($0.name)?.slot
+        }
+        do { try self.monitor.watch(tables, unread: unread) } catch {
+            throw error.connectorError("resume from the checkpoint")
+        }
         return splits
     }
 

@@ -1,26 +1,31 @@
+internal import Columns
 internal import Synchronization
 
 /// The manager's view of a job's slots: the log that they retain, and the statements whose effects they do not send.
 final class SlotMonitor: Sendable {
-    /// A table or a partition, with the versions of its file and of its columns.
-    private struct Part {
-        let name: String
-        let file: String
-        let columns: String
-        let isPartition: Bool
+    private struct WatchedTable {
+        let bookmark: TableBookmark
 
-        /// Whether the table existed before it became a partition, so that it may have had rows.
-        let wasAttached: Bool
+        /// The columns that queries read, or nil for records.
+        let columns: [String]?
+        var fingerprint: CatalogFingerprint
+        var gap: PostgresError?
     }
 
     private struct Database {
         let server: PostgresServer
         let slot: TableBookmark.Slot
-        let tables: [UInt32]
-        var parts: [String: Part]?
+        let publication: String
+        var tables: [WatchedTable]
         var retainedBytes: Int64?
     }
 
+    private struct Comparison {
+        var restored: [String: UInt64] = [:]
+        var report: @Sendable (String) -> Void = { _ in }
+    }
+
+    private let comparison = Mutex(Comparison())
     private let databases = Mutex<[Database]>([])
     private let log = Mutex<[@Sendable (String) -> Void]>([])
 
@@ -36,11 +41,44 @@ final class SlotMonitor: Sendable {
 
     func logWarnings(to log: @escaping @Sendable (String) -> Void) { self.log.withLock { $0 = [log] } }
 
-    func watch(_ tables: [(PostgresServer, TableBookmark)]) {
-        let found = Dictionary(grouping: tables, by: \.1.slot).map {
-            Database(server: $1[0].0, slot: $0, tables: $1.map(\.1.oid))
+    func compare(with fingerprint: [String: UInt64], reporting report: @escaping @Sendable (String) -> Void) {
+        self.comparison.withLock { $0 = Comparison(restored: fingerprint, report: report) }
+    }
+
+    var fingerprint: [String: UInt64] {
+        self.databases.withLock { $0.flatMap(\.tables) }.reduce(into: [:]) { all, table in
+            all.merge(table.fingerprint.stored(prefix: Self.prefix(of: table.bookmark))) { $1 }
         }
-        self.databases.withLock { $0 = found }
+    }
+
+    private static func prefix(of table: TableBookmark) -> String { "\(table.slot.number)/\(table.oid)/" }
+
+    /// Starts to watch the tables, and throws if changes have been lost since the restored checkpoint.
+    ///
+    /// `unread` holds the slots whose snapshots are still to be taken, and will therefore contain all earlier changes.
+    func watch(
+        _ members: [(source: ChangeSource, bookmark: TableBookmark)],
+        unread: [TableBookmark.Slot]
+    ) throws(PostgresError) {
+        let restored = self.comparison.withLock { $0.restored }
+        let found = Dictionary(grouping: members, by: \.bookmark.slot).map { slot, members -> Database in
+            let tables = Dictionary(grouping: members, by: \.bookmark.oid).values.map { readers -> WatchedTable in
+                let (bookmark, schemas) = (readers[0].bookmark, readers.compactMap(\.source.schema))
+                return WatchedTable(
+                    bookmark: bookmark,
+                    columns: schemas.count == readers.count ? schemas.flatMap(\.fields).map(\.name) : nil,
+                    fingerprint: CatalogFingerprint(
+                        unread.contains(slot) ? [:] : restored,
+                        prefix: Self.prefix(of: bookmark)
+                    )
+                )
+            }
+            let capture = SlotCapture(members: members)
+            return Database(server: capture.server, slot: slot, publication: capture.publication, tables: tables)
+        }
+        self.databases.withLock { $0 = found.sorted { $0.slot.number < $1.slot.number } }
+        self.refresh()
+        if let gap = self.databases.withLock({ $0.flatMap(\.tables).compactMap(\.gap).first }) { throw gap }
     }
 
     /// Queries the databases.
@@ -48,7 +86,7 @@ final class SlotMonitor: Sendable {
     /// An outage is ignored, because the readers report it.
     func refresh() {
         for (index, known) in self.databases.withLock({ $0 }).enumerated() {
-            let result = self.connections.withLock { connections -> (Database, [String])? in
+            let result = self.connections.withLock { connections -> (Database, [String], [String])? in
                 if connections[index] == nil { connections[index] = try? .forCatalog(of: known.server) }
                 if let connection = connections[index], let result = try? Self.examine(known, connection) {
                     return result
@@ -56,7 +94,10 @@ final class SlotMonitor: Sendable {
                 connections[index] = nil
                 return nil
             }
-            guard let (database, warnings) = result else { continue }
+            guard let (database, warnings, changes) = result else { continue }
+            // A change is reported before a checkpoint can record it as known.
+            let comparison = self.comparison.withLock { $0 }
+            for change in Set(changes).sorted() { comparison.report(change) }
             self.databases.withLock { if index < $0.count { $0[index] = database } }
             for log in self.log.withLock({ $0 }) { for warning in warnings { log(warning) } }
         }
@@ -65,28 +106,38 @@ final class SlotMonitor: Sendable {
     private static func examine(
         _ known: Database,
         _ connection: PostgresConnection
-    ) throws(PostgresError) -> (Database, [String]) {
+    ) throws(PostgresError) -> (Database, warnings: [String], changes: [String]) {
         let slots = """
             SELECT pg_current_wal_lsn() - restart_lsn, current_setting('max_slot_wal_keep_size') FROM pg_replication_slots
             WHERE slot_name = \(Quoted.literal(known.slot.name))
             """
-        let tables = """
-            SELECT oid, oid::regclass, relfilenode,
-              (SELECT string_agg(xmin || ' ', '' ORDER BY attnum) FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0),
-              oid <> ALL (ARRAY\(known.tables)::oid[]),
-              EXISTS (SELECT FROM pg_inherits i, pg_type t WHERE inhrelid = c.oid AND t.oid = reltype AND (i.xmin <> t.xmin OR reltuples > 0))
-            FROM pg_class c WHERE relkind = 'r' AND oid IN (\(CapturedTable.tree(of: known.tables)))
-            """
         let slot = try connection.rows(slots, width: 2).first
-        let found = try connection.rows(tables, width: 6).map {
-            (
-                $0[0],
-                Part(name: $0[1], file: $0[2], columns: $0[3], isPartition: $0[4] == "t", wasAttached: $0[5] == "t")
+        var (database, warnings, changes) = (known, [String](), [String]())
+        database.retainedBytes = slot.flatMap { Int64($0[0]) }
+        for (index, table) in known.tables.enumerated() where table.gap == nil {
+            let now = try connection.fingerprint(
+                of: table.bookmark.oid,
+                columns: table.columns,
+                publication: known.publication
             )
+            if let name = now.interruptedPublication(since: table.fingerprint) {
+                // The old fingerprint is kept, so that no later checkpoint can be resumed either.
+                let message =
+                    "the publication \(name) was altered, so changes of \(table.bookmark.table) may be missing"
+                let gap = PostgresError(message, help: SlotState.restartAdvice)
+                database.tables[index].gap = gap
+                changes.append(gap.description)
+                continue
+            }
+            database.tables[index].fingerprint = now
+            changes += now.changes(
+                since: table.fingerprint,
+                of: table.bookmark.table,
+                isForRecords: table.columns == nil
+            ).map {
+                "\($0), for which PostgreSQL sends no changes of rows; if the results must reflect it, \(SlotState.restartAdvice)"
+            }
         }
-        var database = known
-        (database.retainedBytes, database.parts) = (slot.flatMap { Int64($0[0]) }, Dictionary(found) { $1 })
-        var warnings = known.parts.map { self.warnings(from: $0, to: database.parts ?? [:]) } ?? []
         if known.retainedBytes == nil, slot?[1] == "-1", !known.slot.isTemporary {
             warnings.append(
                 "the replication slot \(known.slot.name) can fill the disk of \(known.server) while the job is stopped; "
@@ -94,22 +145,6 @@ final class SlotMonitor: Sendable {
                     + "when the job is no longer needed"
             )
         }
-        return (database, warnings)
-    }
-
-    private static func warnings(from old: [String: Part], to new: [String: Part]) -> [String] {
-        Set(old.keys).union(new.keys).sorted().compactMap { oid -> String? in
-            switch (old[oid], new[oid]) {
-            case (let part?, nil) where part.isPartition: "the partition \(part.name) was dropped or detached"
-            case (nil, let part?) where part.wasAttached: "the partition \(part.name) was attached"
-            case (let before?, let part?) where before.file != part.file && !part.columns.hasPrefix(before.columns):
-                "ALTER TABLE rewrote a column of \(part.name)"
-            case (let before?, let part?) where before.file != part.file && part.isPartition:
-                "the partition \(part.name) was truncated or rewritten"
-            default: nil
-            }
-        }.map {
-            "\($0), for which PostgreSQL sends no changes of rows; if the results must reflect it, \(SlotState.restartAdvice)"
-        }
+        return (database, warnings, changes)
     }
 }

@@ -48,7 +48,8 @@ internal import Glibc
         self.library = try ClientLibrary.load()
         self.whileWaiting = whileWaiting
         var failure: PostgresError? = .disconnected("the name of the host cannot be resolved")
-        for text in try server.connectionStrings(isForReplication: isForReplication) where failure?.isTransient == true {
+        for text in try server.connectionStrings(isForReplication: isForReplication) where failure?.isTransient == true
+        {
             failure = try self.logIn(text, within: server.connectTimeout)
         }
         if let failure { throw failure }
@@ -185,7 +186,10 @@ internal import Glibc
         let (width, count) = unsafe (call.nfields(result), call.ntuples(result))
         var reply = Reply(rows: Array(repeating: [], count: Int(count)))
         for column in 0..<width {
-            let type = unsafe PostgresType.Reference(oid: call.ftype(result, column), modifier: call.fmod(result, column))
+            let type = unsafe PostgresType.Reference(
+                oid: call.ftype(result, column),
+                modifier: call.fmod(result, column)
+            )
             reply.columns.append((unsafe ClientLibrary.string(call.fname(result, column)) ?? "", type))
             for row in 0..<count {
                 let isNull = unsafe call.getisnull(result, row, column) == 1
@@ -202,6 +206,12 @@ internal import Glibc
         }
         guard let code = field("C"), let message = field("M") else { return self.lost }
         var error = PostgresError(message + (field("D").map { " (\($0))" } ?? ""), help: field("H") ?? "", code: code)
+        if code == "23503", let schema = field("s"), let table = field("t"), let name = field("n") {
+            error.help = PostgresError.advice(
+                forForeignKey: Quoted.name(name),
+                of: "\(Quoted.name(schema)).\(Quoted.name(table))"
+            )
+        }
         error.context = field("W") ?? ""
         return error
     }

@@ -18,6 +18,15 @@ struct PostgresError: Error, Hashable, CustomStringConvertible {
         self.code = code
     }
 
+    /// The codes of a record that has a field without a column, and of one whose key is not that of its table.
+    static let undefinedColumn = "42703"
+    static let otherKey = "42P10"
+
+    /// Returns the advice for a foreign key between two sinks, whose names are in SQL syntax.
+    static func advice(forForeignKey name: String, of table: String) -> String {
+        "each sink commits separately, so if the job writes both tables, run ALTER TABLE \(table) DROP CONSTRAINT \(name)"
+    }
+
     static let interrupted = PostgresError("the job is stopping")
 
     static func disconnected(_ message: String) -> PostgresError { PostgresError(message, code: "08006") }
@@ -53,8 +62,12 @@ struct PostgresError: Error, Hashable, CustomStringConvertible {
         let parts = line.split(separator: ": ").map { $0.drop { $0 == " " } }
         let position = parts.firstIndex { $0.count == 5 && $0.first?.isNumber == true }
         guard let position else {
-            let reason = parts.dropFirst(parts.count > 1 && line.hasPrefix("connection to") ? 1 : 0).joined(separator: ": ")
-            let settings = ["certificate", "private key", "invalid ", "not support", "channel binding", "authentication"]
+            let reason = parts.dropFirst(parts.count > 1 && line.hasPrefix("connection to") ? 1 : 0).joined(
+                separator: ": "
+            )
+            let settings = [
+                "certificate", "private key", "invalid ", "not support", "channel binding", "authentication",
+            ]
             guard settings.contains(where: { reason.contains($0) }) else { return .disconnected(reason) }
             return PostgresError(reason, help: "check the parameters of the URL")
         }

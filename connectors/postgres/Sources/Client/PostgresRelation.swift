@@ -12,7 +12,18 @@ struct PostgresColumn: Hashable, Sendable {
     /// Whether the column has a default value or is an identity column.
     var hasDefault = false
 
-    var field: Field { Field(self.name, self.type.sqlType) }
+    var field: Field {
+        var field = Field(self.name, self.type.sqlType)
+        field.narrow = self.type.isWideNumeric ? [.float] : self.type.builtin == .uuid ? [.uuid] : []
+        return field
+    }
+
+    /// The field of a written column outside the key, whose range the server checks so that a row can be skipped.
+    var writtenField: Field {
+        var field = Field(self.name, self.type.sqlType == .integer ? .bigint : self.type.sqlType)
+        if self.type.builtin == .numeric { field.narrow = [.float] }
+        return field
+    }
 }
 
 /// The catalogue's description of a table or a view.
@@ -45,7 +56,9 @@ extension PostgresConnection {
     /// - Throws: An error unless the result has `width` columns.
     func rows(_ query: String, width: Int) throws(PostgresError) -> [[String]] {
         let rows = try self.execute(query)
-        guard rows.allSatisfy({ $0.count == width }) else { throw PostgresError("the server sent an unexpected result") }
+        guard rows.allSatisfy({ $0.count == width }) else {
+            throw PostgresError("the server sent an unexpected result")
+        }
         return rows.map { $0.map { $0 ?? "" } }
     }
 
@@ -115,7 +128,13 @@ extension PostgresConnection {
         return zip(rows, types).map { row, type in
             var type = type
             if type.dimensions == 1 { type.dimensions = min(max(1, Int(row[3]) ?? 1), PostgresType.dimensionLimit) }
-            return PostgresColumn(name: row[0], type: type, isNullable: row[4] != "t", isGenerated: !row[5].isEmpty, hasDefault: row[6] == "t")
+            return PostgresColumn(
+                name: row[0],
+                type: type,
+                isNullable: row[4] != "t",
+                isGenerated: !row[5].isEmpty,
+                hasDefault: row[6] == "t"
+            )
         }
     }
 

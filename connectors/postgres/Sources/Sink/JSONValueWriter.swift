@@ -7,17 +7,22 @@ struct JSONValueWriter {
     private let columns: [PostgresColumn]
     private let types: [SQLType]
     private let timeUnitMicroseconds: Int64
+    private let isUnitAssumed: Bool
     private var scalar = TextWriter()
     private var array = TextWriter()
     private var binary = TextWriter()
 
     /// Whether a float was null, which in JSON also stands for NaN and the infinities.
-    private(set) var hasNullFloat = false
+    var hasNullFloat = false
 
-    init(_ columns: [PostgresColumn], timeUnitMicroseconds: Int64) {
+    /// The first day of the year 10000, after which a number of milliseconds is probably one of microseconds.
+    private static let dayLimit: Int64 = 2_932_897
+
+    init(_ columns: [PostgresColumn], times: String?) {
         self.columns = columns
         self.types = columns.map(\.type.scalarType)
-        self.timeUnitMicroseconds = timeUnitMicroseconds
+        self.timeUnitMicroseconds = times == "micros" ? 1 : 1_000
+        self.isUnitAssumed = times != "micros" && times != "millis"
     }
 
     /// Appends a valid and padded JSON value as a value of COPY.
@@ -37,7 +42,10 @@ struct JSONValueWriter {
         }
         guard let text, !self.scalar.isTooLong, !self.array.isTooLong else {
             let (name, type) = (Quoted.name(self.columns[column].name), self.columns[column].type)
-            let help = type.builtin == .bytea ? "write binary data as \\x and hexadecimal digits" : ""
+            var help = type.builtin == .bytea ? "write binary data as \\x and hexadecimal digits" : ""
+            if [.date, .time, .timestamp, .timestamptz].contains(type.scalarType), self.isUnitAssumed {
+                help = "give the unit of numbers with :times 'micros or 'millis on the sink"
+            }
             throw PostgresError(
                 "the value \(value.quoted) does not fit the column \(name) of type \(type.name)",
                 help: help
@@ -112,6 +120,7 @@ struct JSONValueWriter {
             if microseconds < 0 { self.scalar.append("-") }
             self.scalar.append(time: microseconds.magnitude)
         } else {
+            guard days < Self.dayLimit || !self.isUnitAssumed else { return nil }
             // The session's time zone is UTC.
             self.scalar.append(days: days, time: type == .date ? nil : time)
         }

@@ -33,7 +33,9 @@ struct LineLayout: Hashable {
         return withExtendedLifetime(writer) { Buffer(copying: writer.bytes.array) }
     }
 
-    @inline(__always) static func isHeader(_ line: Bytes) -> Bool { line.count > 2 && line[0] == 92 && Action(rawValue: line[1]) != nil }
+    @inline(__always) static func isHeader(_ line: Bytes) -> Bool {
+        line.count > 2 && line[0] == 92 && Action(rawValue: line[1]) != nil
+    }
 
     /// Decodes the values of a line, which is too slow for every row.
     static func values(in line: Bytes) -> [String?] {
@@ -43,7 +45,9 @@ struct LineLayout: Hashable {
         for field in copy.split(separator: 9, omittingEmptySubsequences: false) {
             let buffer = Buffer(copying: field + [10])
             var offset = 0
-            let text = withExtendedLifetime(buffer) { buffer.bytes[0..<TextRows.unescape(buffer.cells(), &offset)].string }
+            let text = withExtendedLifetime(buffer) {
+                buffer.bytes[0..<TextRows.unescape(buffer.cells(), &offset)].string
+            }
             values.append(field.elementsEqual("\\N".utf8) ? nil : text)
         }
         return values
@@ -54,7 +58,8 @@ extension LineLayout {
     /// Parses a header, or returns nil if it is malformed.
     init?(header: Bytes) {
         let values = Self.values(in: header).map { $0 ?? "" }
-        guard Self.isHeader(header), let action = Action(rawValue: header[1]), let keyCount = Int(values[0].dropFirst()),
+        guard Self.isHeader(header), let action = Action(rawValue: header[1]),
+            let keyCount = Int(values[0].dropFirst()),
             values.indices.contains(keyCount), (keyCount > 0) == (action == .upsert || action == .delete)
         else { return nil }
         self.init(action: action, keyCount: keyCount, names: Array(values.dropFirst()))
@@ -107,7 +112,11 @@ struct LineBuffer {
     }
 
     func append(to block: OutputBlock) {
-        unsafe block.append(values: UnsafeRawBufferPointer(start: self.text.bytes.base, count: self.text.count), counts: self.counts, timestamp: .min)
+        unsafe block.append(
+            values: UnsafeRawBufferPointer(start: self.text.bytes.base, count: self.text.count),
+            counts: self.counts,
+            timestamp: .min
+        )
     }
 }
 
@@ -119,13 +128,20 @@ extension PostgresError {
         PostgresError("the value of \(Quoted.name(column)) contains a zero byte, which PostgreSQL cannot store in text")
     }
 
-    static func nullKey(_ column: String) -> PostgresError { PostgresError("the key column \(Quoted.name(column)) is NULL") }
+    static func nullKey(_ column: String) -> PostgresError {
+        PostgresError("the key column \(Quoted.name(column)) is NULL")
+    }
 
     /// Returns this error as the reason for which a record fails the job.
     func refusing(_ record: String) -> PostgresError {
-        let advice = "to skip such rows, set on_error = 'skip' or dead_letter_table on the sink (:on-error or :dead-letter-table)"
+        let advice =
+            "to skip such rows, set on_error = 'skip' or dead_letter_table on the sink (:on-error or :dead-letter-table)"
         let excerpt = record.prefix(Self.excerptLimit) + (record.count > Self.excerptLimit ? "…" : "")
-        return PostgresError("\(self.message), in \(excerpt)", help: self.help.isEmpty ? advice : "\(self.help); \(advice)")
+        if self.code == Self.undefinedColumn { return PostgresError("\(self.message), in \(excerpt)", help: self.help) }
+        return PostgresError(
+            "\(self.message), in \(excerpt)",
+            help: self.help.isEmpty ? advice : "\(self.help); \(advice)"
+        )
     }
 }
 
@@ -175,7 +191,10 @@ extension TextWriter {
     }
 
     mutating func removeFirst(_ count: Int) {
-        unsafe UnsafeMutableRawPointer(self.cells.base).copyMemory(from: self.cells.base + count, byteCount: self.count - count)
+        unsafe UnsafeMutableRawPointer(self.cells.base).copyMemory(
+            from: self.cells.base + count,
+            byteCount: self.count - count
+        )
         self.count -= count
     }
 }

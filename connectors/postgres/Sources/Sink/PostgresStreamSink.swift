@@ -31,7 +31,8 @@ final class PostgresStreamSink: RowStreamSink, ExactlyOnceSink, RemoteSink {
         PostgresDelivery(self.target, id: identity.markerGroup)
     }
 
-    func makeStreamWriter(subtask: Int, content: SinkContent, wake: @escaping @Sendable () -> Void) -> any StreamWriter {
+    func makeStreamWriter(subtask: Int, content: SinkContent, wake: @escaping @Sendable () -> Void) -> any StreamWriter
+    {
         DirectWriter(self.queue.withLock { $0 }, wake: wake)
     }
 
@@ -39,6 +40,40 @@ final class PostgresStreamSink: RowStreamSink, ExactlyOnceSink, RemoteSink {
         do {
             _ = try PostgresConnection(self.target.address.server) { waited throws(PostgresError) in
                 if waited >= timeout { throw .disconnected("the server does not respond") }
+            }
+        } catch {
+            throw self.target.error(error)
+        }
+    }
+}
+
+extension PostgresStreamSink: ConstrainedSink {
+    func warnings(among sinks: [any ConstrainedSink], isNewJob: Bool) throws(ConnectorError) -> [String] {
+        let address = self.target.address
+        do throws(PostgresError) {
+            let table = try self.target.table()
+            var others: [UInt32] = []
+            for case let sink as PostgresStreamSink in sinks
+            where sink !== self && sink.target.address.server.description == address.server.description {
+                others.append(try sink.target.table().relation.oid)
+            }
+            let updates = self.target.schema == nil ? address.call.boolean("changes") == true : !table.keyNames.isEmpty
+            guard !others.isEmpty || isNewJob && updates else { return [] }
+            let query = """
+                SELECT quote_ident(conname), confrelid::regclass FROM pg_catalog.pg_constraint
+                WHERE conrelid = \(table.relation.oid) AND confrelid = ANY (ARRAY\(others)::oid[]) ORDER BY 1
+                """
+            return try address.outage.connected { connection throws(PostgresError) in
+                let warnings = try connection.rows(query, width: 2).map {
+                    "the foreign key from \(table.relation) to \($0[1]) can refuse valid changes and stop the job; "
+                        + PostgresError.advice(forForeignKey: $0[0], of: "\(table.relation)")
+                }
+                guard isNewJob, updates, try connection.value("SELECT 1 FROM \(table.relation.quoted) LIMIT 1") != nil
+                else { return warnings }
+                let kept =
+                    "\(address) already has rows, and those that the job does not write remain; if that is not intended, "
+                    + "run TRUNCATE \(table.relation) and start the job without its checkpoints"
+                return warnings + [kept]
             }
         } catch {
             throw self.target.error(error)
@@ -83,7 +118,11 @@ private final class PostgresDelivery: PeekingDelivery {
     /// Checks only the fence, because a marker does not expire.
     func renew() throws(ConnectorError) { try self.call(waits: false, self.session.checkFence) }
 
-    func deliver(checkpoint: Int64, recorded: Int64?, records: () throws(ConnectorError) -> OutputBlock?) throws(ConnectorError) -> DeliveryOutcome {
+    func deliver(
+        checkpoint: Int64,
+        recorded: Int64?,
+        records: () throws(ConnectorError) -> OutputBlock?
+    ) throws(ConnectorError) -> DeliveryOutcome {
         do {
             let outcome = try self.call(waits: false) { () throws(PostgresError) in
                 try self.session.deliver(checkpoint, recorded: recorded) { text throws(PostgresError) in

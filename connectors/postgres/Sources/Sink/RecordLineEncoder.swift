@@ -12,6 +12,9 @@ final class RecordLineEncoder {
     /// The function that is called after each block once NULL has been written as a float.
     var onNullFloat: () -> Void = {}
 
+    /// The function that reads the table's definition again if a field has no column.
+    var currentTable: () throws(PostgresError) -> TargetTable? = { nil }
+
     init(_ table: TargetTable, _ call: ConnectorSettings, summary: String, skipsErrors: Bool) {
         self.mapper = RecordMapper(table, call, skipsErrors: skipsErrors)
         self.summary = summary
@@ -33,7 +36,7 @@ final class RecordLineEncoder {
     private func convertLines() throws(ConnectorError) {
         do throws(PostgresError) {
             guard !self.input.isTooLong else { throw PostgresError("a record is larger than 1 GiB") }
-            let end = try self.mapper.convert(lines: self.input.bytes)
+            let end = try self.mapper.convert(lines: self.input.bytes, self.currentTable)
             self.input.removeFirst(end)
             if self.mapper.values.hasNullFloat { self.onNullFloat() }
         } catch {
@@ -76,7 +79,12 @@ private struct RecordMapper {
     /// The maximum number of cached names or headers, at which the cache is emptied.
     private static let cacheLimit = 4_096
 
+    /// The interval at which the table is examined while records with the same unknown field are skipped.
+    private static let lookupInterval = Duration.seconds(1)
+
     var lines: LineBuffer
+    private let call: ConnectorSettings
+    private var lookups: [String: ContinuousClock.Instant] = [:]
     private let table: TargetTable
     private let appliesChanges: Bool
     private let selectsColumns: Bool
@@ -100,23 +108,49 @@ private struct RecordMapper {
     init(_ table: TargetTable, _ call: ConnectorSettings, skipsErrors: Bool) {
         self.lines = LineBuffer(skipsErrors: skipsErrors)
         self.table = table
+        self.call = call
         self.appliesChanges = call.boolean("changes") == true
         self.selectsColumns = call.texts("columns") != nil
         self.order = table.schema.primaryKey + table.columns.indices.filter { !table.schema.primaryKey.contains($0) }
-        self.values = JSONValueWriter(table.columns, timeUnitMicroseconds: call.text("times") == "micros" ? 1 : 1_000)
+        self.values = JSONValueWriter(table.columns, times: call.text("times"))
         self.row = table.columns.map { _ in nil }
     }
 
     /// Converts all complete lines, and returns their length.
-    mutating func convert(lines text: Bytes) throws(PostgresError) -> Int {
+    mutating func convert(
+        lines text: Bytes,
+        _ currentTable: () throws(PostgresError) -> TargetTable?
+    ) throws(PostgresError) -> Int {
         self.lines.removeAll()
         var start = 0
         while let end = text.lineEnd(from: start) {
             let line = text[start..<end - 1]
-            do { try self.convert(line) } catch { try self.lines.reject(line.string, because: error) }
+            do { try self.convert(line) } catch {
+                guard error.code != PostgresError.otherKey else { throw error }
+                if self.beginLookup(after: error), let table = try currentTable(), self.adopt(table) { continue }
+                try self.lines.reject(line.string, because: error)
+            }
             start = end
         }
         return start
+    }
+
+    /// Returns whether a new column may correct an error, unless that was checked recently.
+    private mutating func beginLookup(after error: PostgresError) -> Bool {
+        guard error.code == PostgresError.undefinedColumn else { return false }
+        if let last = self.lookups[error.message], last.duration(to: .now) < Self.lookupInterval { return false }
+        if self.lookups.count == Self.cacheLimit { self.lookups = [:] }
+        self.lookups[error.message] = .now
+        return true
+    }
+
+    /// Continues with a table's new columns, or returns false if it has none or has another key.
+    private mutating func adopt(_ table: TargetTable) -> Bool {
+        guard table.columns != self.table.columns, table.keyNames == self.table.keyNames else { return false }
+        let (lines, hasNullFloat) = (self.lines, self.values.hasNullFloat)
+        self = RecordMapper(table, self.call, skipsErrors: false)
+        (self.lines, self.values.hasNullFloat) = (lines, hasNullFloat)
+        return true
     }
 
     private mutating func convert(_ line: Bytes) throws(PostgresError) {
@@ -192,8 +226,17 @@ private struct RecordMapper {
         {
             return try self.apply(record, key: key, isDeletion: isDeletion)
         }
-        self.placeKey(Members(change["key"]))
-        self.placeKey(Members(change["before"]))
+        let isKeyCovered = self.placeKey(Members(change["key"]))
+        _ = self.placeKey(Members(change["before"]))
+        let (source, hadNullFloat) = (change["table"], self.values.hasNullFloat)
+        // The changes of a table have strings for NaN and the infinities, so their nulls are real.
+        defer { if source != nil { self.values.hasNullFloat = hadNullFloat } }
+        if let source {
+            let isNew = !isDeletion && !operation.isString("update")
+            guard isKeyCovered, isNew || self.table.schema.primaryKey.allSatisfy({ self.row[$0] != nil }) else {
+                throw self.otherKey(than: source)
+            }
+        }
         guard !isDeletion else { return try self.write(.delete) }
         guard let after = Members(change["after"]) else { throw PostgresError("the field :after is not a map") }
         // If the table has another key than the source of the changes, an update can move a row.
@@ -206,13 +249,29 @@ private struct RecordMapper {
         try self.write(.upsert)
     }
 
-    private mutating func placeKey(_ fields: Members?) {
-        guard let fields else { return }
+    private func otherKey(than source: Bytes) -> PostgresError {
+        PostgresError(
+            "the changes of \(source.string) do not identify their rows by this table's key "
+                + "(\(Quoted.names(self.table.keyNames))), so rows could be lost or duplicated",
+            help:
+                "give the source a primary key on these columns that is not deferrable, with REPLICA IDENTITY DEFAULT "
+                + "or FULL, or set :key to the columns of its replica identity",
+            code: PostgresError.otherKey
+        )
+    }
+
+    /// Places the fields of a map that belong to the key, and returns whether it has no others.
+    private mutating func placeKey(_ fields: Members?) -> Bool {
+        guard let fields else { return false }
+        var isCovered = true
         for (name, value) in fields where value[0] != UInt8(ascii: "n") {
             if let column = self.column(named: name), self.table.schema.primaryKey.contains(column) {
                 self.row[column] = value
+            } else {
+                isCovered = false
             }
         }
+        return isCovered
     }
 
     private mutating func column(named name: Bytes) -> Int? {
@@ -258,7 +317,11 @@ private struct RecordMapper {
         if let column = self.column(named: name) { return self.row[column] = value }
         // A field is ignored if :columns leaves it out or its column is generated, and is otherwise an error.
         guard !self.selectsColumns else { return }
-        _ = try self.table.relation.columns.position(named: Self.decoded(name))
+        do { _ = try self.table.relation.columns.position(named: Self.decoded(name)) } catch {
+            let addition = "ALTER TABLE \(self.table.relation) ADD \(Quoted.name(Self.decoded(name))) …"
+            let help = "\(error.help); run \(addition), or list the columns to write in :columns"
+            throw PostgresError(error.message, help: help, code: PostgresError.undefinedColumn)
+        }
     }
 
     private var nextColumn: Int? { self.row.firstIndex { $0 == nil } }

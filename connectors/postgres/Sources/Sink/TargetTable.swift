@@ -57,11 +57,16 @@ struct TargetTable: Sendable {
         } else if self.schema.primaryKey.isEmpty {
             self.schema.primaryKey = columns.positions(of: self.relation.primaryKey)
         }
+        for index in columns.indices where declared == nil && !self.schema.primaryKey.contains(index) {
+            self.schema.fields[index] = columns[index].writtenField
+        }
         try self.checkKey(isRequired: address.call.boolean("changes") == true, connection)
     }
 
+    var keyNames: [String] { self.schema.primaryKey.map { self.columns[$0].name } }
+
     private func checkKey(isRequired: Bool, _ connection: PostgresConnection) throws(PostgresError) {
-        let key = self.schema.primaryKey.map { self.columns[$0].name }
+        let key = self.keyNames
         guard !key.isEmpty || isRequired else { return }
         let unique = try connection.keys(of: self.relation.oid, where: PostgresRelation.uniqueIndex)
         guard !unique.contains(where: { Set($0) == Set(key) }) else { return }
@@ -180,7 +185,11 @@ final class SinkTarget: Sendable {
     /// Returns the table as ``prepare(isStream:)`` has found it.
     func table() throws(PostgresError) -> TargetTable {
         if let table = self.checked.withLock({ $0 }) { return table }
-        return try self.address.outage.connected { connection throws(PostgresError) in
+        return try self.currentTable()
+    }
+
+    private func currentTable() throws(PostgresError) -> TargetTable {
+        try self.address.outage.connected { connection throws(PostgresError) in
             try TargetTable(self.address, declared: self.schema, connection)
         }
     }
@@ -201,6 +210,7 @@ final class SinkTarget: Sendable {
                 summary: "\(self.address)",
                 skipsErrors: self.address.skipsErrors
             )
+            encoder.currentTable = { () throws(PostgresError) in try self.currentTable() }
             encoder.onNullFloat = {
                 guard !self.hasWarned.exchange(true, ordering: .relaxed) else { return }
                 Outage.warn(

@@ -15,6 +15,12 @@ extension PostgresColumn {
         var operand = Quoted.name(self.name)
         let lower = bound.lower.flatMap { Self.literal($0, type, isUTF8: isUTF8) }
         let upper = bound.upper.flatMap { Self.literal($0, type, isUTF8: isUTF8) }
+        if self.type.isWideNumeric, type == own {
+            // A value outside the bound may be rounded into it.
+            let unit = "1e-\(PostgresType.defaultScale)"
+            return [lower.map { "\(operand) >= \($0) - \(unit)" }, upper.map { "\(operand) <= \($0) + \(unit)" }]
+                .compactMap(\.self)
+        }
         if let lower, bound.lower == bound.upper {
             // Equal bytes are equal in every collation, so the column keeps its collation and thus its indexes.
             let isDirect =

@@ -54,7 +54,10 @@ final class PostgresReader: TableReader {
               WHERE pid = pg_backend_pid() AND relkind IN ('r', 'm') AND relfilenode NOT IN (0, pg_relation_filenode(c.oid)))
             """
         guard try connection.value(check) == "f" else {
-            throw PostgresError("the table was truncated, rewritten or replaced after the job started", help: "run the job again")
+            throw PostgresError(
+                "the table was truncated, rewritten or replaced after the job started",
+                help: "run the job again"
+            )
         }
         // A query may compute for a long time before its first row, also for the lookup table of a stream.
         if ConnectorCaller.current == nil { connection.whileWaiting = { _ in } }
@@ -76,7 +79,10 @@ final class PostgresReader: TableReader {
         return self.batch.count
     }
 
-    private static func fill(_ rows: inout TextRows, from connection: PostgresConnection) throws(PostgresError) -> (byteCount: Int, isAtEnd: Bool) {
+    private static func fill(
+        _ rows: inout TextRows,
+        from connection: PostgresConnection
+    ) throws(PostgresError) -> (byteCount: Int, isAtEnd: Bool) {
         var byteCount = 0
         while !rows.isFull {
             switch try connection.readCopy() {
@@ -95,12 +101,40 @@ final class PostgresReader: TableReader {
         let (column, field) = (self.table.description.columns[index], self.table.fields[index])
         do throws(QueryError) {
             guard field.isNullable || text.nulls == nil else {
-                throw QueryError("invalid-value", "the column \(Quoted.name(column.name)) contains NULL", help: "declare it without NOT NULL")
+                throw QueryError(
+                    "invalid-value",
+                    "the column \(Quoted.name(column.name)) contains NULL",
+                    help: "declare it without NOT NULL"
+                )
             }
-            return try column.values(rows.map(text.gathered) ?? text, as: field.type)
+            // Rounding could make two keys equal.
+            let key = self.table.description.schema.primaryKey
+            let losses = key.contains(index) ? nil : self.table.losses
+            let values = try column.values(rows.map(text.gathered) ?? text, as: field.type, losses: losses)
+            if key.contains(index), key.allSatisfy(self.request.columns.contains) {
+                try self.checkPrecision(ofKey: values, field)
+            }
+            return values
         } catch {
-            throw QueryError(error.code, "cannot read \(self.table.summary): \(error.message)", help: error.help)
+            var help = error.help
+            if self.table.losses.isForRecords, error.code == "invalid-cast" {
+                help = column.type.builtin == .numeric ? "set :decimals 'text" : "convert the column with :query"
+            }
+            throw QueryError(error.code, "cannot read \(self.table.summary): \(error.message)", help: help)
         }
+    }
+
+    private func checkPrecision(ofKey values: Column, _ field: Field) throws(QueryError) {
+        guard self.table.losses.isForRecords, self.table.address.call.text("times") == nil,
+            [.time, .timestamp, .timestamptz].contains(field.type)
+        else { return }
+        let times = values.int64s
+        guard (0..<values.count).contains(where: { times[$0] % 1_000 != 0 }) else { return }
+        throw QueryError(
+            "invalid-value",
+            "the key column \(Quoted.name(field.name)) has microseconds, so different keys could become equal",
+            help: "set :times 'text or 'micros to keep them, or 'millis to discard them"
+        )
     }
 
     func location(ofRow row: Int) -> String? { nil }

@@ -13,8 +13,10 @@ final class PostgresTable: Table {
 
     let address: TableAddress
     let description: TableDescription
+    let losses: ValueLosses
 
-    init(_ address: TableAddress, _ description: TableDescription) {
+    init(_ address: TableAddress, _ description: TableDescription, isForRecords: Bool = false) {
+        self.losses = ValueLosses(of: address.description, isForRecords: isForRecords)
         self.address = address
         self.description = description
     }
@@ -35,7 +37,8 @@ final class PostgresTable: Table {
         if let end { conditions.append("ctid < '(\(end),0)'") }
         let filter = conditions.isEmpty ? "" : " WHERE " + conditions.joined(separator: " AND ")
         let limit = request.limit.map { request.bounds.isEmpty ? " LIMIT \($0)" : "" } ?? ""
-        return "SELECT \(Quoted.names(request.columns.map { columns[$0].name })) FROM \(self.description.source)\(filter)\(limit)"
+        return
+            "SELECT \(Quoted.names(request.columns.map { columns[$0].name })) FROM \(self.description.source)\(filter)\(limit)"
     }
 
     func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit] {
@@ -62,7 +65,12 @@ final class PostgresTable: Table {
             let resource = self.summary + Self.snapshotPrefix + snapshot.name
             return (0..<count).map { index in
                 let end: Int64? = index + 1 < count ? pages * (index + 1) / count : nil
-                return TableSplit(resource: resource, start: pages * index / count, end: end, weightBytes: bytes / count)
+                return TableSplit(
+                    resource: resource,
+                    start: pages * index / count,
+                    end: end,
+                    weightBytes: bytes / count
+                )
             }
         } catch {
             throw error.queryError("read \(self.summary)")
@@ -70,7 +78,10 @@ final class PostgresTable: Table {
     }
 
     /// Returns the pages of the largest partition and the total size, or nil if one statement should read all rows.
-    private func divisibleSize(_ request: ScanRequest, _ connection: PostgresConnection) throws(PostgresError) -> (pages: Int64, bytes: Int64)? {
+    private func divisibleSize(
+        _ request: ScanRequest,
+        _ connection: PostgresConnection
+    ) throws(PostgresError) -> (pages: Int64, bytes: Int64)? {
         guard self.description.oid != 0, request.limit == nil else { return nil }
         // Reading ctid requires the privilege on the whole table.
         let query = """
@@ -82,7 +93,8 @@ final class PostgresTable: Table {
             HAVING bool_and(relkind = 'p' OR amname IS NOT DISTINCT FROM 'heap')
               AND has_table_privilege(\(self.description.oid)::oid, 'SELECT')
             """
-        guard let row = try connection.rows(query, width: 2).first, let pages = UInt32(row[0]), let bytes = Int64(row[1])
+        guard let row = try connection.rows(query, width: 2).first, let pages = UInt32(row[0]),
+            let bytes = Int64(row[1])
         else { return nil }
         if self.select(request) != self.select(ScanRequest(columns: request.columns)) {
             // Each split would repeat an index scan in full.

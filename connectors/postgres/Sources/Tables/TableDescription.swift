@@ -21,16 +21,17 @@ struct TableDescription: Sendable {
         try connection.execute("BEGIN READ ONLY")
         let available: [PostgresColumn]
         var relation: PostgresRelation?
-        if var query = address.call.text("query") {
-            while query.last == ";" || query.last?.isWhitespace == true { query.removeLast() }
+        if let query = address.call.text("query") {
             // The server accepts only one complete statement here, so the text cannot close the parentheses below.
             let described = try connection.describe(query)
-            available = zip(described, try connection.types(described.map(\.type))).map { PostgresColumn(name: $0.name, type: $1) }
+            available = zip(described, try connection.types(described.map(\.type))).map {
+                PostgresColumn(name: $0.name, type: $1)
+            }
             var names: Set<String> = []
             for column in available where !names.insert(column.name).inserted {
                 throw PostgresError("two columns are named \(Quoted.name(column.name))", help: "rename one with AS")
             }
-            self.source = "(\(query)\n) AS query"
+            self.source = try Self.subquery(query, connection)
         } else {
             let found = try connection.relation(named: address.name)
             (available, relation, self.source) = (found.columns, found, found.quoted)
@@ -45,12 +46,49 @@ struct TableDescription: Sendable {
         (self.columns, self.oid) = (columns, relation?.oid ?? 0)
         self.isUTF8 = try connection.value("SHOW server_encoding") == "UTF8"
         do {
-            let plan = try connection.value("EXPLAIN (FORMAT json) SELECT \(Quoted.names(names)) FROM \(self.source)") ?? ""
-            let estimate = plan.firstRange(of: "\"Plan Rows\": ").map { plan[$0.upperBound...].prefix(while: \.isNumber) }
+            let plan =
+                try connection.value("EXPLAIN (FORMAT json) SELECT \(Quoted.names(names)) FROM \(self.source)") ?? ""
+            let estimate = plan.firstRange(of: "\"Plan Rows\": ").map {
+                plan[$0.upperBound...].prefix(while: \.isNumber)
+            }
             self.rowCount = estimate.flatMap { Double($0) } ?? 1
         } catch {
             guard error.code == "42501", let name = error.message.split(separator: " ").last else { throw error }
             throw PostgresError(error.message, help: "run GRANT SELECT ON \(name) TO \(Quoted.name(connection.user))")
+        }
+    }
+
+    /// The maximum number of semicolons after a query, beyond which the server reports a syntax error.
+    private static let semicolonLimit = 64
+
+    /// Returns a single valid statement as a subquery, without its final semicolon and any comments after that.
+    private static func subquery(_ query: String, _ connection: PostgresConnection) throws(PostgresError) -> String {
+        var text = query[...]
+        // The server's own parser decides which semicolons are inside strings and comments.
+        for _ in 0..<Self.semicolonLimit {
+            guard let last = text.lastIndex(of: ";") else { break }
+            try connection.execute("SAVEPOINT parsing")
+            do {
+                _ = try connection.describe("SELECT FROM (\(text)\n) AS query")
+                break
+            } catch {
+                guard error.code == "42601" else { throw error }
+                try connection.execute("ROLLBACK TO parsing")
+                text = text[..<last]
+            }
+        }
+        return "(\(text)\n) AS query"
+    }
+
+    /// Selects the types from which the records of FluentAI receive unchanged values.
+    mutating func adaptToRecords(decimals: String?) {
+        for (index, column) in self.columns.enumerated() {
+            var scalar = column.type.scalarType
+            if scalar == .bytea || scalar.isDecimal && decimals == "text" { scalar = .text }
+            if scalar.isDecimal, decimals == "rounded", column.type.isWideNumeric || column.type.dimensions > 0 {
+                scalar = .double
+            }
+            self.schema.fields[index] = Field(column.name, column.type.sqlType(of: scalar))
         }
     }
 
@@ -81,7 +119,10 @@ struct TableDescription: Sendable {
             let (name, typeName) = (try reader.readText(), try reader.readText())
             let base = PostgresType.Reference(oid: try reader.read(UInt32.self), modifier: try reader.read(Int32.self))
             let dimensions = Int(try reader.read(UInt8.self))
-            return PostgresColumn(name: name, type: PostgresType(name: typeName, declared: base, base: base, dimensions: dimensions))
+            return PostgresColumn(
+                name: name,
+                type: PostgresType(name: typeName, declared: base, base: base, dimensions: dimensions)
+            )
         }
     }
 }
@@ -93,7 +134,10 @@ extension [PostgresColumn] {
         let folded = name.lowercased().replacing("-", with: "_")
         let similar = self.indices.filter { self[$0].name.lowercased() == folded }
         guard similar.count != 1 else { return similar[0] }
-        throw PostgresError("there is no column \(Quoted.name(name))", help: "the columns are \(Quoted.names(self.map(\.name)))")
+        throw PostgresError(
+            "there is no column \(Quoted.name(name))",
+            help: "the columns are \(Quoted.names(self.map(\.name)))"
+        )
     }
 
     /// Returns the positions of the named columns, or none unless all of them are present.

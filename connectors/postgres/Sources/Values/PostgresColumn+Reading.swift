@@ -4,12 +4,14 @@ internal import Columns
 extension PostgresColumn {
     /// Converts a column of ``TextRows`` to a type for which ``PostgresType/isReadable(as:)`` is true.
     ///
+    /// With `losses`, a `numeric` that has more decimal places than its default type is rounded with a warning.
+    ///
     /// - Throws: An error with the row of the first value that the type cannot hold exactly.
-    func values(_ text: Column, as type: SQLType) throws(QueryError) -> Column {
+    func values(_ text: Column, as type: SQLType, losses: ValueLosses? = nil) throws(QueryError) -> Column {
         do {
-            guard self.type.dimensions > 0 else { return try self.scalars(text, as: type) }
-            guard type == .json else { return type == .text ? text : try self.lists(text, as: type) }
-            return try TextConversion.json(self.lists(text, as: self.type.sqlType), self.type.sqlType)
+            guard self.type.dimensions > 0 else { return try self.scalars(text, as: type, losses) }
+            guard type == .json else { return type == .text ? text : try self.lists(text, as: type, losses) }
+            return try TextConversion.json(self.lists(text, as: self.type.sqlType, losses), self.type.sqlType)
         } catch {
             var error = error
             let others = type.isNumeric && type != .double ? "a wider DECIMAL, DOUBLE or TEXT" : "TEXT"
@@ -19,7 +21,7 @@ extension PostgresColumn {
         }
     }
 
-    private func scalars(_ text: Column, as type: SQLType) throws(QueryError) -> Column {
+    private func scalars(_ text: Column, as type: SQLType, _ losses: ValueLosses?) throws(QueryError) -> Column {
         var text = text
         if self.type.builtin == .character {
             // PostgreSQL ignores the padding in comparisons, and removes it in a cast to text.
@@ -34,11 +36,19 @@ extension PostgresColumn {
             }
         }
         let values = try TextConversion.parse(text, as: type, isLenient: false)
-        guard type.isDecimal, type != self.type.scalarType || self.type.base.modifier < 0 else { return values }
+        if type == .json || type.isDecimal && self.type.dimensions > 0 { losses?.check(json: text, of: self) }
+        guard type.isDecimal, type != self.type.scalarType || self.type.isWideNumeric else { return values }
         let (texts, scale) = (text.texts, type.scale)
         defer { withExtendedLifetime(text) {} }
         for row in 0..<text.count where Self.scale(of: texts.bytes(at: row)) > scale {
-            throw Self.error(text, row, type, "the value would be rounded")
+            guard let losses, type == self.type.scalarType else {
+                throw Self.error(text, row, type, "the value would be rounded")
+            }
+            losses.warn(
+                of: self,
+                "values such as \(texts.bytes(at: row).quoted) are rounded to \(scale) decimal places; \(losses.advice)"
+            )
+            break
         }
         return values
     }
@@ -73,8 +83,8 @@ extension PostgresColumn {
         return error
     }
 
-    private func lists(_ text: Column, as type: SQLType) throws(QueryError) -> Column {
-        guard case .list(let element) = type else { return try self.scalars(text, as: type) }
+    private func lists(_ text: Column, as type: SQLType, _ losses: ValueLosses?) throws(QueryError) -> Column {
+        guard case .list(let element) = type else { return try self.scalars(text, as: type, losses) }
         var parser = ArrayParser(hasSubarrays: element.isList)
         var ends: [Int] = []
         for row in 0..<text.count {
@@ -84,7 +94,7 @@ extension PostgresColumn {
             ends.append(parser.count)
         }
         do {
-            let values = try self.lists(parser.column, as: element)
+            let values = try self.lists(parser.column, as: element, losses)
             return try ListElements(values, ends: Selection(ends), nulls: text.nulls).lists(of: element)
         } catch {
             var error = error

@@ -46,7 +46,7 @@ struct PostgresType: Hashable, Sendable {
 
     var builtin: Builtin? { Builtin(rawValue: self.base.oid) }
 
-    var sqlType: SQLType { (0..<self.dimensions).reduce(self.scalarType) { type, _ in .list(type) } }
+    var sqlType: SQLType { self.sqlType(of: self.scalarType) }
 
     var scalarType: SQLType {
         switch self.builtin {
@@ -61,20 +61,29 @@ struct PostgresType: Hashable, Sendable {
         case .timestamp: .timestamp
         case .timestamptz: .timestamptz
         case .interval: .interval
-        case .numeric: self.decimalType
+        case .numeric: self.decimal.type
         case .text, .character, .varchar, .uuid, nil: .text
         }
     }
 
-    private var decimalType: SQLType {
+    /// Whether the type is a `numeric` that can have more digits than a decimal.
+    var isWideNumeric: Bool { self.builtin == .numeric && self.decimal.isWide }
+
+    /// Returns the type of the column if its values, or the elements of its arrays, have the given type.
+    func sqlType(of scalar: SQLType) -> SQLType { (0..<self.dimensions).reduce(scalar) { type, _ in .list(type) } }
+
+    private var decimal: (type: SQLType, isWide: Bool) {
         guard self.base.modifier >= 4 else {
-            return .decimal(precision: SQLType.precisionLimit, scale: Self.defaultScale)
+            return (.decimal(precision: SQLType.precisionLimit, scale: Self.defaultScale), true)
         }
         // The scale is a signed number of 11 bits, and may exceed the precision.
         let bits = Int(self.base.modifier) - 4
         let scale = (bits & 0x7FF ^ 0x400) - 0x400
         let precision = max(bits >> 16 - min(scale, 0), scale, 1)
-        return precision <= SQLType.precisionLimit ? .decimal(precision: precision, scale: max(scale, 0)) : .text
+        guard precision > SQLType.precisionLimit else {
+            return (.decimal(precision: precision, scale: max(scale, 0)), false)
+        }
+        return (.decimal(precision: SQLType.precisionLimit, scale: min(max(scale, 0), Self.defaultScale)), true)
     }
 
     /// Returns whether a column of this type may be declared with another type.

@@ -220,6 +220,29 @@ struct StreamRecovery {
         return ConnectorError(.user, retry: .never, message)
     }
 
+    static let snapshotAdvice = "start the job without its checkpoints and with empty sinks, to take a new snapshot"
+
+    /// Returns an error if an operator would start empty after the snapshot of a database, which is read only once.
+    private static func snapshotMismatch(_ manifest: CheckpointManifest, _ job: StreamJob) -> ConnectorError? {
+        let sources = job.endpoints.sources
+        guard sources.hasReadSnapshot(at: Dictionary(manifest.splits.map { ($0.name, $0.position) }) { $1 }) else {
+            return nil
+        }
+        let isDiscarded = job.options.allowsDrop && manifest.stageWatermarks[CompiledStream.discardedID] != nil
+        let kept = isDiscarded || manifest.job != job.stream.name ? [:] : manifest.operators
+        let shapes = job.stream.operatorShapes
+        let empty = shapes.filter { kept[$0.key] != $0.value }.keys.sorted()
+        guard !empty.isEmpty else { return nil }
+        let list = StateChanges.text(from: kept, to: shapes) ?? "there is no state for \(empty.joined(separator: ", "))"
+        return ConnectorError(
+            .user,
+            retry: .never,
+            "the program is incompatible with its stored state: \(list); new state would lack the rows that the job has "
+                + "already read from the database, so undo the change (if a column was altered, declare the earlier "
+                + "columns in CREATE TABLE), or \(self.snapshotAdvice)"
+        )
+    }
+
     /// Returns an error if the state in a checkpoint is incompatible with the current job.
     private static func mismatch(_ manifest: CheckpointManifest, _ job: StreamJob) -> ConnectorError? {
         let name = job.stream.name
@@ -228,6 +251,7 @@ struct StreamRecovery {
                 "the state directory belongs to the job \(manifest.job), not to \(name); choose another --state"
             return ConnectorError(.user, retry: .never, message)
         }
+        if let refusal = self.snapshotMismatch(manifest, job) { return refusal }
         guard !job.options.allowsDrop,
             let list = StateChanges.text(from: manifest.operators, to: job.stream.operatorShapes)
         else { return nil }

@@ -176,7 +176,9 @@ extension StreamRunner {
         manifest.isSavepoint = self.coordinator.isLast(number)
         manifest.counts = self.job.state.withLock { self.job.totals($0, at: number) }.table
         manifest.operators = self.job.stream.operatorShapes
-        let fingerprints = self.job.stream.plan.fingerprints.filter { !$0.value.isEmpty }
+        let fingerprints = self.job.stream.plan.fingerprints.merging(self.catalogFingerprints) { $1 }.filter {
+            !$0.value.isEmpty
+        }
         manifest.fingerprints = fingerprints.isEmpty ? nil : fingerprints
         manifest.deliveries = outputs.map {
             CheckpointManifest.Delivery(sink: $0.sink.rawValue, subtask: $0.subtask, token: $0.token)

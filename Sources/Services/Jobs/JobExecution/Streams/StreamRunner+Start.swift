@@ -19,12 +19,15 @@ extension StreamRunner {
             \.name
         )
         guard !names.isEmpty, !splits.isEmpty || !self.job.endpoints.sources.areBounded else { return }
+        let advice =
+            self.transactionalGroups.isEmpty
+            ? "start again with another --state, or pass --allow-drop to compute results from the new input only"
+            : StreamRecovery.snapshotAdvice
         throw ConnectorError(
             .user,
             retry: .never,
             "cannot continue with more input: the earlier run reached the end of its input or was drained, which "
-                + "discarded the state of \(names.joined(separator: ", ")); start again with another --state, or pass "
-                + "--allow-drop to compute results from the new input only"
+                + "discarded the state of \(names.joined(separator: ", ")); \(advice)"
         )
     }
 

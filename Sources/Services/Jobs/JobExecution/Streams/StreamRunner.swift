@@ -94,6 +94,7 @@ struct StreamRunner {
             )
             try self.prepare()
             isPrepared = true
+            try self.warnOfConstraints()
             Failpoint.sinksResumed.reach()
             let newest = try self.deliveries.open(from: self.recovery.manifest)
             self.coordinator.skipNumbers(through: newest)
@@ -166,6 +167,7 @@ struct StreamRunner {
         let framings = job.stream.graph.sources.enumerated().flatMap { index, source in
             source.parts.map { _ in job.stream.framing(of: index) }
         }
+        self.watchCatalogs()
         let owner = try self.logOwner()
         let found = try self.job.waiting(for: job.endpoints.sources.summary) { () throws(ConnectorError) in
             try job.endpoints.sources.findSplits(framing: { framings[$0] }, known: known, owner: owner) { reason in

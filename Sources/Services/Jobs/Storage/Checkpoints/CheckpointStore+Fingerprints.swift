@@ -10,8 +10,10 @@ extension DiskCheckpointStore {
     private static let tableBytesLimit: Int64 = 4 << 20
 
     func writeTables(of manifest: CheckpointManifest) throws(EnvironmentError) {
-        let hasGeneration = manifest.fingerprints?[CheckpointManifest.plannerOwner] != nil
-        try self.write(manifest.fingerprints, as: Self.fingerprintsName, of: manifest.number, isDurable: hasGeneration)
+        let isNeeded = (manifest.fingerprints ?? [:]).keys.contains {
+            $0 == CheckpointManifest.plannerOwner || $0.hasPrefix(CheckpointManifest.catalogPrefix)
+        }
+        try self.write(manifest.fingerprints, as: Self.fingerprintsName, of: manifest.number, isDurable: isNeeded)
         try self.write(manifest.counts, as: Self.countsName, of: manifest.number, isDurable: true)
     }
 
@@ -69,6 +71,9 @@ extension DiskCheckpointStore {
 }
 
 extension CheckpointManifest {
+    /// The prefix of the entries of ``fingerprints`` that describe the catalogues of source databases.
+    package static let catalogPrefix = "(catalog)"
+
     /// The entry of ``fingerprints`` that records a planner generation after the first, even for a stateless query.
     package static let plannerOwner = "planner"
 }

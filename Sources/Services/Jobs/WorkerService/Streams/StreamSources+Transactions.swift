@@ -20,6 +20,11 @@ extension StreamSources {
         return sizes.isEmpty ? nil : sizes.reduce(0, +)
     }
 
+    /// Returns whether a transactional source had delivered its snapshot at the positions of a checkpoint.
+    package func hasReadSnapshot(at known: [String: Int64]) -> Bool {
+        self.transactionalGroups.joined().contains { self.splits(of: $0, in: known).contains { $0.position > 0 } }
+    }
+
     fileprivate func members(_ group: [Int]) -> [any TransactionalSource] {
         group.compactMap { self.parts[$0].source as? any TransactionalSource }
     }

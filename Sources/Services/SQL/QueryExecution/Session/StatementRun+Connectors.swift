@@ -1,6 +1,8 @@
 internal import Columns
 internal import ConnectorKit
 internal import CoreTypes
+internal import JobExecution
+internal import JobsCore
 internal import SQLBinder
 internal import StreamFormats
 internal import TableFormats
@@ -19,6 +21,27 @@ extension StatementRun {
             self.askedSchemas.insert(key)
         }
         return self.session.schemas[key]
+    }
+
+    /// Returns the names of the tables of databases that a job writes.
+    func databaseTables(of draft: JobDraft) -> Set<String> {
+        let targets = draft.targets.filter { self.formats.connector(of: $0.reference).traits.hasTypedRows }
+        return Set(targets.compactMap { $0.table?.name ?? $0.reference.paths.first })
+    }
+
+    func warnOfKeptRows(_ draft: JobDraft) {
+        guard self.session.options.settings.overwritesOutput else { return }
+        for name in self.databaseTables(of: draft).sorted() {
+            self.session.observer.log(.warning, JobWarning.notOverwritten(name))
+        }
+    }
+
+    /// Adds the tables to a failure whose rows a second run would write again.
+    func notingCommits(_ failure: QueryFailure) -> QueryFailure {
+        guard !self.committedTables.isEmpty else { return failure }
+        let names = self.committedTables.sorted().joined(separator: ", ")
+        let note = "\nnote: the output of earlier statements to \(names) was already committed, and remains"
+        return QueryFailure(text: failure.text + note, diagnostic: failure.diagnostic, isRefusal: failure.isRefusal)
     }
 
     /// Returns whether a table is in a system that a pending batch job writes to.

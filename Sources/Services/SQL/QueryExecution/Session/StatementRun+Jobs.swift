@@ -98,6 +98,7 @@ extension StatementRun {
             self.findings.plans.append(ExplainedJob(name: self.text.jobName(at: offset), graph: planned.graph))
             return nil
         }
+        self.warnOfKeptRows(draft)
         let job = planned.makeJob(text: self.text, at: offset)
         let id = JobID(rawValue: "job-" + String(SystemEntropy().next() >> 32 | 1 << 31, radix: 16))
         let observer = self.session.observer
@@ -117,6 +118,7 @@ extension StatementRun {
         }
         observer.jobEnded(summary)
         guard summary.state == .finished else { throw self.error(of: summary, job) }
+        self.committedTables.formUnion(self.databaseTables(of: draft))
         let reported = summary.operators.map { stage in
             let busy = 1_000 * (stage.busyMicroseconds ?? 0)
             return StageMeasurement(

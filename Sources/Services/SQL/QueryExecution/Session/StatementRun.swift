@@ -37,6 +37,9 @@ final class StatementRun {
     var findings = QueryFindings()
     var askedSchemas: Set<TableReference> = []
 
+    /// The tables of databases that earlier statements have written.
+    var committedTables: Set<String> = []
+
     /// A job failure that has already been rendered.
     ///
     /// It is reported instead of the error that ends the run.
@@ -85,7 +88,11 @@ final class StatementRun {
         case .cancelled: .cancelled
         case .readerGone: .readerGone
         case .query, .transient, .permanent:
-            .failed(self.jobFailure ?? self.text.failure(error, at: self.offset, isRefusal: self.isValidating))
+            .failed(
+                self.notingCommits(
+                    self.jobFailure ?? self.text.failure(error, at: self.offset, isRefusal: self.isValidating)
+                )
+            )
         }
     }
 

@@ -106,6 +106,7 @@ extension StatementRun {
         let stream = try planned.compile(resources)
         let warn: @Sendable (String) -> Void = { observer.log(.warning, "stream \(name): \($0)") }
         let distribution = try self.distribution(planned, draft, resources, note: warn)
+        self.warnOfKeptRows(draft)
         let endpoints = planned.endpoints(result: result, overwrites: options.settings.overwritesOutput)
         let id = JobID(rawValue: "job-" + String(SystemEntropy().next() >> 32 | 1 << 31, radix: 16))
         let source = self.text.displayed

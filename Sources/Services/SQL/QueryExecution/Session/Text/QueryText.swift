@@ -58,6 +58,20 @@ package struct QueryText: Sendable {
         "\(self.source.name.split(separator: "/").last ?? ""):\(self.source.location(of: offset).line)"
     }
 
+    /// The length up to which a secret can be part of a word by chance, where a mask would reveal it.
+    private static let shortSecretLimit = 5
+
+    private static func masking(_ text: String, secret: String) -> String {
+        guard secret.count <= Self.shortSecretLimit else { return text.replacing(secret, with: Secret.mask) }
+        var (result, start) = ("", text.startIndex)
+        for range in text.ranges(of: secret)
+        where text[..<range.lowerBound].last?.isLetter != true && text[range.upperBound...].first?.isLetter != true {
+            result += String(text[start..<range.lowerBound]) + Secret.mask
+            start = range.upperBound
+        }
+        return result + text[start...]
+    }
+
     /// Renders an error, attributing it to `offset` if it has no source range.
     func failure(_ error: QueryError, at offset: Int, isRefusal: Bool = false) -> QueryFailure {
         let range = error.range ?? offset..<offset
@@ -68,8 +82,8 @@ package struct QueryText: Sendable {
         let diagnostic = Diagnostic(
             .error,
             error.code,
-            ordered.reduce(error.message) { $0.replacing($1, with: Secret.mask) },
-            help: ordered.reduce(error.help) { $0.replacing($1, with: Secret.mask) },
+            ordered.reduce(error.message, Self.masking),
+            help: ordered.reduce(error.help, Self.masking),
             at: SourceRange(start: range.lowerBound, end: range.upperBound)
         )
         let text = DiagnosticRenderer(source: self.displayed).text(diagnostic)
