@@ -15,7 +15,7 @@ package struct PostgresConnector: TableConnector {
         Self.declaration(
             as: [.batchSource, .streamSource],
             count: 0...1,
-            OptionDeclaration.typedValues + OptionDeclaration.binaryValues + [
+            OptionDeclaration.typedValues + OptionDeclaration.binaryValues.filter { $0.name != "bytes" } + [
                 OptionDeclaration("query", .text("a SELECT statement")),
                 OptionDeclaration("connections", .integer(1...256)),
             ]
@@ -82,6 +82,19 @@ package struct PostgresConnector: TableConnector {
                 try TableDescription(address, declared: schema, connection)
             }
             return (PostgresTable(address, description), description.encoded)
+        } catch {
+            throw error.queryError("read \(address)")
+        }
+    }
+
+    package func openForRecords(_ call: ConnectorSettings) throws(QueryError) -> any Table {
+        let address = try self.address(call, as: .batchSource)
+        do {
+            var description = try address.outage.connected { connection throws(PostgresError) in
+                try TableDescription(address, declared: nil, connection)
+            }
+            description.adaptToRecords(decimals: call.text("decimals"))
+            return PostgresTable(address, description, isForRecords: true)
         } catch {
             throw error.queryError("read \(address)")
         }

@@ -60,7 +60,7 @@ struct TypedRecordSource: DecodingSource, ConvertingSource {
         self.call = call
         self.files = nil
         self.open = { _ throws(QueryError) in
-            try connector.open(call, as: connector.schema(of: call, declared: nil, isWritten: false)).table
+            try connector.openForRecords(call)
         }
     }
 

@@ -56,7 +56,7 @@ extension ProgramContext {
             warnings: limits.warnings,
             dropsKeys: dataflow.dropsKeys
         ) { call in
-            self.options.settings.overwritesOutput
+            self.overwrites(call)
                 || call.outputDirectory.map { JobOutput(directory: $0).isOf(self.options.ownOutputs) } == true
         }
         var environment = DataflowEnvironment(
@@ -80,6 +80,18 @@ extension ProgramContext {
 
     func warning(ofJob name: String) -> @Sendable (String) -> Void {
         { [observer] in observer.log(.warning, "job \(name): \($0)") }
+    }
+
+    /// Returns whether `--overwrite` is set, and warns if it has no effect because the sink is a database's table.
+    func overwrites(_ sink: ConnectorCall) -> Bool {
+        guard self.options.settings.overwritesOutput else { return false }
+        if sink.traits.contains(.refusesRecords) {
+            self.observer.log(
+                .warning,
+                JobWarning.notOverwritten(sink.settings(overwriting: false).texts.first ?? sink.name)
+            )
+        }
+        return true
     }
 
     /// Creates the driver that runs a batch dataflow, either in this process or in several worker processes.
