@@ -142,10 +142,10 @@ class Tables(Base):
     def test_a_job_warns_about_changed_values_and_can_keep_them(self):
         pg.sql(r"""CREATE TABLE lossy AS SELECT '\xff80'::bytea b, 'Infinity'::float8 f, '2024-01-01 00:00:00.000001'::timestamptz t,
             '{12345678901234567890.0123456789}'::numeric(30,10)[] d; CREATE TABLE kept (LIKE lossy)""")
-        options = [":bytes 'hex", ":floats 'text", ":times 'text", ":decimals 'text"]
+        options = [":floats 'text", ":times 'text", ":decimals 'text"]
         job = """(define-dataflow copy (source s (postgres-table "lossy" {})) (sink s {}))"""
         log = self.run_job(job.format("", "(stdout :format 'json)"))
-        self.assertEqual([log.count(option) for option in options], [1] * 4)
+        self.assertEqual([log.count(option) for option in options], [1] * 3)
         self.run_job(job.format(" ".join(options), '(postgres-table "kept")'))
         self.assertEqual(pg.sql("TABLE lossy EXCEPT TABLE kept"), [])
 

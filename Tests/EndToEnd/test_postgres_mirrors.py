@@ -75,7 +75,7 @@ class Copies(Base):
         eventually(lambda: rows("t"), "the rows arrive", 60)
         self.assertNotIn("NaN", job.log())
         for log in (job.log(), self.run_job(copy())):
-            for pattern in ('"a".*null becomes nil', '"b".*rounded to a float', '"c".*null becomes nil'):
+            for pattern in ('"a".*null becomes nil', "column .b. .*a float", '"c".*null becomes nil'):
                 self.assertRegex(log, pattern)
             self.assertNotIn('"fine"', log)
 

@@ -1,5 +1,6 @@
 package import Columns
 package import ConnectorKit
+internal import TableKit
 
 /// An encoder that turns typed rows into FluentAI records, each of which is a JSON object on its own line.
 ///
@@ -38,9 +39,6 @@ private final class RecordRules {
     private let summary: String
     private let warn: (String) -> Void
     private var reported: Set<String> = []
-
-    /// The number of significant digits that a float always preserves.
-    private static let floatDigitLimit = 15
 
     init(_ call: ConnectorSettings, summary: String, warn: @escaping (String) -> Void) {
         self.times = call.text("times")
@@ -89,7 +87,7 @@ private final class RecordRules {
             }
             let text = TextConversion.format(column, field.type)
             if self.decimals == "text" { return try TextConversion.json(text, .text) }
-            if scale > 0, precision > Self.floatDigitLimit, self.decimals == nil {
+            if scale > 0, precision > FloatDigits.limit, self.decimals == nil {
                 try Self.checkDigits(text, of: field)
             }
             return text
@@ -125,13 +123,13 @@ private final class RecordRules {
         guard self.decimals == "text" else {
             // A number in a JSON value has no scale, so `'scaled` does not apply to it.
             self.check(json, of: field, unless: self.decimals == "scaled" ? nil : self.decimals, .digits) {
-                Self.firstInexactNumber(in: texts.bytes(at: $0)) != nil
+                FloatDigits.firstInexactNumber(in: texts.bytes(at: $0)) != nil
             }
             return json
         }
         return try .nested(count: json.count, nulls: json.nulls) { row, writer in
             var rest = texts.bytes(at: row)
-            while let number = Self.firstInexactNumber(in: rest) {
+            while let number = FloatDigits.firstInexactNumber(in: rest) {
                 writer.append(rest[0..<number.lowerBound])
                 writer.append(jsonString: rest[number])
                 rest = rest[number.upperBound..<rest.count]
@@ -148,28 +146,6 @@ private final class RecordRules {
         case .structure(let members): .structure(members.map { .init($0.name, self.withDecimalsAsJSON($0.type)) })
         default: type
         }
-    }
-
-    /// Returns the range of the first number in JSON text whose digits change if it is read as a float.
-    private static func firstInexactNumber(in json: Bytes) -> Range<Int>? {
-        func digits(_ number: String) -> [Character] {
-            let all: [Character] = Array(number.prefix { !$0.isLetter }).filter(\.isNumber)
-            return Array(all.drop { $0 == "0" }.reversed().drop { $0 == "0" })
-        }
-        var cursor = TextCursor(json)
-        while !cursor.isAtEnd {
-            let (start, isNumber) = (cursor.offset, cursor.next == UInt8(ascii: "-") || json.isDigit(at: cursor.offset))
-            guard isNumber || cursor.next == UInt8(ascii: "\""), let value = cursor.takeJSONValue() else {
-                cursor.offset = start + 1
-                continue
-            }
-            // Integers of any length are exact.
-            guard isNumber, value.count > self.floatDigitLimit + 1,
-                !(1..<value.count).allSatisfy({ value.isDigit(at: $0) })
-            else { continue }
-            if digits(value.string) != digits("\(Double(value.string) ?? 0)") { return start..<start + value.count }
-        }
-        return nil
     }
 
     private func instants(_ column: Column, of field: Field) throws(QueryError) -> Column {
@@ -189,14 +165,14 @@ private final class RecordRules {
 
     private static func checkDigits(_ text: Column, of field: Field) throws(QueryError) {
         let texts = text.texts
-        for row in 0..<text.count where texts[row].count > self.floatDigitLimit {
+        for row in 0..<text.count where texts[row].count > FloatDigits.limit {
             let number = texts.bytes(at: row)
             var (digitCount, significantCount) = (0, 0)
             for index in 0..<number.count where number.isDigit(at: index) {
                 if digitCount > 0 || number[index] != UInt8(ascii: "0") { digitCount += 1 }
                 if number[index] != UInt8(ascii: "0") { significantCount = digitCount }
             }
-            guard significantCount > self.floatDigitLimit else { continue }
+            guard significantCount > FloatDigits.limit else { continue }
             var error = QueryError(
                 "inexact-decimal",
                 "the decimal \(number.string) in the column '\(field.name)' has more digits than a float preserves",

@@ -29,7 +29,7 @@ struct ChangeRecords {
         }
         guard text.count == entries.count else { throw MessageCursor.malformed }
         let texts = text.take().columns
-        if self.losses == nil { self.losses = ValueLosses(of: layout.table, isForRecords: true) }
+        if self.losses == nil { self.losses = ValueLosses(of: layout.table, isForRecords: true, checksNumbers: true) }
         let values = zip(texts, layout.columns).map { self.json($0.removingUnchanged().column, of: $1) }
         let names = layout.columns.map { Buffer(copying: TextConversion.json(name: $0.name) + [UInt8(ascii: ":")]) }
         let table = Buffer(copying: TextConversion.json(name: layout.table))

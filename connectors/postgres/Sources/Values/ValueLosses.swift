@@ -1,16 +1,18 @@
 internal import Columns
 internal import Synchronization
+internal import TableKit
 
 /// The warnings about the values of one table that change when they are read, of which each column has at most one.
 final class ValueLosses: Sendable {
-    /// The number of significant digits that a float always preserves.
-    private static let floatDigitLimit = 15
-
     let isForRecords: Bool
+
+    /// Whether the records bypass the shared conversion of rows, which reports rounded numbers itself.
+    private let checksNumbers: Bool
     private let table: String
     private let columns = Mutex<Set<String>>([])
 
-    init(of table: String, isForRecords: Bool) {
+    init(of table: String, isForRecords: Bool, checksNumbers: Bool = false) {
+        self.checksNumbers = checksNumbers
         self.table = table
         self.isForRecords = isForRecords
     }
@@ -37,37 +39,9 @@ final class ValueLosses: Sendable {
             let value = texts.bytes(at: row)
             var cursor = TextCursor(trimming: value)
             if cursor.take("n") { return self.warn(of: column, "JSON's null becomes nil, as NULL does; \(advice)") }
-            if let number = Self.roundedNumber(in: value) {
-                return self.warn(of: column, "the number \(number.quoted) is rounded to a float; \(advice)")
+            if self.checksNumbers, let number = FloatDigits.firstInexactNumber(in: value) {
+                return self.warn(of: column, "the number \(value[number].quoted) is rounded to a float; \(advice)")
             }
         }
-    }
-
-    private static func roundedNumber(in json: Bytes) -> Bytes? {
-        var (offset, isQuoted) = (0, false)
-        while offset < json.count {
-            let start = offset
-            var hasPoint = false
-            while !isQuoted, offset < json.count, json[offset] &- 48 < 10 || json[offset] == UInt8(ascii: ".") {
-                if json[offset] == UInt8(ascii: ".") { hasPoint = true }
-                offset &+= 1
-            }
-            if hasPoint, offset &- start > Self.floatDigitLimit + 1, case let number = json[start..<offset].string,
-                Self.digits(of: number) != Self.digits(of: Double(number)?.description ?? "")
-            {
-                return json[start..<offset]
-            }
-            guard offset == start else { continue }
-            if json[offset] == UInt8(ascii: "\"") { isQuoted.toggle() }
-            offset &+= json[offset] == UInt8(ascii: "\\") ? 2 : 1
-        }
-        return nil
-    }
-
-    private static func digits(of number: String) -> ArraySlice<UInt8> {
-        let all: [UInt8] = number.utf8.prefix { $0 != UInt8(ascii: "e") }.filter { $0 != UInt8(ascii: ".") }
-        var digits = all.drop { $0 == UInt8(ascii: "0") }
-        while digits.last == UInt8(ascii: "0") { digits.removeLast() }
-        return digits
     }
 }
