@@ -334,7 +334,7 @@ let services: [Target] = [
         [
             "BackupStorage",
             "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "Platform",
-            "Storage", "SecureChannels", "Telemetry", "WorkerService", "Counters",
+            "Storage", "SecureChannels", "TableKit", "Telemetry", "WorkerService", "Counters",
             "ObjectStorage",
         ]
     ),
@@ -379,7 +379,7 @@ let runtime: [Target] = [
             "ClusterCore", "ClusterService", "Credentials", "RaftKV", "Platform", "Storage", "SecureChannels",
             "WorkerService", "JobExecution", "Telemetry", "PathCalls", "ActorsCore", "ActorService", "ActorSimulation",
             "DataCore", "DataService", "ServingCore", "ServingService", "HTTPCore", "HTTPCalls", "EventualService",
-            "QueryExecution", "StreamingSQL", "Calendars",
+            "QueryExecution", "StreamingSQL", "Calendars", "TableKit",
             "ObjectStorage",
         ]
     ),

@@ -230,6 +230,7 @@ final class ProgramContext: Sendable {
         at range: SourceRange
     ) throws(EvaluationError) -> any JobDriver {
         var endpoints = try self.endpoints(of: definition)
+        endpoints = endpoints.reading(endpoints.source.reportingLosses(to: compiled.warnings))
         endpoints.tables = try StreamAssembly(connectors: self.connectors).tables(of: compiled, processCount: 1)
         let note = self.warning(ofJob: definition.name)
         compiled.warnings?.deliver(to: note)
@@ -364,7 +365,7 @@ final class ProgramContext: Sendable {
         do {
             let isOwn = call.outputDirectory.map { JobOutput(directory: $0).isOf(self.options.ownOutputs) } ?? false
             return try self.connectors.makeSink(
-                call.settings(overwriting: self.options.settings.overwritesOutput || isOwn)
+                call.settings(overwriting: self.overwrites(call) || isOwn)
             )
         } catch {
             throw EvaluationError(.host(message: error.message), at: call.range)

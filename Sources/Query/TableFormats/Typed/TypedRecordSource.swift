@@ -25,7 +25,7 @@ protocol RangedTable: Table {
 ///
 /// A streaming job instead reads each file as a single split, as it does a compressed file. Positions are then byte
 /// offsets in the generated JSON lines.
-struct TypedRecordSource: DecodingSource {
+struct TypedRecordSource: DecodingSource, ConvertingSource {
     fileprivate typealias Run = (split: TableSplit, rows: Range<Int64>)
 
     /// A cache of the most recently opened table, shared by its splits.
@@ -43,6 +43,7 @@ struct TypedRecordSource: DecodingSource {
     private static let smallFileBytes: Int64 = 256 << 10
 
     let summary: String
+    var losses = LossWarnings()
     fileprivate let call: ConnectorSettings
     private let files: (any FileSource)?
     private let open: @Sendable (_ path: String) throws(QueryError) -> any Table
@@ -69,7 +70,7 @@ struct TypedRecordSource: DecodingSource {
         self.call = call
         self.files = nil
         self.open = { _ throws(QueryError) in
-            try connector.open(call, as: connector.schema(of: call, declared: nil, isWritten: false)).table
+            try connector.openForRecords(call)
         }
     }
 
@@ -276,7 +277,12 @@ private final class TypedRecordReader: SourceReader {
         weightBytes: Int64
     ) throws(ConnectorError) {
         let (request, fields) = (source.request(for: table), table.fields)
-        self.encoder = RecordLines(request.columns.map { fields[$0] }, source.call)
+        self.encoder = RecordLines(
+            request.columns.map { fields[$0] },
+            source.call,
+            summary: source.summary,
+            warn: source.losses.report
+        )
         self.weightLeft = weightBytes
         self.nextOffset = source.isStreamed ? 0 : nil
         self.runs = runs.reversed()
