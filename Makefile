@@ -191,8 +191,8 @@ layers:          ## Check that imports respect the layers
 NIGHT_FUZZ := Backups History Messages
 
 # The commit selects the part that `make verify` runs, so successive commits cover all parts and a rerun repeats one.
-PARTS := simulation cluster actors data streams savepoints jobs dashboard soak store iceberg sql sql-streams connectors postgres s3-input s3-output backups <<<<<<< HEAD kubernetes ||||||| 91fe33be =======
->>>>>>> kube
+PARTS := simulation cluster actors data streams savepoints jobs dashboard soak store sql sql-streams connectors postgres \
+	s3-input s3-output iceberg backups kubernetes
 COMMIT_NUMBER := 0x$(shell git rev-parse --short=7 HEAD 2>/dev/null || echo 0)
 PART ?= $(word $(shell echo $$(($(COMMIT_NUMBER) % $(words $(PARTS)) + 1))),$(PARTS))
 

@@ -185,6 +185,13 @@ class IcebergTables(lake.WithCatalog):
         (self.folder / "moved/metadata/version-hint.text").rename(self.folder / "moved/metadata/00001-a.metadata.json")
         self.refuses("FROM iceberg_scan('./moved')", "only its catalog knows")
 
+    def test_overwrite_warns_that_it_keeps_the_rows(self):
+        self.insert(1)
+        (self.folder / "in.jsonl").write_text('{"id": 2}\n')
+        for text in [table() + "INSERT INTO t FROM 'in.jsonl';",
+                     """(define-dataflow d (source s (distributed-files "in.jsonl" :format 'json)) (sink s (iceberg-table "shop.t")))"""]:
+            self.assertIn("keeps its rows", self.job(text, "--overwrite").communicate(timeout=200)[1])
+
     def test_a_filter_skips_manifests_and_files(self):
         self.insert("0), (1", options="partition_by = 'id'")
         others = [*self.folder.rglob("*.parquet"), *self.folder.rglob("*-m0.avro")]

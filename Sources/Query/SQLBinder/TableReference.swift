@@ -17,12 +17,16 @@ package protocol TableResolver {
 
     /// The connectors of topics, each of which has a table function such as `read_kafka`.
     var topicConnectors: [String] { get }
+
+    /// The connectors of bounded, typed tables, each of which has a table function `NAME_scan`.
+    var tableConnectors: [String] { get }
 }
 
 extension TableResolver {
     package func schema(of reference: TableReference, isWritten: Bool) throws(QueryError) -> RowSchema? { nil }
     package var fileFormats: [String] { [] }
     package var topicConnectors: [String] { [] }
+    package var tableConnectors: [String] { [] }
 }
 
 /// Files or a connector that a statement reads or writes.

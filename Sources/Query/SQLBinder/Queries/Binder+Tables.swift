@@ -11,9 +11,6 @@ extension Binder {
         "read_ndjson_auto": "json", "read_parquet": "parquet", "parquet_scan": "parquet",
     ]
 
-    /// The connector for each table function that reads a typed table.
-    private static let scanners = ["iceberg_scan": "iceberg"]
-
     /// Binds one item of `FROM`, which can refer to the columns of `siblings` only if it is `LATERAL`.
     func table(_ syntax: FromSyntax, outer: Scope?, siblings: Scope) throws(QueryError) -> Relation {
         var relation: Relation
@@ -187,7 +184,7 @@ extension Binder {
         try self.countTable(at: name.range)
         let added = self.context.resolver.fileFormats.first { name.key == "read_\($0)" }
         let topics = self.context.resolver.topicConnectors.first { name.key == "read_\($0)" }
-        let connector = topics ?? Self.scanners[name.key]
+        let connector = topics ?? self.context.resolver.tableConnectors.first { name.key == "\($0)_scan" }
         let format = Self.readers[name.key] ?? added
         guard format != nil || connector != nil else {
             throw .unknown(

@@ -13,6 +13,12 @@ extension StreamFormats {
         return traits.filter { $0.resource == .messages }.compactMap(\.sqlNames.first)
     }
 
+    /// The connectors of bounded, typed tables, each of which has a table function `NAME_scan`.
+    package var tableConnectors: [String] {
+        let traits = self.connectors.listed.flatMap(\.declarations).map(\.traits)
+        return traits.filter { $0.hasTypedRows && !$0.isUnbounded }.compactMap(\.sqlNames.first)
+    }
+
     package func hasEnd(_ reference: TableReference) -> Bool {
         (try? self.options(of: reference))?.isUnbounded == false
     }

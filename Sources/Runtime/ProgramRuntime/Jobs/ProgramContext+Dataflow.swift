@@ -85,7 +85,7 @@ extension ProgramContext {
     /// Returns whether `--overwrite` is set, and warns if it has no effect because the sink is a database's table.
     func overwrites(_ sink: ConnectorCall) -> Bool {
         guard self.options.settings.overwritesOutput else { return false }
-        if sink.traits.contains(.refusesRecords) {
+        if sink.isTable {
             self.observer.log(
                 .warning,
                 JobWarning.notOverwritten(sink.settings(overwriting: false).texts.first ?? sink.name)

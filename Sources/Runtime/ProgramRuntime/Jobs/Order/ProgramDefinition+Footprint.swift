@@ -56,7 +56,7 @@ extension ProgramDefinition {
 extension ConnectorCall {
     private var names: [String] { self.arguments.compactMap(\.optionText) }
 
-    private var isTable: Bool { self.traits.contains(.jsonRecords) && !self.traits.contains(.secretURL) }
+    var isTable: Bool { self.traits.contains(.jsonRecords) && !self.traits.contains(.secretURL) }
 
     private func isSet(_ name: String) -> Bool {
         self.options.contains { $0.name == name && $0.value == .boolean(true) }

@@ -11,6 +11,7 @@ internal import TableKit
 extension StatementRun {
     var fileFormats: [String] { self.formats.fileFormats }
     var topicConnectors: [String] { self.streamFormats.topicConnectors }
+    var tableConnectors: [String] { self.streamFormats.tableConnectors }
 
     /// Asks a table's connector for its schema, once for each batch of statements.
     func schema(of reference: TableReference, isWritten: Bool) throws(QueryError) -> RowSchema? {

@@ -264,6 +264,7 @@ private final class DescribedTables: TableResolver {
 
     var fileFormats: [String] { self.formats.fileFormats }
     var topicConnectors: [String] { self.streamFormats.topicConnectors }
+    var tableConnectors: [String] { self.streamFormats.tableConnectors }
 
     func schema(of reference: TableReference, isWritten: Bool) -> RowSchema? {
         UndescribedTables(descriptions: self.descriptions).schema(of: reference, isWritten: isWritten)
