@@ -46,7 +46,9 @@ package struct ObjectURL: Hashable, Sendable, CustomStringConvertible {
     }
 
     /// The complete URL, which may contain a secret.
-    package var text: String { self.scheme == .file ? self.key : "\(self.scheme.rawValue)://\(self.bucket)/\(self.key)" }
+    package var text: String {
+        self.scheme == .file ? self.key : "\(self.scheme.rawValue)://\(self.bucket)/\(self.key)"
+    }
 
     /// The URL without a login, and without the query of a web server.
     package var description: String {

@@ -33,7 +33,9 @@ package final class ObjectWriter {
     private var partCount: Int?
 
     /// Creates a writer that either publishes its objects, or leaves their uploads for the caller to complete.
-    package init(_ store: any ObjectStore, publishes: Bool = false) { (self.store, self.publishes) = (store, publishes) }
+    package init(_ store: any ObjectStore, publishes: Bool = false) {
+        (self.store, self.publishes) = (store, publishes)
+    }
 
     deinit { while !self.sending.isEmpty { self.forgetOldest() } }
 

@@ -102,7 +102,9 @@ package struct Column: Sendable {
     /// The size of the memory that the column retains, in bytes.
     package var byteCount: Int {
         let codeBytes = self.codes.map { $0.buffer.byteCount + $0.dictionary.values.values.byteCount } ?? 0
-        return self.owners.reduce(self.values.byteCount + (self.nulls?.byteCount ?? 0) + codeBytes) { $0 + $1.byteCount }
+        return self.owners.reduce(self.values.byteCount + (self.nulls?.byteCount ?? 0) + codeBytes) {
+            $0 + $1.byteCount
+        }
     }
 
     /// The total length of the values that are not stored inline.

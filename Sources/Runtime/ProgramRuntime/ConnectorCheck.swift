@@ -31,7 +31,9 @@ package struct ConnectorCheck: ConnectorChecking {
 
     package func traits(of name: String) -> CallTraits {
         var result: CallTraits = []
-        if self.declarations.contains(where: { $0.name == name && $0.traits.hasTypedRows && $0.optionNames.contains("on-error") }) {
+        if self.declarations.contains(where: {
+            $0.name == name && $0.traits.hasTypedRows && $0.optionNames.contains("on-error")
+        }) {
             result.insert(.refusesRecords)
         }
         for traits in self.declarations.filter({ $0.name == name }).map(\.traits) {

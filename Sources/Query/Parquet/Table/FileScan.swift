@@ -19,7 +19,9 @@ struct FileScan {
         let (schema, matches) = (footer.schema, footer.schema.match(table.storedFields.map(\.name)))
         func project(_ part: MemberScan.Part) throws(QueryError) -> Projection {
             let (field, column) = (table.storedFields[part.field], matches[part.field])
-            if !schema.isConformed, let type = column.map(schema.type(ofColumn:)), Widening.common(field.type, type) != field.type {
+            if !schema.isConformed, let type = column.map(schema.type(ofColumn:)),
+                Widening.common(field.type, type) != field.type
+            {
                 throw table.conflict(in: part.field)
                     ?? QueryError(
                         "type-conflict",

@@ -20,7 +20,9 @@ struct Outage: Sendable {
         self.timeout = call.duration("timeout") ?? Self.defaultTimeout
     }
 
-    static func warn(_ text: String) { if let warn = ConnectorCaller.current?.warn { warn(text) } else { self.log(text) } }
+    static func warn(_ text: String) {
+        if let warn = ConnectorCaller.current?.warn { warn(text) } else { self.log(text) }
+    }
 
     static func log(_ text: String) {
         // A node copies its workers' standard error to its own log.

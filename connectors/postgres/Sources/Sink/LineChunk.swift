@@ -102,7 +102,9 @@ struct LineChunk {
         let first = range.lowerBound
         for index in range {
             let layout = Int(self.rows[index].layout)
-            if index <= truncation, actions[layout] != .reject { rounds[index - first] = index == truncation ? 0 : Self.superseded }
+            if index <= truncation, actions[layout] != .reject {
+                rounds[index - first] = index == truncation ? 0 : Self.superseded
+            }
             guard index > truncation, keyCounts[layout] > 0 else { continue }
             let key = self.key(of: index, count: keyCounts[layout])
             var slot = Int(Self.hash(key) &>> UInt64(shift))

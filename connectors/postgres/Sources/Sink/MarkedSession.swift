@@ -22,7 +22,9 @@ final class MarkedSession {
     func close() { self.connection = nil }
 
     /// Runs `body` with the name of the marker table, and after a failure closes the connection, which rolls back.
-    private func connected<Value>(_ body: (PostgresConnection, String) throws(PostgresError) -> Value) throws(PostgresError) -> Value {
+    private func connected<Value>(
+        _ body: (PostgresConnection, String) throws(PostgresError) -> Value
+    ) throws(PostgresError) -> Value {
         let markers = HelperTable.markers(beside: try self.target.table().relation).name
         let connection: PostgresConnection
         if let open = self.connection.take() {
@@ -79,15 +81,24 @@ final class MarkedSession {
     /// Throws if another writer has raised the fence.
     func checkFence() throws(PostgresError) {
         guard self.fence != nil else { return }
-        _ = try self.connected { connection, markers throws(PostgresError) in try self.marker(in: markers, "", connection) }
+        _ = try self.connected { connection, markers throws(PostgresError) in
+            try self.marker(in: markers, "", connection)
+        }
     }
 
     /// Returns the number of the last transaction, 0 if there is none, or nil if the marker's row is missing.
-    private func marker(in markers: String, _ lock: String, _ connection: PostgresConnection) throws(PostgresError) -> Int64? {
+    private func marker(
+        in markers: String,
+        _ lock: String,
+        _ connection: PostgresConnection
+    ) throws(PostgresError) -> Int64? {
         let query = "SELECT fence, checkpoint FROM \(markers) WHERE id = \(self.id) \(lock)"
         guard let row = try connection.rows(query, width: 2).first else { return nil }
         guard Int64(row[0]) == self.fence else {
-            throw PostgresError("another run of the job has taken over the table and fenced this one", help: "run only one at a time")
+            throw PostgresError(
+                "another run of the job has taken over the table and fenced this one",
+                help: "run only one at a time"
+            )
         }
         return Int64(row[1]) ?? 0
     }
@@ -95,7 +106,11 @@ final class MarkedSession {
     /// Applies output and sets the marker to `number` in one transaction, unless the marker has reached it.
     ///
     /// `recorded` is the last number that is known to be committed. `next` appends output, or returns false at the end.
-    func deliver(_ number: Int64, recorded: Int64?, next: (inout TextWriter) throws(PostgresError) -> Bool) throws(PostgresError) -> DeliveryOutcome {
+    func deliver(
+        _ number: Int64,
+        recorded: Int64?,
+        next: (inout TextWriter) throws(PostgresError) -> Bool
+    ) throws(PostgresError) -> DeliveryOutcome {
         if self.fence == nil { _ = try self.open() }
         let isRetry = self.connection == nil
         return try self.connected { connection, markers throws(PostgresError) in
@@ -105,7 +120,8 @@ final class MarkedSession {
             guard let marker = try self.marker(in: markers, "FOR UPDATE", connection), marker >= recorded ?? 0 else {
                 throw PostgresError(
                     "the job's marker in \(markers) is missing or older than its last commit, so the database may have lost rows",
-                    help: "write the table again with a new job, or resume with --allow-duplicates to accept its contents"
+                    help:
+                        "write the table again with a new job, or resume with --allow-duplicates to accept its contents"
                 )
             }
             guard marker < number else {

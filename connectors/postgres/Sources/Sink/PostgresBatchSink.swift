@@ -44,7 +44,10 @@ final class PostgresBatchSink: RowSink {
 
     private var fileError: PostgresError {
         let reason = unsafe ClientLibrary.string(strerror(errno)) ?? ""
-        return PostgresError("the output cannot be held in '\(self.directory)': \(reason)", help: "set TMPDIR to a directory with enough space")
+        return PostgresError(
+            "the output cannot be held in '\(self.directory)': \(reason)",
+            help: "set TMPDIR to a directory with enough space"
+        )
     }
 
     func makeWriter(partition: Int, attempt: Int, contentType: SinkContent) throws(ConnectorError) -> any SinkWriter {
@@ -82,7 +85,12 @@ final class PostgresBatchSink: RowSink {
                 return try session.deliver(1, recorded: nil) { text throws(PostgresError) in
                     guard let piece = rest.popFirst() else { return false }
                     guard text.reserve(piece.count) else { throw LineChunk.damaged }
-                    let count = unsafe pread(spool.descriptor, text.cells.base + text.count, piece.count, piece.lowerBound)
+                    let count = unsafe pread(
+                        spool.descriptor,
+                        text.cells.base + text.count,
+                        piece.count,
+                        piece.lowerBound
+                    )
                     guard count == piece.count else { throw self.fileError }
                     text.count += count
                     return true
@@ -90,7 +98,9 @@ final class PostgresBatchSink: RowSink {
             }
         } catch {
             // If the outcome is unknown, the marker remains as the only record of it.
-            if id == nil, !error.isTransient, error != .interrupted, case .success = Result(catching: session.peek) { session.forget() }
+            if id == nil, !error.isTransient, error != .interrupted, case .success = Result(catching: session.peek) {
+                session.forget()
+            }
             throw self.target.error(error)
         }
         if id == nil { session.forget() }
@@ -134,7 +144,12 @@ final class PostgresBatchSink: RowSink {
                 spool.parts[token] = pieces
                 return token
             }
-            return SinkPart(partition: self.partition, attempt: self.attempt, bytes: Int64(pieces.reduce(0) { $0 + $1.count }), token: token)
+            return SinkPart(
+                partition: self.partition,
+                attempt: self.attempt,
+                bytes: Int64(pieces.reduce(0) { $0 + $1.count }),
+                token: token
+            )
         }
 
         /// Does nothing, because a commit reads only the parts that it is given.

@@ -26,10 +26,16 @@ struct TableLoader {
         (self.address, self.connection) = (address, connection)
         // The table is looked up for each transaction, because it may be altered while a stream runs.
         self.table = try connection.relation(named: address.name)
-        self.arbiters = try connection.keys(of: self.table.oid, where: "\(PostgresRelation.uniqueIndex) AND indimmediate").map { Set($0) }
-        let query = "SELECT relhasrules OR row_security_active(oid) FROM pg_catalog.pg_class WHERE oid = \(self.table.oid)"
+        self.arbiters = try connection.keys(
+            of: self.table.oid,
+            where: "\(PostgresRelation.uniqueIndex) AND indimmediate"
+        ).map { Set($0) }
+        let query =
+            "SELECT relhasrules OR row_security_active(oid) FROM pg_catalog.pg_class WHERE oid = \(self.table.oid)"
         self.acceptsCopy = try connection.value(query) == "f"
-        if let table = HelperTable.deadLetters(of: address) { self.deadLetters = try connection.relation(named: table.name).quoted }
+        if let table = HelperTable.deadLetters(of: address) {
+            self.deadLetters = try connection.relation(named: table.name).quoted
+        }
         // A violation that is found at COMMIT could not be attributed to a row.
         try connection.execute("SET CONSTRAINTS ALL \(address.skipsErrors ? "IMMEDIATE" : "DEFERRED")")
     }
@@ -87,7 +93,9 @@ struct TableLoader {
 
     private mutating func apply(_ group: LineChunk.Group) throws(PostgresError) {
         let (columns, target) = (self.table.columns, self.table.quoted)
-        let names = try group.layout.names.map { name throws(PostgresError) in columns[try columns.position(named: name)].name }
+        let names = try group.layout.names.map { name throws(PostgresError) in
+            columns[try columns.position(named: name)].name
+        }
         switch group.layout.action {
         case .reject:
             for row in group.rows {
@@ -102,7 +110,9 @@ struct TableLoader {
             let definition = columns.map { "\(Quoted.name($0.name)) \($0.type.name)" }.joined(separator: ", ")
             let stage = "pg_temp.weir_stage_\(UInt(bitPattern: definition.hashValue))"
             let create = "CREATE TEMPORARY TABLE IF NOT EXISTS \(stage) (\(definition)) ON COMMIT DELETE ROWS"
-            try self.connection.execute(exchange(&self.isStageUsed, with: true) ? "\(create); TRUNCATE \(stage)" : create)
+            try self.connection.execute(
+                exchange(&self.isStageUsed, with: true) ? "\(create); TRUNCATE \(stage)" : create
+            )
             try self.copy(group.rows, names, to: stage)
             try self.connection.execute(self.statement(group.layout, names, from: stage))
         }
@@ -115,11 +125,16 @@ struct TableLoader {
         let matches = key.map(Quoted.name).map { "t.\($0) = excluded.\($0)" }.joined(separator: " AND ")
         // Without statistics, the server may scan the whole table to join a few rows.
         let analyse = "ANALYZE \(stage) (\(Quoted.names(key)))"
-        guard layout.action != .delete else { return "\(analyse); DELETE FROM \(target) t USING \(stage) excluded WHERE \(matches)" }
-        let changes = names.dropFirst(key.count).map(Quoted.name).map { "\($0) = excluded.\($0)" }.joined(separator: ", ")
+        guard layout.action != .delete else {
+            return "\(analyse); DELETE FROM \(target) t USING \(stage) excluded WHERE \(matches)"
+        }
+        let changes = names.dropFirst(key.count).map(Quoted.name).map { "\($0) = excluded.\($0)" }.joined(
+            separator: ", "
+        )
         // ON CONFLICT evaluates the defaults and constraints of omitted columns even if the row exists.
         if self.arbiters.contains(Set(key)), self.table.columns.count(where: { !$0.isGenerated }) == names.count {
-            return "\(insert) ON CONFLICT (\(Quoted.names(key))) DO \(changes.isEmpty ? "NOTHING" : "UPDATE SET \(changes)")"
+            return
+                "\(insert) ON CONFLICT (\(Quoted.names(key))) DO \(changes.isEmpty ? "NOTHING" : "UPDATE SET \(changes)")"
         }
         let values = names.map { "excluded.\(Quoted.name($0))" }.joined(separator: ", ")
         return """

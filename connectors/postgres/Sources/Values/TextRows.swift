@@ -51,7 +51,9 @@ struct TextRows {
             offset = Self.nextSpecial(in: text, from: offset)
             if text[offset] &- 9 < 2 {
                 self.views[index] = TextView(padded: text[start..<offset])
-            } else if offset == start, text[offset] == 92, text[offset &+ 1] == UInt8(ascii: "N"), text[offset &+ 2] &- 9 < 2 {
+            } else if offset == start, text[offset] == 92, text[offset &+ 1] == UInt8(ascii: "N"),
+                text[offset &+ 2] &- 9 < 2
+            {
                 self.views[index] = Self.null
                 offset &+= 2
             } else {
