@@ -13,14 +13,14 @@ package enum FloatDigits {
         }
         var cursor = TextCursor(json)
         while !cursor.isAtEnd {
-            let (start, isNumber) = (cursor.offset, cursor.next == UInt8(ascii: "-") || json.isDigit(at: cursor.offset))
+            let (start, isNumber) = (cursor.offset, cursor.next == UInt8(ascii: "-") || cursor.next &- 48 < 10)
             guard isNumber || cursor.next == UInt8(ascii: "\""), let value = cursor.takeJSONValue() else {
                 cursor.offset = start + 1
                 continue
             }
             // Integers of any length are exact.
             guard isNumber, value.count > self.limit + 1,
-                !(1..<value.count).allSatisfy({ value.isDigit(at: $0) })
+                !(1..<value.count).allSatisfy({ value[$0] &- 48 < 10 })
             else { continue }
             if digits(value.string) != digits("\(Double(value.string) ?? 0)") { return start..<start + value.count }
         }

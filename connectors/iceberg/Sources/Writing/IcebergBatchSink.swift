@@ -32,7 +32,8 @@ struct IcebergBatchSink: RowSink {
             var staged = StagedFiles(tableUUID: table.metadata.uuid, snapshotID: self.snapshotID)
             try staged.add(parts)
             for path in staged.manifests.compactMap({ $0[.manifestPath].string })
-            where try ObjectURL(path) == nil && !table.files.exists(path) {
+            where ObjectURL(path) == nil {
+                if try table.files.exists(path) { continue }
                 throw QueryError(
                     "unsupported",
                     "a worker wrote '\(path)' on another machine",

@@ -11,7 +11,8 @@ final class TimedCommits: Sendable {
     /// The size of the waiting rows at which they are committed early, and at which writers wait.
     private static let bytesLimit = 1 << 30
 
-    private struct State {
+    // SAFETY: the run copies the bytes that it receives, and is used only under the lock.
+    private struct State: @unchecked Sendable {
         var run: (any BatchRunWriter)?
         var byteCount = 0
         var failure: ConnectorError?

@@ -1,4 +1,5 @@
 internal import ConnectorKit
+internal import Engine
 internal import JobsCore
 internal import Platform
 internal import Synchronization
