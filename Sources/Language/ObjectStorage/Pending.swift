@@ -51,7 +51,7 @@ package final class Pending<Value: Sendable>: Sendable {
             if let result = self.result { return try result.get() }
             waitCount += 1
             // A cancelled job still aborts its uploads, so each request has a second to finish.
-            if isCancelled() || waitCount >= 10 && caller?.isCancelled() == true {
+            if isCancelled() || PendingDeadline.hasPassed || waitCount >= 10 && caller?.isCancelled() == true {
                 throw ObjectFailure.cancelled.error("the request to the object store was cancelled")
             }
         }
@@ -110,5 +110,20 @@ package final class Pending<Value: Sendable>: Sendable {
             return state.result
         }
         if let result { observer(result) }
+    }
+}
+
+/// A limit on the waits of work that has no ``ConnectorCaller``, such as the check of a submitted program.
+package enum PendingDeadline {
+    private static let bound = TaskLocal<(@Sendable () -> Bool)?>(wrappedValue: nil)
+
+    fileprivate static var hasPassed: Bool { self.bound.get()?() == true }
+
+    /// Runs `body`, whose waits are cancelled once `hasPassed` returns true.
+    package static func run<Failure: Error>(
+        until hasPassed: @escaping @Sendable () -> Bool,
+        _ body: () throws(Failure) -> Void
+    ) throws(Failure) {
+        try self.bound.withValue(hasPassed) { Result<Void, Failure>(catching: body) }.get()
     }
 }

@@ -32,7 +32,10 @@ extension TableResolver {
 /// Files or a connector that a statement reads or writes.
 package struct TableReference: Hashable, Sendable {
     /// The paths or patterns, from `FROM 'path'`, a table function, `COPY` or the `path` option.
-    package var paths: [String]
+    package var paths: [String] { didSet { self.pathBytes = self.paths.flatMap(\.utf8) } }
+
+    /// Paths that differ only in their Unicode normalisation are equal as strings, but name different files.
+    private var pathBytes: [UInt8]
 
     /// The value of the `connector` option.
     package var connector: String?
@@ -75,6 +78,7 @@ package struct TableReference: Hashable, Sendable {
         fieldTypes: [Field] = []
     ) {
         self.paths = paths
+        self.pathBytes = paths.flatMap(\.utf8)
         self.connector = connector
         self.format = format
         self.options = options

@@ -75,7 +75,7 @@ extension RuntimeConfiguration {
         if let failure = found.failure, failure.isRefusal { review.problem = failure.text }
         review.inputs = found.inputs.flatMap(\.parts)
         review.warnings = found.streamWarnings.map(\.remark)
-        review.definesStream = submission.isStreamingSQL || !found.streams.isEmpty
+        review.definesStream = submission.isStreamingSQL || !found.streams.isEmpty || found.mayHaveUncheckedStream
         return review
     }
 

@@ -40,7 +40,8 @@ extension Binder {
         }
         var table = table
         if table.fields.isEmpty { table.fields = schema.fields } else { schema.fields = table.fields }
-        if let columns, !columns.isEmpty, schema.hasDefaults {
+        let isOfDatabase = schema.hasDefaults
+        if let columns, !columns.isEmpty, isOfDatabase {
             schema = schema.selecting(try self.positions(of: columns, in: table).sorted())
             table.external?.watermark = nil
         }
@@ -49,7 +50,7 @@ extension Binder {
         let skips = options["on_error"]?.text?.lowercased() == "skip" || options["dead_letter_table"] != nil
         // A sink that skips refused rows also skips those without a key.
         for position in schema.primaryKey { table.fields[position].isNullable = columns != nil && skips }
-        if schema.hasDefaults { self.applyProvidedTypes(to: &table, isWritten: columns != nil) }
+        if isOfDatabase { self.applyProvidedTypes(to: &table, isWritten: columns != nil) }
         table.external?.fields = table.fields.map { Field($0.name, $0.type, nested: $0.nested) }
         table.external?.primaryKey = schema.primaryKey
         return table

@@ -2,6 +2,7 @@ internal import Columns
 package import ConnectorKit
 package import FluentSyntax
 package import JobExecution
+internal import ObjectStorage
 internal import Platform
 internal import SQLBinder
 internal import SQLSyntax
@@ -73,7 +74,11 @@ package final class QuerySession {
         let (outcome, findings) = self.perform(source, output: nil, cancellation) {
             run,
             statements throws(QueryError) in
-            try run.execute(statements, combinesWrites: true)
+            defer { if cancellation.isCancelled { run.findings.mayHaveUncheckedStream = run.hasUnboundedInput } }
+            let hasPassed: @Sendable () -> Bool = { cancellation.isCancelled }
+            try PendingDeadline.run(until: hasPassed) { () throws(QueryError) in
+                try run.execute(statements, combinesWrites: true)
+            }
         }
         var result = findings
         if case .failed(let failure) = outcome { result.failure = failure }
@@ -118,6 +123,9 @@ package struct QueryFindings: Sendable {
 
     /// A warning that explains why the remaining statements could not be checked, if any.
     package internal(set) var warning: Diagnostic?
+
+    /// Whether the check was cancelled after the declaration of an unbounded table.
+    package internal(set) var mayHaveUncheckedStream = false
 
     /// The files that the checked statements read.
     package internal(set) var inputs: [FilePatterns] = []

@@ -37,12 +37,23 @@ extension StatementRun {
         }
     }
 
-    /// Adds the tables to a failure whose rows a second run would write again.
-    func notingCommits(_ failure: QueryFailure) -> QueryFailure {
-        guard !self.committedTables.isEmpty else { return failure }
+    /// Names the tables whose rows a second run would write again after a failure.
+    func warnOfCommits() {
+        guard !self.committedTables.isEmpty else { return }
         let names = self.committedTables.sorted().joined(separator: ", ")
-        let note = "\nnote: the output of earlier statements to \(names) was already committed, and remains"
-        return QueryFailure(text: failure.text + note, diagnostic: failure.diagnostic, isRefusal: failure.isRefusal)
+        let message = "the output of earlier statements to \(names) was already committed, and remains"
+        self.session.observer.log(.warning, message)
+    }
+
+    /// Whether the settings or a declared table would make a later statement a stream.
+    var hasUnboundedInput: Bool {
+        if let mode = self.session.settings.mode { return mode != .batch }
+        return self.session.viewStatements.keys.contains { name in
+            guard case .table(let table, _) = self.session.catalog[name], let reference = table.external else {
+                return false
+            }
+            return !self.streamFormats.hasEnd(reference)
+        }
     }
 
     /// Returns whether a table is in a system that a pending batch job writes to.

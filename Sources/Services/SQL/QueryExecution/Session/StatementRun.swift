@@ -85,14 +85,11 @@ final class StatementRun {
 
     func outcome(of error: QueryError) -> QueryOutcome {
         switch error.cause {
-        case .cancelled: .cancelled
-        case .readerGone: .readerGone
+        case .cancelled: return .cancelled
+        case .readerGone: return .readerGone
         case .query, .transient, .permanent:
-            .failed(
-                self.notingCommits(
-                    self.jobFailure ?? self.text.failure(error, at: self.offset, isRefusal: self.isValidating)
-                )
-            )
+            self.warnOfCommits()
+            return .failed(self.jobFailure ?? self.text.failure(error, at: self.offset, isRefusal: self.isValidating))
         }
     }
 
