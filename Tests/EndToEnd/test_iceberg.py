@@ -201,7 +201,7 @@ class IcebergTables(lake.WithCatalog):
             path.unlink()
         self.assertEqual(self.ids("id IN (-1, 7)"), [-1, 7])
         others[2].unlink()
-        self.assertEqual(self.ids("id > 1"), [5, 7])
+        self.assertEqual(self.ids("id >= 2"), [5, 7])
         self.refuses(table() + "FROM t", "m0.avro' does not exist")
 
     def test_a_token_is_renewed_and_never_shown(self):

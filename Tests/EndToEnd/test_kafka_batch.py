@@ -217,7 +217,9 @@ class OnNode(WithCommands, harness.WithCluster):
         return nodes.start_cluster(harness.WEIR, cls.directory / "cluster", 1)
 
     def test_a_restarted_job_does_not_repeat_its_commits(self):
-        text = f"""CREATE TABLE t (n INT) WITH ({self.topic('once')}); INSERT INTO t VALUES (1); INSERT INTO t VALUES (1);
+        # Each statement reads the topic, so it waits for the commit of the previous one.
+        text = f"""SET mode = 'batch'; CREATE TABLE t (n INT) WITH ({self.topic('once')}); INSERT INTO t VALUES (1);
+            INSERT INTO t SELECT min(n) FROM t; SELECT count(*) FROM t;
             SELECT count(*) FROM range(1000000000000) r(i) JOIN 'size.csv' ON i = n WHERE n > 0"""
         size = self.write("size.csv", "n\n1\n")
         job = self.submit("once.sql", text.replace("size.csv", str(size)))

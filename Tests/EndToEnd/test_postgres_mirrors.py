@@ -106,7 +106,8 @@ class Copies(Base):
 class Mirrors(Base):
     def mirror(self, text, *options):
         job = self.start(text, *RESUME, *options)
-        self.expect("t", rows("s"))
+        eventually(lambda: job.poll() is not None or rows("t") == rows("s"), "the rows arrive", 60)
+        self.assertIsNone(job.poll(), job.log())
         return job
 
     def stop(self, job):
@@ -132,7 +133,7 @@ class Mirrors(Base):
         self.mirror(MIRROR.replace(changes("s"), changes("s", "id INT, v INT")))
 
     def test_a_numeric_is_mirrored_exactly_beside_a_computation(self):
-        pg.sql(ITEMS.replace("v int", "v numeric") + "CREATE TABLE u (LIKE t INCLUDING ALL)")
+        pg.sql(ITEMS.replace("v int", "v numeric") + "CREATE TABLE u (id int PRIMARY KEY, v numeric)")
         job = self.mirror(MIRROR + table("u") + "INSERT INTO u SELECT 1, min(v) FROM s", "--processes", "2")
         pg.sql("UPDATE s SET v = v / 30")
         self.expect("t", rows("s"))

@@ -38,7 +38,7 @@ class WithBucket(harness.WithDirectory):
 
     def query(self, *options, url=None, **variables):
         text = f"SELECT sum(n) FROM '{url or self.bucket.url('a.csv')}'"
-        done = subprocess.run([harness.WEIR, "sql", "-e", text, *options], env=self.environment(**variables), capture_output=True,
+        done = subprocess.run([harness.WEIR, "sql", text, *options], env=self.environment(**variables), capture_output=True,
                               text=True, timeout=120)
         self.assertNotIn(s3server.SECRET, done.stderr)
         return done.stdout + done.stderr
@@ -52,7 +52,7 @@ class WithBucket(harness.WithDirectory):
         """Starts a stream that lists a prefix repeatedly, and returns its state directory."""
         self.bucket.put(f"{prefix}/0.json", '{"n":1}\n')
         text = f"CREATE TABLE t (n BIGINT) WITH (path = '{self.bucket.url(prefix)}/', format = 'json', follow = true); SELECT n FROM t"
-        process = subprocess.Popen([harness.WEIR, "sql", "-e", text, "--state", self.directory / prefix, *options],
+        process = subprocess.Popen([harness.WEIR, "run", self.write(f"{prefix}.sql", text), "--state", self.directory / prefix, *options],
                                    env=self.environment(**variables), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)
@@ -89,7 +89,7 @@ class S3Errors(WithBucket):
 
     def test_why_shows_the_retries_of_the_worker_of_a_stream(self):
         self.proxy.rule = lambda request: "throttle" if request.path.endswith("/1.json") else None
-        state = self.follow("slow", "--workers", "2")
+        state = self.follow("slow", "--processes", "2")
         serving.eventually(lambda: any(request.path.endswith("/0.json") for request in self.proxy.requests), "the stream reads")
         self.bucket.put("slow/1.json", '{"n":2}\n')
 
@@ -261,8 +261,16 @@ class S3OnNodes(WithBucket):
         self.assertIn("only for its own endpoint", weir("submit", "--wait", program, "-D", f"s3.endpoint={self.bucket.server.endpoint}"))
         self.proxy.rule = lambda _: "throttle"
         job = weir("submit", program).split()[0]
-        serving.eventually(lambda: "503" in weir("why", job), "weir why shows the manager's retries")
+        serving.eventually(lambda: time.sleep(0.2) or "503" in weir("why", job), "weir why shows the manager's retries")
         self.proxy.rule = lambda _: "error" if nodes.workers_of([node]) else None
         serving.eventually(lambda: time.sleep(0.2) or "InternalError" in weir("why", job), "weir why shows the worker's retries", 60)
         self.proxy.rule = lambda _: None
         serving.eventually(lambda: nodes.job_of([node], job)["state"] == "finished", "the job finishes", 60)
+
+    def test_a_stream_is_recognised_although_its_check_times_out(self):
+        node, _ = self.start("slow-check", "--lend-s3-credentials")
+        self.proxy.rule = lambda _: "throttle"
+        source = f"""CREATE TABLE t (n BIGINT) WITH (path = '{self.write("n.jsonl", "")}', follow = true);
+            COPY (FROM t JOIN '{self.bucket.url('a.csv')}' USING (n)) TO 'joined' (FORMAT json)"""
+        reply = serving.request(node.http, "POST", "/v1/jobs", {"name": "slow.sql", "source": source})
+        self.assertIn('"isStreamingSQL":true', reply.text.replace(" ", ""))

@@ -64,7 +64,8 @@ class WithBucket(harness.WithDirectory):
         return path
 
     def reads(self):
-        return [request for request in self.proxy.requests if request.method == "GET" and "list-type" not in request.query]
+        return [request for request in self.proxy.requests if request.method == "GET" and "list-type" not in request.query
+                and request.status != 404]
 
     def ids(self):
         return sorted(int(json.loads(line)["id"]) for part in self.folder.glob("out/part-*") for line in part.read_text().splitlines())
@@ -180,7 +181,7 @@ class S3InputBatch(WithBucket):
         self.bucket.put("a.jsonl", lines(range(3)))
         text = f"""(define-mapreduce a :input (distributed-files "{self.url("a.jsonl")}" :format 'json) :output (distributed-path "out")
           :map (lambda (key row) (emit (get row :texd) 1)) :reduce (lambda (key ones) (emit key (sum ones))))"""
-        self.assertIn(":text", self.weir("check", self.program(text)) + self.errors)
+        self.assertIn("did you mean 'text'", self.weir("check", self.program(text)) + self.errors)
 
     @FULL
     def test_large_files_are_divided_and_survive_faults(self):
@@ -207,8 +208,9 @@ class S3InputStreams(WithBucket):
           COPY (FROM t) TO 'out' (FORMAT json);""")
 
     @contextlib.contextmanager
-    def running(self, program, *options, end=signal.SIGTERM):
-        command = [harness.WEIR, "run", program, "--state", "state", "--resume", "--checkpoint-interval", "100ms", "--parallelism", "2"]
+    def running(self, program, *options, end=signal.SIGTERM, is_stream=True):
+        command = [harness.WEIR, "run", program, "--parallelism", "2"]
+        command += ["--state", "state", "--resume", "--checkpoint-interval", "100ms"] if is_stream else []
         with subprocess.Popen([*command, *options], cwd=self.folder, env=self.environment, stdout=subprocess.DEVNULL,
                               stderr=subprocess.PIPE, text=True) as process:
             try:
@@ -256,6 +258,7 @@ class S3InputStreams(WithBucket):
             self.proxy.rule = lambda request: "stall" if request.path.endswith("/b") else None
             with self.running(program):
                 self.wait_for([0])
+            path.parent.mkdir(exist_ok=True)
             with tarfile.open(path, "w:xz") as archive:
                 archive.add(self.folder, ".")
             return
@@ -308,7 +311,7 @@ class S3InputStreams(WithBucket):
         for name in "abc":
             self.bucket.put(f"in/{name}", "word")
         self.proxy.rule = lambda request: "stall" if request.path.endswith("/c") else None
-        with self.running(harness.ROOT / "jobs/word-count/job.fl", "-D", f"input={self.url('in')}", "-D", "output=out"):
+        with self.running(harness.ROOT / "jobs/word-count/job.fl", "-D", f"input={self.url('in')}", "-D", "output=out", is_stream=False):
             serving.eventually(lambda: any(request.path.endswith("/c") for request in self.reads()), "the read starts", 60)
         self.assertIn("cancel", self.errors)
 

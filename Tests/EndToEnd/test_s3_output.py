@@ -198,7 +198,7 @@ class S3BatchOutput(WithBucket):
         self.write("mixed.jsonl", '{"id": 1}\nbroken\n{"id": 2}\n')
         printed = self.printed(f"""(define-mapreduce job :input (distributed-files "mixed.jsonl" :format 'json)
             :output (distributed-path "{self.url}-good" :compression 'zstd) :on-error (dead-letter (distributed-path "{self.url}"))
-            :map (lambda (row) [["sum" (get row :id)]]) :reduce (lambda (key values) [key (sum values)]))
+            :map (lambda (row) (emit "sum" (get row :id))) :reduce (lambda (key values) (emit key (sum values))))
           (for-each println (job:get-results (submit-job job)))""", "--processes", "2")
         self.assertRegex(printed[0], "sum.*3")
         (part,) = self.parts()
@@ -272,10 +272,10 @@ class S3StreamOutput(WithBucket):
     def test_late_rows_and_dated_directories(self):
         self.write("times.jsonl", "".join(f'{{"id": {id}}}\n' for id in [0, 90_000_000]))
         process = self.start("run", self.write("job.fl", f"""(define-stream-processor job
-          :source (distributed-files "times.jsonl" :format 'json :follow true) :time :id :watermark "1 s"
+          :source (distributed-files "times.jsonl" :format 'json :follow true) :time :id :watermark (bounded-out-of-orderness "1 s")
           :sink (distributed-path "{self.url}/counts" :format 'json :directories 'daily) :late (distributed-path "{self.url}/late")
           :on-error (dead-letter (distributed-path "{self.url}/bad"))
-          (window (tumbling-window "1 h") (group-by :id (aggregate {{:n (count)}}))))"""), "--state", self.name, "--checkpoint-interval", "100ms")
+          (window (tumbling-window "1 h") (group-by :id (aggregate :n (count)))))"""), "--state", self.name, "--checkpoint-interval", "100ms")
         nodes.wait_until(lambda: process.poll() is not None or any("counts/1970-01-01/part-" in name for name in self.names()), "a window ends", 90)
         with (self.directory / "times.jsonl").open("a") as file:
             file.write('{"id": 77}\nbroken\n')

@@ -145,7 +145,7 @@ private final class UnionWorld {
                 let times = self.input.progress(self.stage).map(\.latest)
                 let time = isMessage ? self.reader.lastTime : times[0]
                 self.order.append("\(isMessage ? "messages" : "line") \(time)")
-            case .progressed: continue
+            case .progressed, .fetching: continue
             case .nothing, .finished: return
             }
         }
