@@ -47,7 +47,7 @@ extension StatementRun {
 
     /// Whether the settings or a declared table would make a later statement a stream.
     var hasUnboundedInput: Bool {
-        if let mode = self.session.settings.mode { return mode != .batch }
+        if self.session.settings.mode != .auto { return self.session.settings.mode != .batch }
         return self.session.viewStatements.keys.contains { name in
             guard case .table(let table, _) = self.session.catalog[name], let reference = table.external else {
                 return false
