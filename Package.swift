@@ -319,7 +319,7 @@ let services: [Target] = [
     target("Services/Backups/BackupCore", ["FluentSyntax"], isCold: true),
     target(
         "Services/Backups/BackupStorage",
-        ["BackupCore", "ConnectorKit", "Environment", "ObjectStorage", "Platform", "Storage"],
+        ["BackupCore", "Compression", "ConnectorKit", "Environment", "ObjectStorage", "Platform", "Storage"],
         isCold: true
     ),
     target(
@@ -587,7 +587,7 @@ let testTargets: [Target] = [
         "CommandLineToolTests",
         [
             "CommandLineTool", "ControlAPI", "CoreTypes", "JobsCore", "Credentials", "FluentSyntax", "JobExecution",
-            "JobPlan", "Platform", "ProgramRuntime", "JobManagement", "APIClient", "WireFormat", "SeedKit",
+            "JobPlan", "Platform", "ProgramRuntime", "JobManagement", "APIClient", "WireFormat", "SeedKit", "Counters",
         ],
         resources: ["Golden"]
     ),

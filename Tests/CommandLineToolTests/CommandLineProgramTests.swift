@@ -33,7 +33,7 @@ import Testing
                 error: unknown command 'chek'; did you mean 'check'? \
                 the commands are run, sql, schema, check, fmt, explain, sim, checkpoint, savepoint, verify, why, \
                 history, node, nodes, eval, submit, jobs, job, cancel, results, logs, trace, rescale, actors, actor, \
-                services, data, postgres, cluster, config, completion, manual, help
+                services, data, postgres, backup, cluster, config, completion, manual, help
 
                 """
         )

@@ -1,3 +1,4 @@
+import Counters
 import Foundation
 import Testing
 
@@ -55,9 +56,10 @@ import Testing
     /// A metric's name is declared once, and is prefixed with its subject.
     @Test func `every released metric still exists`() throws {
         let sources = try Self.files(below: "Sources").filter { $0.hasSuffix(".swift") }.map(Self.text)
-        let declared = sources.filter { $0.contains("NodeMetrics") }.flatMap { text in
+        var declared = sources.filter { $0.contains("NodeMetrics") }.flatMap { text in
             text.matches(of: /"([a-z_]+)"/).map { String($0.1) }
         }
+        declared += QueryCounter.allCases.map { $0.row.name.replacing("-", with: "_") + "_total" }
         let present = ["", "stream_", "operator_", "subtask_"].flatMap { subject in
             declared.flatMap { ["weir_\(subject)\($0)", "weir_\(subject)\($0)_seconds"] }
         }

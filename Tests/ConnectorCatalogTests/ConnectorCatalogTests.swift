@@ -4,7 +4,8 @@ import Testing
 
 @Suite struct ConnectorCatalogTests {
     private static let names = [
-        "distributed-files", "distributed-path", "generate", "http-sink", "kafka-stream", "kafka-topic", "stdin",
+        "distributed-files", "distributed-path", "generate", "http-sink", "iceberg-table", "kafka-stream",
+        "kafka-topic", "postgres-changes", "postgres-table", "stdin",
         "stdout",
     ]
 

@@ -302,7 +302,7 @@ class BackupsOfALostCluster(WithBucket):
         self.feed(3)
         self.start("--backup-to", location)
         job = json.loads(self.weir("backup", "list", location, "--json").stdout)[-1]["manifest"]["jobs"][0]["id"]
-        self.assertEqual(self.weir("backup", "program", location, job).stdout, COUNTER.replace("literal-hunter2", "*" * 15))
+        self.assertEqual(self.weir("backup", "program", location, job).stdout, COUNTER.replace("literal-hunter2", "*" * 15) + "\n")
         self.assertRegex(self.weir("backup", "restore", location, status=2).stderr, "(?s)damaged.*--program")
 
         self.weir("backup", "restore", location, "--program", f"{job}={self.write('mine.fl', COUNTER)}")

@@ -266,7 +266,8 @@ class IcebergBucketContract(IcebergContract):
     def start_nodes(cls):
         cls.enterClassContext(mock.patch.dict(os.environ, s3server.shared().environment()))
         cls.settings = iceberg_catalog.table_bucket()
-        return nodes.start_cluster(harness.WEIR, cls.directory / "cluster", 1, ["--lend-s3-credentials", "--slots", "2"])
+        return nodes.start_cluster(harness.WEIR, cls.directory / "cluster", 1, ["--lend-s3-credentials", "--allow-hosts", "127.0.0.1",
+                                                                                "--slots", "2"])
 
     def create(self, name, is_keyed):
         self.command("sql", self.declared(name) + "INSERT INTO t SELECT 1, '' WHERE false")

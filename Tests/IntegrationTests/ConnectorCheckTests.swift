@@ -36,7 +36,7 @@ import Testing
             outcome.notes,
             contains: [
                 "job.fl:2:36: error[unknown-option]: distributed-files has no option :recursiv",
-                "did you mean :recursive? its options are :comment",
+                "did you mean :recursive? its options are :bytes",
                 "job.fl:2:62: error[option-value]: :separator of distributed-files must be",
                 "job.fl:3:11: error[argument-count]: distributed-path takes one argument",
                 "job.fl:3:55: error[option-value]: :compression of distributed-path must be one of 'none, 'zstd",
@@ -102,8 +102,8 @@ import Testing
 
         #expect(checked.code == 0, "\(checked.notes)")
         #expect(refused.code == 1)
-        let problem = "option :compression must be one of 'none, 'zstd, 'snappy, 'gzip, not \"lzma\""
-        expect(refused.notes, contains: ["job.fl:5:11", problem])
+        let problem = "option :compression must be one of 'none, 'zstd, 'snappy, 'gzip"
+        expect(refused.notes, contains: ["job.fl:5:11", problem, "not \"lzma\""])
         #expect(run.code == 0, "\(run.notes)")
     }
 

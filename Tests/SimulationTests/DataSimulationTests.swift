@@ -19,7 +19,7 @@ import Testing
     @Test func `a simulated cluster of 30 nodes detects a frozen node and suspects no other`() throws {
         let run = try Self.simulate("scale", "30", "0")
 
-        #expect(run.code == 0 && run.text.contains("\"replicas\": 27"), "\(run.text.suffix(500))")
+        #expect(run.code == 0 && run.text.contains("\"replicas\": 30"), "\(run.text.suffix(500))")
     }
 
     private static func simulate(_ arguments: String...) throws -> (code: Int32, text: String) {

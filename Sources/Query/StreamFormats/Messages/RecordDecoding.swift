@@ -155,7 +155,8 @@ struct RecordDecoding {
     /// Suggests another format for a key that is not a JSON object, because skipping a tombstone would keep its row.
     private func advice(forKey key: Bytes?) -> String {
         guard self.layout.keys is TextCodec, let key, key.count > 0, key[0] != UInt8(ascii: "{") else { return "" }
-        let format = key[0] == 0 ? "avro" : self.layout.keyColumns.count == 1 ? "raw" : "csv"
+        let isSingle = self.layout.keyColumns.count == 1
+        let format = key[0] == 0 ? "avro" : isSingle ? "raw" : "csv"  // tidy:allow only a suggestion
         return "; did you mean to set key_format = '\(format)'?"
     }
 
