@@ -49,7 +49,7 @@ class IcebergCommits(lake.WithCatalog):
     def test_a_fresh_run_ignores_the_marker_of_an_old_run(self):
         self.stream(1)
         self.stream(2)
-        self.stream(state="other")
+        self.assertIn("appears twice", self.job(STREAM, "--state", "other", *IDLE).communicate(timeout=200)[1])
         self.assertEqual(self.ids(), [1, 1, 2, 2])
 
     def test_a_commit_with_an_unknown_outcome_takes_effect_once(self):
@@ -90,6 +90,12 @@ class IcebergCommits(lake.WithCatalog):
         self.once(lambda commit: (self.stream(3, state="copy"), commit())[1])
         self.assertIn("another run of this stream", self.stream(2, statuses=(1, 3)))
         self.assertEqual(self.ids(), [1, 2, 3])
+
+    def test_a_resumed_stream_does_not_recreate_its_table(self):
+        self.stream(1)
+        self.catalog.tables.clear()
+        self.assertIn("does not exist", self.stream(2, statuses=(1, 3)))
+        self.assertEqual(self.catalog.tables, {})
 
     def test_no_snapshot_is_empty(self):
         self.rows(table("id BIGINT") + "INSERT INTO t SELECT 1 WHERE false")
@@ -185,6 +191,24 @@ class IcebergTables(lake.WithCatalog):
         (self.folder / "moved/metadata/version-hint.text").rename(self.folder / "moved/metadata/00001-a.metadata.json")
         self.refuses("FROM iceberg_scan('./moved')", "only its catalog knows")
 
+    def test_a_file_reads_the_table_that_it_creates(self):
+        self.assertIn("42", self.finish(self.job(table("id BIGINT") + "INSERT INTO t VALUES (21); SELECT id * 2 FROM t")))
+
+    def test_a_stream_resumes_inside_the_same_snapshot(self):
+        count = 1_500_000
+        self.rows(table("id BIGINT", "partition_by = 'bucket(3, id)'") + f"INSERT INTO t FROM range({count})")
+        snapshot = self.metadata["current-snapshot-id"]
+        sql = f"SET mode = 'stream'; {table()} CREATE TABLE o (id BIGINT) WITH (path = 'a', format = 'json'); INSERT INTO o FROM t"
+        lisp = """(define-stream-processor s :source (iceberg-table "shop.t") :time :id :sink (distributed-path "b" :format 'json)
+                    (process (lambda (_row) 0) (on-event (lambda (row) (emit row)))))"""
+        for text in [sql, lisp]:
+            self.finish(self.job(text, *STATE, "--checkpoint-interval", "10ms", WEIR_FAILPOINT="FP"), (-signal.SIGKILL,))
+        self.insert(-1)
+        for text, name, pin, folder in [(sql, "'shop.t'", ", snapshot = ", "a"), (lisp, '"shop.t"', " :snapshot ", "b")]:
+            self.assertIn("earlier snapshot", self.finish(self.job(text, *STATE), (1,)))
+            self.finish(self.job(text.replace(name, f"{name}{pin}{snapshot}"), *STATE))
+            self.assertEqual(self.rows(f"SELECT count(*) n, count(DISTINCT id) d FROM '{folder}'"), [{"n": count, "d": count}])
+
     def test_overwrite_warns_that_it_keeps_the_rows(self):
         self.insert(1)
         (self.folder / "in.jsonl").write_text('{"id": 2}\n')
@@ -218,6 +242,8 @@ class IcebergTables(lake.WithCatalog):
                               (table() + "INSERT OVERWRITE t VALUES (2)", "(?i)overwrite"),
                               (table("other INT") + "INSERT INTO t VALUES (2)", "no column 'other'"),
                               (table("", "partition_by = 'id'") + "INSERT INTO t VALUES (2)", "another partitioning"),
+                              (table("", "snapshot = 'dev'") + "INSERT INTO t VALUES (2)", "read-only"),
+                              ("FROM './**/*'", "use iceberg_scan"),
                               (table("", "as_of = '2001-01-01'") + "FROM t", "no snapshot from that time")]:
             self.refuses(text, pattern)
         column = self.metadata["schemas"][0]["fields"][0]

@@ -95,7 +95,12 @@ package final class StreamInputTable: StreamTable {
         let empty = BatchCodec.encode(
             ColumnBatch(fields.map { Column(self.fields[$0].type.storage, count: 0) }, count: 0)
         )
-        return OnePassSource(source, emptyBlock: withExtendedLifetime(empty) { empty.bytes.array })
+        return OnePassSource(
+            source,
+            emptyBlock: withExtendedLifetime(empty) { empty.bytes.array },
+            positions: .rows,
+            isStable: self.connector.typed?.snapshotOptions.isEmpty == false
+        )
     }
 
     /// The batch table to read from if the files cannot be decoded line by line, or nil otherwise.

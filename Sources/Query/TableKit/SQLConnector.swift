@@ -91,6 +91,10 @@ package struct SQLConnector: Sendable {
             let message = "the connector '\(self.name)' supports only \(role.isSource ? "writing" : "reading")"
             throw QueryError("unsupported", message)
         }
+        if !role.isSource, let name = self.typed?.snapshotOptions.first(where: options.keys.contains) {
+            let help = "declare another table without it to write to the current version"
+            throw QueryError("unsupported", "a table with the option \(name) is read-only", help: help)
+        }
         let call = self.call(as: role, arguments: arguments, options: options)
         guard let problem = declaration.problems(with: KnownSettings(call)).first else { return call }
         var subject = "the connector '\(self.name)'"

@@ -9,6 +9,11 @@ package protocol TableConnector: ConnectorFactory {
     /// Whether the system fills the columns that an insert omits; otherwise the sink receives NULL for them.
     var hasDefaults: Bool { get }
 
+    /// The SQL options that select an immutable snapshot, or none if the system has no such snapshots.
+    ///
+    /// The rows of a snapshot have a stable order, and the version of each split identifies the snapshot.
+    var snapshotOptions: [String] { get }
+
     /// Returns the columns and the primary key of a table, after checking that it can be read or written.
     ///
     /// If columns are declared, the result must have the same fields, but it may add the primary key.
@@ -55,6 +60,7 @@ package protocol TableConnector: ConnectorFactory {
 
 extension TableConnector {
     package var hasDefaults: Bool { true }
+    package var snapshotOptions: [String] { [] }
     package func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> (any Source)? { nil }
     package func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any Sink)? { nil }
     package func nativeFormat(_ call: ConnectorSettings) -> (any MessageFormat)? { nil }

@@ -50,6 +50,7 @@ package final class IcebergConnector: TableConnector {
     ]
 
     package let hasDefaults = false
+    package let snapshotOptions = ["as_of", "snapshot"]
     private let defaults: [String: String]
     private let stores: any ObjectStores
     private let board = RetryBoard.current

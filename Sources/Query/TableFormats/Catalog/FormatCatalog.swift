@@ -183,6 +183,10 @@ package struct FormatCatalog: TableResolver, Sendable {
             return formats[0].names[0]
         }
         paths = paths.map { ObjectURL($0)?.description ?? $0 }
+        if let metadata = paths.first(where: { $0.hasSuffix(".metadata.json") }) {
+            let message = "cannot read the files of an Iceberg table directly: '\(metadata)' is its metadata"
+            throw QueryError("mixed-formats", message, help: "use iceberg_scan, which omits deleted and replaced rows")
+        }
         let message = "cannot read '\(paths[0])' and '\(paths[other])' as one table: they have different formats"
         throw QueryError("mixed-formats", message, help: "use a pattern such as '*.\(formats[0].extensions[0])'")
     }

@@ -53,6 +53,7 @@ struct TypedRecordSource: DecodingSource, ConvertingSource {
     private var wanted: [String]?
     private var required: [String] = []
     fileprivate var isStreamed = false
+    private var hasSnapshots = false
 
     init(
         _ files: any FileSource,
@@ -69,13 +70,25 @@ struct TypedRecordSource: DecodingSource, ConvertingSource {
         self.summary = ([call.name] + call.texts).joined(separator: " ")
         self.call = call
         self.files = nil
+        self.hasSnapshots = !connector.snapshotOptions.isEmpty
         self.open = { _ throws(QueryError) in
             try connector.openForRecords(call)
         }
     }
 
     var streamed: any Source {
-        guard self.files != nil else { return OnePassSource(self, emptyBlock: [UInt8(ascii: "\n")]) }
+        guard self.files != nil else {
+            let positions = OnePassSource.Positions.bytes { () throws(ConnectorError) in
+                let conversions = OptionDeclaration.typedValues.map { self.call.text($0.name) ?? "" }
+                return (try self.table("").fields.map { "\($0.name) \($0.type)" } + conversions).joined(separator: ",")
+            }
+            return OnePassSource(
+                self,
+                emptyBlock: [UInt8(ascii: "\n")],
+                positions: positions,
+                isStable: self.hasSnapshots
+            )
+        }
         var source = self
         source.isStreamed = true
         return source

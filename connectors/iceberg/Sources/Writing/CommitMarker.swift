@@ -4,6 +4,7 @@ internal import Columns
 ///
 /// Snapshots expire, so their summaries cannot serve this purpose.
 struct CommitMarker {
+    static let streamPrefix = "weir.stream."
     private static let batchPrefix = "weir.batch."
 
     /// The number of batch markers that a table keeps, beyond which a commit removes the oldest.

@@ -10,6 +10,9 @@ final class IcebergStreamSink: RowStreamSink, ExactlyOnceSink, RemoteSink, Paced
     private let target: SinkTarget
     private let queue = Mutex<TimedCommits?>(nil)
 
+    /// Whether the stream has no checkpoint of its own, although it may start from a savepoint.
+    private let isFirstRun = Atomic(false)
+
     init(_ target: SinkTarget) { self.target = target }
 
     deinit { self.abortStream() }
@@ -26,7 +29,16 @@ final class IcebergStreamSink: RowStreamSink, ExactlyOnceSink, RemoteSink, Paced
     }
 
     func makeEncoder() -> any RowEncoder { FrameEncoder(self.target) }
-    func prepareStream() throws(ConnectorError) { try self.target.prepare() }
+    func prepareStream() throws(ConnectorError) {
+        self.isFirstRun.store(true, ordering: .relaxed)
+        try self.target.prepare()
+    }
+
+    /// Requires the table, because a new one would lack the stream's earlier rows.
+    func resumeStream(keeping tokens: [String]) throws(ConnectorError) {
+        try self.target.writing { () throws(QueryError) in _ = try self.target.check(self.target.table()) }
+    }
+
     func commitEpoch(_ tokens: [String]) throws(ConnectorError) { try self.queue.withLock { $0 }?.commit() }
     func abortStream() { self.queue.withLock { $0.take() }?.close() }
 
@@ -36,7 +48,7 @@ final class IcebergStreamSink: RowStreamSink, ExactlyOnceSink, RemoteSink, Paced
     }
 
     func makeDelivery(_ identity: DeliveryIdentity) -> any StreamDelivery {
-        SnapshotDelivery(self.target, key: "weir.stream." + identity.markerGroup)
+        SnapshotDelivery(self.target, key: CommitMarker.streamPrefix + identity.markerGroup)
     }
 
     func makeStreamWriter(
@@ -69,6 +81,16 @@ final class IcebergStreamSink: RowStreamSink, ExactlyOnceSink, RemoteSink, Paced
                 "\(self.target.action): its catalog or its store does not respond"
             )
         }
+    }
+}
+
+extension IcebergStreamSink: ConstrainedSink {
+    func warnings(among sinks: [any ConstrainedSink], isNewJob: Bool) throws(ConnectorError) -> [String] {
+        guard self.isFirstRun.load(ordering: .relaxed) else { return [] }
+        let names = try self.target.writing { () throws(QueryError) in try self.target.table().metadata.properties.keys
+        }
+        guard names.contains(where: { $0.hasPrefix(CommitMarker.streamPrefix) }) else { return [] }
+        return ["another run has written to the \(self.summary), so any input that both runs read appears twice in it"]
     }
 }
 

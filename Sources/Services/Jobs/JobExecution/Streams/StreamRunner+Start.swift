@@ -31,6 +31,36 @@ extension StreamRunner {
         )
     }
 
+    /// Warns if the input differs from that of the checkpoint, so that records may be read twice or not at all.
+    func warnOfChangedInput(_ found: [FoundSplit]) {
+        guard let note = self.change(in: found) else { return }
+        self.job.state.withLock { $0.metrics.note = $0.metrics.note.map { "\($0); \(note)" } ?? note }
+    }
+
+    private func change(in found: [FoundSplit]) -> String? {
+        let (known, sources) = (self.recovery.splits, self.job.endpoints.sources)
+        let added = found.filter { known[$0.name] == nil }
+        if let first = known.keys.min(), !found.isEmpty, added.count == found.count {
+            return "none of the inputs recorded in the checkpoint, such as '\(sources.title(ofSplit: first))', was "
+                + "found under the same name, so all input was read from the beginning; use the earlier names to "
+                + "resume from the recorded positions"
+        }
+        // A split of an unbounded source is never finished, and that source accounts for its own lost input.
+        let missing = Set(known.keys).subtracting(found.map(\.name)).sorted()
+        if sources.areComplete, let name = missing.first(where: { !self.recovery.isFinished($0) }) {
+            return "the input '\(name)' has disappeared before it was read to its end"
+        }
+        if let old = missing.first(where: self.recovery.isFinished), let new = added.compactMap(\.split).first {
+            return "the input '\(old)' has disappeared since it was read, and '\(new.resource)' is new; if the input "
+                + "was rewritten, its records are now counted twice"
+        }
+        let changed = found.first { split in
+            guard let old = known[split.name], old.isFinished, let mark = old.recordTime else { return false }
+            return mark != split.split?.versionMark
+        }
+        return changed?.split.map { "the input '\($0.resource)' has changed since it was read, and is not read again" }
+    }
+
     /// Loads the lookup tables, in the background if an object store may delay them.
     func readTables() throws(ConnectorError) -> [LookupTable] {
         let (tables, limit) = (self.job.endpoints.tables, self.job.stream.tableBytesLimit)

@@ -171,22 +171,8 @@ struct StreamRunner {
                 job.state.withLock { $0.startWait = reason }
             }
         }
-        self.warnOfOtherNames(found)
+        self.warnOfChangedInput(found)
         return found.filter { $0.split == nil || !self.recovery.isFinished($0.name) }.map { self.assigned($0) }
-    }
-
-    /// Warns if none of the splits recorded in the checkpoint exists any more.
-    ///
-    /// The same files may have moved to a different path, in which case they would be read twice.
-    private func warnOfOtherNames(_ found: [FoundSplit]) {
-        guard let known = self.recovery.splits.keys.min(), !found.isEmpty,
-            found.allSatisfy({ self.recovery.splits[$0.name] == nil })
-        else { return }
-        let note =
-            "none of the inputs recorded in the checkpoint, such as "
-            + "'\(self.job.endpoints.sources.title(ofSplit: known))', was found under the same name, so all input "
-            + "was read from the beginning; use the earlier names to resume from the recorded positions"
-        self.job.state.withLock { $0.metrics.note = $0.metrics.note ?? note }
     }
 
     /// Returns the given split together with the position at which reading starts or resumes.

@@ -199,22 +199,14 @@ final class FileStreamInput: StreamInput {
 
     func add(_ assigned: [AssignedSplit], to stage: any SourceStage) throws(EngineError) {
         for item in assigned where item.position > 0 {
-            guard let split = item.split, let mark = item.recordTime, mark != Self.mark(of: split) else { continue }
+            guard let split = item.split, let mark = item.recordTime, mark != split.versionMark else { continue }
             let message =
-                "cannot resume reading '\(split.resource)': the object has changed since the checkpoint; restore it, or "
-                + "start again with another --state"
+                "cannot resume reading '\(split.resource)': the object has changed since the checkpoint; restore it, "
+                + "select a table's earlier snapshot with as_of, or start again with another --state"
             throw .connector(ConnectorError(.user, retry: .never, message))
         }
         self.unadded += assigned
         try self.resumeAdding(to: stage)
-    }
-
-    /// Returns the FNV-1a hash of a remote split's version, which checkpoints store instead of a record's time.
-    private static func mark(of split: Split) -> Int64? {
-        guard let version = split.version else { return nil }
-        var hash: UInt64 = 0xCBF2_9CE4_8422_2325
-        for byte in version.utf8 { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01B3 }
-        return Int64(hash >> 16)
     }
 
     func resumeAdding(to stage: any SourceStage) throws(EngineError) {
@@ -359,7 +351,7 @@ final class FileStreamInput: StreamInput {
                     start: position,
                     end: split.end,
                     weightBytes: split.weightBytes
-                )
+                ).with(version: split.version)
             }
             let reader = if let open { open } else { try source.makeReader(for: place, framing: framing) }
             block.consumedBytes = 0
@@ -452,7 +444,7 @@ final class FileStreamInput: StreamInput {
                     position: isOpen ? self.position(in: split, stage) : split.position,
                     latest: stage.clock.latest(of: split.number),
                     isFinished: split.isFinished,
-                    recordTime: Self.mark(of: split.split)
+                    recordTime: split.split.versionMark
                 )
             }
     }

@@ -46,6 +46,11 @@ package struct StreamSources: Sendable {
     }
 }
 
+extension Split {
+    /// The hash of a remote split's version, which checkpoints store instead of a record's time.
+    package var versionMark: Int64? { self.version.map { Int64(CheckpointManifest.hash($0.utf8) >> 16) } }
+}
+
 /// A discovered split, with the position at which a new job starts to read it.
 package struct FoundSplit: Sendable {
     /// The index of the source that the split belongs to.

@@ -18,7 +18,13 @@ extension StatementRun {
         let key = ProvidedSchemas.key(reference, isWritten: isWritten)
         if !self.askedSchemas.contains(key) {
             if !isWritten, reference.hasInferredFields { try self.checkIndependence(of: reference) }
-            self.session.schemas[key] = try self.streamFormats.schema(of: reference, isWritten: isWritten)
+            do { self.session.schemas[key] = try self.streamFormats.schema(of: reference, isWritten: isWritten) } catch
+            {
+                // An earlier insert may create the table.
+                guard error.code == "unknown-table" else { throw error }
+                try self.checkIndependence(of: reference)
+                throw self.unwritten.contains { $0.connector == reference.connector } ? Self.dependency : error
+            }
             self.askedSchemas.insert(key)
         }
         return self.session.schemas[key]

@@ -20,7 +20,7 @@ final class StatementRun {
     private static let nodeTableBytesLimit = 256 << 20
 
     /// The error that interrupts binding if a statement reads a file that a deferred statement writes.
-    private static let dependency = QueryError(
+    static let dependency = QueryError(
         "depends-on-output",
         "this one reads the output of an earlier statement",
         help: "it runs after that output has been committed, so the statements of the file do not run as one atomic job"
@@ -61,7 +61,7 @@ final class StatementRun {
     private var warnings: Set<QueryError> = []
 
     /// The files that the statements checked so far would write if they were run.
-    private var unwritten: [TableReference] = []
+    private(set) var unwritten: [TableReference] = []
 
     /// The planner generation of the checkpoint from which a stream in these statements would resume.
     private(set) lazy var storedGeneration = self.session.options.streaming.plannerGeneration(
