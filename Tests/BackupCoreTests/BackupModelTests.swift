@@ -5,6 +5,15 @@ import Testing
 
 /// Runs three schedules against a model of the store and the bucket, in which each step is one request.
 @Suite struct BackupModelTests {
+    @Test func `retention keeps a backup to which a retained one refers`() throws {
+        let reference = try #require(BackupSeries.reference(to: "backup-00000001/job-1"))
+        let manifests = (1...4).map { "\(BackupSeries.folder(of: $0))/backup.json" }
+        let series = BackupSeries(keys: manifests + ["backup-00000003/\(reference)"])
+
+        #expect(series.obsolete(after: 4, keeping: 2).manifests == [manifests[1]])
+        #expect(series.obsolete(after: 4, keeping: 1).manifests == manifests.dropLast())
+    }
+
     private enum Request {
         case put(String)
         case list

@@ -275,6 +275,27 @@ class BackupsOfALostCluster(WithBucket):
 
         self.expect(lambda: self.ask("/v1/maps/copy/k").strip(), "111")
 
+    def test_a_restore_that_would_lose_state_is_refused(self):
+        self.start("--backup-to", self.location)
+        self.ask("/v1/maps/m/k", "PUT", "7")
+        self.feed(1)
+        job = self.weir("submit", *self.sums("out")).stdout.strip()
+        self.expect(lambda: self.files("out"), [1])
+        restore = ["backup", "restore", self.weir("backup", "create").stdout.strip()]
+        self.lose_cluster()
+        self.start("--lend-s3-credentials")
+        keys = {key.rsplit("/", 1)[1]: key for key in self.bucket.keys()}
+
+        manifest = json.loads(self.bucket.get(keys["backup.json"]))
+        self.bucket.put(f"{self.prefix}/new/backup-00000001/backup.json", json.dumps(manifest | {"jobs": [], "createdAt": 10**14}))
+        self.assertIn("lacks jobs", self.weir("backup", "restore", self.location, status=2).stderr)
+        renamed = self.write("renamed.fl", SUMS.replace("sums", "totals"))
+        self.assertIn("no stream sums", self.weir(*restore, "--program", f"{job}={renamed}", status=2).stderr)
+        self.bucket.put(keys["data.jsonl"], self.bucket.get(keys["data.jsonl"]).replace(b"map:m", b"map:n"))
+        self.assertIn("damaged", self.weir(*restore, status=1).stderr)
+        self.proxy.rule = lambda request: (404, b"") if request.path.endswith("/manifest") else None
+        self.assertIn("is missing", self.weir(*restore, status=2).stderr)
+
     def record(self):
         """Backs up an actor and a stream, whose relative paths are resolved in the node's working directory."""
         self.start("--backup-to", self.location)
@@ -304,6 +325,8 @@ class BackupsOfALostCluster(WithBucket):
         job = json.loads(self.weir("backup", "list", location, "--json").stdout)[-1]["manifest"]["jobs"][0]["id"]
         self.assertEqual(self.weir("backup", "program", location, job).stdout, COUNTER.replace("literal-hunter2", "*" * 15) + "\n")
         self.assertRegex(self.weir("backup", "restore", location, status=2).stderr, "(?s)damaged.*--program")
+        masked = self.write("masked.fl", self.weir("backup", "program", location, job).stdout)
+        self.assertIn("contained secrets", self.weir("backup", "restore", location, "--program", f"{job}={masked}", status=2).stderr)
 
         self.weir("backup", "restore", location, "--program", f"{job}={self.write('mine.fl', COUNTER)}")
 

@@ -51,6 +51,9 @@ package struct BackupManifest: Codable, Sendable {
     package var jobs: [Job] = []
     package var spaceCount = 0
 
+    /// The CRC-32 of the store's snapshot.
+    package var dataChecksum: UInt32?
+
     package init(createdAt: Int64) { self.createdAt = createdAt }
 
     /// Parses a manifest, or returns nil if it is damaged or has a later format.

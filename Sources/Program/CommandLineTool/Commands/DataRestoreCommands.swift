@@ -89,9 +89,9 @@ struct DataRestore {
 
     private struct Head: Decodable { let spaces: [String] }
 
-    func run(_ object: BackupFolder) throws -> CommandStatus {
+    func run(_ object: BackupFolder, checksum: UInt32? = nil) throws -> CommandStatus {
         try StagingDirectory().use { directory in
-            try object.download(to: "\(directory)/data")
+            try object.download(to: "\(directory)/data", checksum: checksum)
             return self.run("\(directory)/data", name: object.address)
         }
     }

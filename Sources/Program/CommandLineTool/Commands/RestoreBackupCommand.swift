@@ -62,7 +62,10 @@ struct RestoreBackupCommand: ToolCommand {
             guard problems.isEmpty else { return .refused }
             if self.job.isEmpty {
                 let restore = DataRestore(address: self.address, replace: self.replace, console: console)
-                let status = try restore.run(backup.folder[BackupManifest.dataName])
+                let status = try restore.run(
+                    backup.folder[BackupManifest.dataName],
+                    checksum: backup.manifest.dataChecksum
+                )
                 guard status == .done else { return status }
                 for job in backup.manifest.jobs where !job.isRunning {
                     console.note("note: \(job.id) had stopped and is not started; --job \(job.id) resumes it")
@@ -70,6 +73,11 @@ struct RestoreBackupCommand: ToolCommand {
             }
             if jobs.contains(where: { $0.submission.takeOver == true }) {
                 console.note("warning: output that the lost cluster wrote after the backup will be written again")
+            }
+            if backup.manifest.spaceCount > 0, jobs.contains(where: { !QueryFile.isSQL($0.submission.name ?? "") }) {
+                console.note(
+                    "warning: the programs evaluate their top-level forms again, including any writes and messages"
+                )
             }
             let failed = jobs.filter { job in console.reporting { try self.start(job, console) } != .done }
             guard !failed.isEmpty else { return .done }
@@ -92,6 +100,14 @@ struct RestoreBackupCommand: ToolCommand {
             .filter { $0.series == nil || $0.series != series }
         guard let backup = found.last else {
             throw BackupError("'\(self.url)' has only this cluster's own backups; specify the URL of one of them")
+        }
+        // A cluster that was lost during its own restore has a newer backup, which is incomplete.
+        if let fuller = found.last(where: { backup.manifest.lacksPart(of: $0.manifest) }) {
+            throw ServerProblem(
+                status: .refused,
+                message: "the newest backup, \(backup.folder.url), lacks jobs or data of another cluster's backup, "
+                    + "\(fuller.folder.url); specify the URL of one of them"
+            )
         }
         console.note("restoring \(backup.folder.url) of \(backup.time)")
         for other in found.dropLast() {
@@ -124,12 +140,19 @@ struct RestoreBackupCommand: ToolCommand {
         }
         guard let given = self.program.last(where: { $0.hasPrefix("\(job.id)=") }) else { return job }
         let path = String(given.dropFirst(job.id.count + 1))
-        let source =
-            QueryFile.isSQL(job.submission.name ?? path)
-            ? QueryFile.read(path, console: console)
-            : CheckedFile.load(path, parameters: args, console: console)?.source
+        let isSQL = QueryFile.isSQL(job.submission.name ?? path)
+        let checked = isSQL ? nil : CheckedFile.load(path, parameters: args, console: console)
+        if job.submission.from != nil, let names = checked?.program.streamNames,
+            let lost = job.streams.first(where: { !names.contains($0) })
+        {
+            let message = "'\(path)' has no stream \(lost), whose state would be lost; to accept that, add "
+            throw ServerProblem(status: .refused, message: message + "--without-state \(job.id)")
+        }
+        let source = isSQL ? QueryFile.read(path, console: console) : checked?.source
         guard let source else { throw ServerProblem(status: .refused, message: "nothing was restored") }
-        (job.submission.source, job.isMasked) = (String(decoding: source.bytes, as: UTF8.self), false)
+        let text = String(decoding: source.bytes, as: UTF8.self)
+        let isUnedited = text.split(separator: "\n") == job.submission.source.split(separator: "\n")
+        (job.submission.source, job.isMasked) = (text, job.isMasked && isUnedited && text.contains("***"))
         (job.submission.job, job.submission.options) = (nil, nil)
         return job
     }
@@ -145,6 +168,10 @@ struct RestoreBackupCommand: ToolCommand {
             let title = "\(job.id) (\(job.submission.name ?? ""))"
             problems += job.secrets.filter { job.submission.args?[$0] == nil }.map {
                 "\(title) needs a secret that backups do not contain; add -D \(job.id):\($0)@FILE"
+            }
+            for stream in job.streams
+            where try job.submission.from != nil && backup.folder[job.id][stream].newestSavepoint() == nil {
+                problems.append("the savepoint of \(stream) in \(title) is missing; restore another backup")
             }
             if job.readsChanges, job.submission.from != nil {
                 problems.append("\(title) reads the changes of a map, which are lost; add --without-state \(job.id)")
@@ -169,5 +196,13 @@ struct RestoreBackupCommand: ToolCommand {
         console.write("\(started.id) resumes \(job.id) (\(started.program))")
         console.flush()
         return DeploymentWait(id: started.id, options: self.server, console: console).run()
+    }
+}
+
+extension BackupManifest {
+    fileprivate func lacksPart(of other: BackupManifest) -> Bool {
+        let names = Set(self.jobs.map(\.submission.name))
+        return self.spaceCount < other.spaceCount
+            || other.jobs.contains { $0.isRunning && !names.contains($0.submission.name) }
     }
 }

@@ -41,7 +41,7 @@ struct BackupWriter {
             // The listing also reveals a wrong bucket or key while the cluster is still empty.
             let newest = BackupSeries(keys: try series.keys()).complete.last
             if let newest, newest >= status.attempt { return .behind(newest) }
-            let written = Result { try self.write(to: folder, at: startedAt, evenIfEmpty: newest != nil) }
+            let written = Result { try self.write(to: folder, in: series, at: startedAt, evenIfEmpty: newest != nil) }
             let cleaned = Result {
                 try series.removeBackups(after: status.attempt, keeping: self.settings.retainedCount)
             }
@@ -55,14 +55,19 @@ struct BackupWriter {
         }
     }
 
-    private func write(to folder: BackupFolder, at time: Int64, evenIfEmpty: Bool) throws -> Bool {
+    private func write(
+        to folder: BackupFolder,
+        in series: BackupFolder,
+        at time: Int64,
+        evenIfEmpty: Bool
+    ) throws -> Bool {
         var manifest = BackupManifest(createdAt: time)
         let jobs = try self.jobs().compactMap(self.stage)
         let snapshot = try self.snapshot(matching: jobs.map(\.staged))
         var lines = SnapshotLines(of: snapshot.store, spaces: nil)
         manifest.spaceCount = lines.spaces.count
         guard evenIfEmpty || manifest.spaceCount > 0 || !jobs.isEmpty else { return false }
-        try folder[BackupManifest.dataName].write { Array((lines.next() ?? "").utf8) }
+        manifest.dataChecksum = try folder[BackupManifest.dataName].write { Array((lines.next() ?? "").utf8) }
         for (job, staged) in jobs {
             var entry = Self.entry(of: job)
             let (origin, target) = (job.program.savepoint, folder[entry.id])
@@ -74,6 +79,11 @@ struct BackupWriter {
             } else if !origin.isEmpty {
                 let address = SavepointAddress(origin)
                 (entry.submission.from, entry.submission.takeOver) = (address?.url.text ?? origin, address?.takesOver)
+                if let url = address?.url, series.url.encloses(url),
+                    let name = BackupSeries.reference(to: series.relative(url.key))
+                {
+                    try folder[name].write([])
+                }
             }
             manifest.jobs.append(entry)
         }

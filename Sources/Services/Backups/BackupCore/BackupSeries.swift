@@ -5,6 +5,7 @@ package struct BackupSeries: Sendable {
     /// The object that is written last and removed first, and whose existence makes a backup complete.
     package static let manifestName = "backup.json"
     private static let prefix = "backup-"
+    private static let referencePrefix = "_NEEDS-"
     private static let digitCount = 8
 
     private var keys: [Int: [String]] = [:]
@@ -29,6 +30,16 @@ package struct BackupSeries: Sendable {
         return number
     }
 
+    /// Returns the name of the object by which a backup retains the earlier one that contains a key.
+    package static func reference(to key: String) -> String? {
+        self.number(in: key).map { "\(self.referencePrefix)\($0)" }
+    }
+
+    private func references(of number: Int) -> [Int] {
+        let prefix = "\(Self.folder(of: number))/\(Self.referencePrefix)"
+        return (self.keys[number] ?? []).filter { $0.hasPrefix(prefix) }.compactMap { Int($0.dropFirst(prefix.count)) }
+    }
+
     private static func manifest(of number: Int) -> String { "\(self.folder(of: number))/\(self.manifestName)" }
 
     /// The numbers of the complete backups, oldest first.
@@ -40,7 +51,7 @@ package struct BackupSeries: Sendable {
         // A failed attempt removes only itself. So does an overtaken one, whose files its successor may have removed.
         var numbers = [attempt]
         if complete.last == attempt {
-            let kept = Set(complete.suffix(max(count, 1)))
+            let kept = Set(complete.suffix(max(count, 1)).flatMap { [$0] + self.references(of: $0) })
             numbers = self.keys.keys.filter { $0 < attempt && !kept.contains($0) }.sorted()
         }
         let others = numbers.flatMap { number in (self.keys[number] ?? []).filter { $0 != Self.manifest(of: number) } }

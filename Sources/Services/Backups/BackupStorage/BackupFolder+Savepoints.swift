@@ -59,7 +59,7 @@ extension BackupFolder {
     /// Returns the complete savepoint in this folder that was written last.
     ///
     /// The highest number may be an older one, because a run that starts from a savepoint numbers from 1.
-    func newestSavepoint() throws -> BackupFolder? {
+    package func newestSavepoint() throws -> BackupFolder? {
         let found = try self.folders().compactMap { folder -> (folder: BackupFolder, order: (Int64, Int64))? in
             guard let number = folder.checkpointNumber, let version = try folder["manifest"].version() else {
                 return nil

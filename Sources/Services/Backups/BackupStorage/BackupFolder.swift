@@ -1,4 +1,5 @@
 internal import BackupCore
+internal import Compression
 internal import ConnectorKit
 internal import Environment
 package import ObjectStorage
@@ -61,7 +62,7 @@ package struct BackupFolder: Sendable {
         }
     }
 
-    private func relative(_ key: String) -> String {
+    package func relative(_ key: String) -> String {
         String(decoding: key.utf8.dropFirst(self.url.folderPrefix.utf8.count), as: UTF8.self)
     }
 
@@ -94,16 +95,21 @@ package struct BackupFolder: Sendable {
     package func write(_ bytes: [UInt8]) throws { _ = try self.wait(self.store.put(self.url.key, bytes, if: .always)) }
 
     /// Writes the chunks that `next` returns until one is empty; the object appears only if all of them are stored.
-    package func write(chunks next: () throws -> [UInt8]) throws {
+    ///
+    /// Returns the object's CRC-32.
+    @discardableResult package func write(chunks next: () throws -> [UInt8]) throws -> UInt32 {
         let writer = ObjectWriter(self.store, publishes: true)
         defer { writer.discard() }
-        try self.caller.run {
+        return try self.caller.run {
+            var checksum: UInt32 = 0
             try writer.open(self.url.key)
             while case let chunk = try next(), !chunk.isEmpty {
                 try self.checkIsWanted()
                 try unsafe chunk.withUnsafeBytes { try unsafe writer.write($0) }
+                checksum = unsafe chunk.withUnsafeBytes { unsafe CRC32.checksum($0, after: checksum) }
             }
             _ = try writer.finish()
+            return checksum
         }
     }
 
@@ -120,7 +126,7 @@ package struct BackupFolder: Sendable {
     }
 
     /// Copies the object to a private file, which appears atomically.
-    package func download(to path: String) throws {
+    package func download(to path: String, checksum expected: UInt32? = nil) throws {
         guard let object = try self.version() else {
             throw BackupError("cannot read '\(self.url)': there is no such object")
         }
@@ -129,7 +135,7 @@ package struct BackupFolder: Sendable {
         try disk.createDirectory(directory)
         try? disk.remove(draft)
         let file = try disk.createFile(draft)
-        var (window, offset) = ([Pending<ObjectBytes>](), Int64(0))
+        var (window, offset, checksum) = ([Pending<ObjectBytes>](), Int64(0), UInt32(0))
         while offset < object.byteCount || !window.isEmpty {
             while offset < object.byteCount, window.count < Self.windowParts {
                 let end = min(offset + Int64(ObjectUpload.partBytes), object.byteCount)
@@ -139,7 +145,9 @@ package struct BackupFolder: Sendable {
             let bytes = try self.wait(window.removeFirst())
             defer { withExtendedLifetime(bytes) {} }
             try unsafe file.append(UnsafeRawBufferPointer(bytes.buffer))
+            checksum = unsafe CRC32.checksum(UnsafeRawBufferPointer(bytes.buffer), after: checksum)
         }
+        guard checksum == expected ?? checksum else { throw BackupError("cannot read '\(self.url)': it is damaged") }
         try file.synchronize()
         try disk.rename(draft, to: path)
         try disk.synchronizeDirectory(directory)

@@ -97,7 +97,12 @@ extension StreamingOptions {
     private func download(_ name: String, _ options: inout StreamOptions, hasOwn: Bool) throws {
         guard let remote else { return }
         if remote.address.takesOver, let directory = options.stateDirectory {
-            guard try remote.install(name, in: directory) else { return }
+            guard try remote.install(name, in: directory) else {
+                if !hasOwn {
+                    options.note = "'\(remote.name)' has no savepoint of this stream, so it started without state"
+                }
+                return
+            }
             (options.takesOver, options.resumes, options.allowsDuplicates) = (true, true, true)
         } else if !hasOwn, let copy = try remote.copy(of: name, in: options.stateDirectory) {
             options.beginning = (copy.store, copy.number)
