@@ -195,14 +195,21 @@ class IcebergTables(lake.WithCatalog):
         self.assertIn("42", self.finish(self.job(table("id BIGINT") + "INSERT INTO t VALUES (21); SELECT id * 2 FROM t")))
 
     def test_a_stream_resumes_inside_the_same_snapshot(self):
-        count = 1_500_000
-        self.rows(table("id BIGINT", "partition_by = 'bucket(3, id)'") + f"INSERT INTO t FROM range({count})")
+        count, bucket = 600_000, s3server.bucket()
+        self.use(proxy := self.enterContext(s3server.FaultProxy(bucket.server.endpoint)))
+        self.catalog.warehouse = bucket.url()
+        self.rows(table("id BIGINT", "partition_by = 'truncate(599990, id)'")
+                  + f"INSERT INTO t FROM range(599990); INSERT INTO t FROM range(599990, {count})")
         snapshot = self.metadata["current-snapshot-id"]
         sql = f"SET mode = 'stream'; {table()} CREATE TABLE o (id BIGINT) WITH (path = 'a', format = 'json'); INSERT INTO o FROM t"
         lisp = """(define-stream-processor s :source (iceberg-table "shop.t") :time :id :sink (distributed-path "b" :format 'json)
                     (process (lambda (_row) 0) (on-event (lambda (row) (emit row)))))"""
-        for text in [sql, lisp]:
-            self.finish(self.job(text, *STATE, "--checkpoint-interval", "10ms", WEIR_FAILPOINT="FP"), (-signal.SIGKILL,))
+        proxy.rule = lambda request: "stall" if "599990/" in request.path else None
+        for text, folder in [(sql, "a"), (lisp, "b")]:
+            job = self.job(text, *STATE, "--checkpoint-interval", "10ms")
+            eventually(lambda folder=folder: any(self.folder.glob(f"{folder}/part-*")), "some rows are written", 60)
+            job.kill()
+        proxy.rule = lambda request: None
         self.insert(-1)
         for text, name, pin, folder in [(sql, "'shop.t'", ", snapshot = ", "a"), (lisp, '"shop.t"', " :snapshot ", "b")]:
             self.assertIn("earlier snapshot", self.finish(self.job(text, *STATE), (1,)))

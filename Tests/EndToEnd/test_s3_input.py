@@ -268,6 +268,19 @@ class S3InputStreams(WithBucket):
             self.wait_for([0, 1])
         self.assertEqual([request.path for request in self.reads()], ["/followed-objects/in/b"])
 
+    def test_a_resumed_stream_reports_rewritten_input(self):
+        def resume(*keys):
+            program = self.program(f"SET mode = 'stream'; SELECT id FROM read_json({[self.url(key) for key in keys]})")
+            self.weir("run", program, "--state", "state", "--resume")
+            return self.errors
+
+        for id, key in enumerate("abc"):
+            self.bucket.put(key, lines([id]))
+        resume("a", "b")
+        self.bucket.put("a", lines([7]))
+        self.assertIn("has changed since it was read", resume("a", "b"))
+        self.assertIn("counted twice", resume("a", "c"))
+
     def test_latest_skips_only_the_objects_that_precede_the_first_run(self):
         sources = " ".join(f'(distributed-files "{self.url(key)}" :follow true :from \'latest :format \'json)' for key in ("a/", "empty/"))
         program = self.program(f"""(define-stream-processor copy :source (union {sources}) :time :id

@@ -5,6 +5,7 @@ import BackupStorage
 import CoreTypes
 import FluentSyntax
 import Foundation
+import JobPlan
 import ObjectStorage
 
 /// `weir backup restore URL`, which restores the data of a backup and starts its jobs.

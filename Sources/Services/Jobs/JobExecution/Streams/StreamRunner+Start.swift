@@ -1,3 +1,4 @@
+internal import CoreTypes
 internal import JobPlan
 internal import ConnectorKit
 internal import JobsCore

@@ -352,7 +352,7 @@ extension CheckpointManifest {
     /// Returns the 64-bit FNV-1a hash of the given bytes.
     ///
     /// Source: Fowler, Noll and Vo.
-    static func hash(_ bytes: some Sequence<UInt8>) -> UInt64 {
+    package static func hash(_ bytes: some Sequence<UInt8>) -> UInt64 {
         var hash: UInt64 = 0xCBF2_9CE4_8422_2325
         for byte in bytes { hash = (hash ^ UInt64(byte)) &* 0x0000_0100_0000_01B3 }
         return hash

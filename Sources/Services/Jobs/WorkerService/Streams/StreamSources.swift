@@ -1,4 +1,5 @@
 package import ConnectorKit
+internal import Storage
 
 /// The sources of a stream, which are either a single source or the members of a union.
 package struct StreamSources: Sendable {
