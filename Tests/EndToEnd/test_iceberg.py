@@ -245,12 +245,13 @@ class IcebergTables(lake.WithCatalog):
     def test_other_features_are_refused_by_name(self):
         self.insert(1)
         (self.folder / "input.jsonl").touch()
+        self.insert(1, name="./folder")
         for text, pattern in [(INPUT + table("id BIGINT PRIMARY KEY") + "INSERT INTO t SELECT count(*) FROM input", "updat"),
                               (table() + "INSERT OVERWRITE t VALUES (2)", "(?i)overwrite"),
                               (table("other INT") + "INSERT INTO t VALUES (2)", "no column 'other'"),
                               (table("", "partition_by = 'id'") + "INSERT INTO t VALUES (2)", "another partitioning"),
                               (table("", "snapshot = 'dev'") + "INSERT INTO t VALUES (2)", "read-only"),
-                              ("FROM './**/*'", "use iceberg_scan"),
+                              ("FROM 'folder/**/*'", "use iceberg_scan"),
                               (table("", "as_of = '2001-01-01'") + "FROM t", "no snapshot from that time")]:
             self.refuses(text, pattern)
         column = self.metadata["schemas"][0]["fields"][0]

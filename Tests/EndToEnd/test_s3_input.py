@@ -269,17 +269,17 @@ class S3InputStreams(WithBucket):
         self.assertEqual([request.path for request in self.reads()], ["/followed-objects/in/b"])
 
     def test_a_resumed_stream_reports_rewritten_input(self):
-        def resume(*keys):
-            program = self.program(f"SET mode = 'stream'; SELECT id FROM read_json({[self.url(key) for key in keys]})")
+        def resume(keys):
+            program = self.program(f"SET mode = 'stream'; CREATE TABLE t (id INT) WITH (path = '{self.url(keys)}', format = 'json'); FROM t")
             self.weir("run", program, "--state", "state", "--resume")
             return self.errors
 
         for id, key in enumerate("abc"):
             self.bucket.put(key, lines([id]))
-        resume("a", "b")
+        resume("[ab]")
         self.bucket.put("a", lines([7]))
-        self.assertIn("has changed since it was read", resume("a", "b"))
-        self.assertIn("counted twice", resume("a", "c"))
+        self.assertIn("has changed since it was read", resume("[ab]"))
+        self.assertIn("counted twice", resume("[ac]"))
 
     def test_latest_skips_only_the_objects_that_precede_the_first_run(self):
         sources = " ".join(f'(distributed-files "{self.url(key)}" :follow true :from \'latest :format \'json)' for key in ("a/", "empty/"))

@@ -61,7 +61,9 @@ final class BackupService: NodeService {
         guard self.state.withLock({ !$0.isPolling && !$0.isStopped && $0.pollAt <= now }) else { return }
         // Only a node with a replica of the store can copy it.
         let isVoter = node.status.nodes.contains { $0.id == node.id.node && $0.votes }
-        let pause = isVoter ? Self.voterPollInterval : Self.observerPollInterval
+        // A founder is not listed as a voter at first, and must not delay the first backup.
+        let pause =
+            isVoter || self.state.withLock({ $0.status == nil }) ? Self.voterPollInterval : Self.observerPollInterval
         self.state.withLock { ($0.isPolling, $0.pollAt) = (true, now + pause) }
         Task {
             let before = self.problem
