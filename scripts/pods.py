@@ -145,7 +145,8 @@ class Pod:
         headers = {"Authorization": f"Bearer {self.deployment.files['tokens'].split()[0].decode()}"} if has_token else {}
         try:
             with contextlib.closing(http.client.HTTPConnection(self.address, port)) as connection:
-                connection.sock = self.deployment.tls.wrap_socket(socket.create_connection((self.address, port), 30), server_hostname=self.host)
+                connection.sock = self.deployment.tls.wrap_socket(
+                    socket.create_connection((self.address, port), 30), server_hostname=self.host)
                 connection.request(method, path, body, headers)
                 response = connection.getresponse()
                 return response.status, response.read().decode()

@@ -106,7 +106,8 @@ class S3InputBatch(WithBucket):
         self.bucket.put("in2/a.jsonl", lines([99]))
         self.bucket.put("in/_temporary/a.jsonl", lines([98]))
         expected = [f"{id},{self.url(key)}.jsonl" for id, key in enumerate(keys)]
-        self.assertEqual(self.sql(f"SELECT id, filename FROM read_json('{self.url('in')}', filename => true) ORDER BY 1", *WORKERS), expected)
+        self.assertEqual(
+            self.sql(f"SELECT id, filename FROM read_json('{self.url('in')}', filename => true) ORDER BY 1", *WORKERS), expected)
         paths = [key + ".jsonl" for key in keys] + ["in/%3A/*", "", "**/c.jsonl"]
         query = ", ".join(f"(SELECT sum(id) FROM '{self.url(path)}')" for path in paths)
         self.assertEqual(self.sql("SELECT " + query), ["0,1,2,3,4,5,6,7,3,127,3"])
@@ -129,7 +130,8 @@ class S3InputBatch(WithBucket):
 
     def test_a_scan_fetches_only_its_column_chunks(self):
         columns = ", ".join(f"i + {n} AS c{n}" for n in range(15))
-        size = self.upload(f"SELECT {columns} FROM range(40000) t(i)", "a.parquet", "(compression none, row_group_size 20000)").stat().st_size
+        size = self.upload(
+            f"SELECT {columns} FROM range(40000) t(i)", "a.parquet", "(compression none, row_group_size 20000)").stat().st_size
         self.assertEqual(self.sql(f"SELECT sum(c9 - c2) FROM '{self.url('a.parquet')}'"), ["280000"])
         self.assertLess(sum(request.response_bytes for request in self.reads()), 1.2 * size * 2 / 15)
         # Planning reads the footer and one page header of each column.
@@ -167,7 +169,8 @@ class S3InputBatch(WithBucket):
         for name in "abc":
             self.bucket.put(f"in/{name}.txt", "old")
         self.proxy.rule = lambda request: self.bucket.put("in/c.txt", "new") if request.path.endswith("a.txt") else None
-        self.weir("run", harness.ROOT / "jobs/word-count/job.fl", "-D", f"input={self.url('in')}", "-D", "output=out", *WORKERS, statuses=(1,))
+        self.weir(
+            "run", harness.ROOT / "jobs/word-count/job.fl", "-D", f"input={self.url('in')}", "-D", "output=out", *WORKERS, statuses=(1,))
         self.assertRegex(self.errors, "c.txt.*(changed|replaced)")
 
     def test_a_web_address_keeps_its_query_secret(self):
@@ -270,7 +273,8 @@ class S3InputStreams(WithBucket):
 
     def test_a_resumed_stream_reports_rewritten_input(self):
         def resume(keys):
-            program = self.program(f"SET mode = 'stream'; CREATE TABLE t (id INT) WITH (path = '{self.url(keys)}', format = 'json'); FROM t")
+            program = self.program(
+                f"SET mode = 'stream'; CREATE TABLE t (id INT) WITH (path = '{self.url(keys)}', format = 'json'); FROM t")
             self.weir("run", program, "--state", "state", "--resume")
             return self.errors
 

@@ -36,7 +36,8 @@ class WithBucket(harness.WithDirectory):
     def setUpClass(cls):
         cls.bucket = s3server.bucket()
         cls.proxy = cls.enterClassContext(s3server.FaultProxy(cls.bucket.server.endpoint))
-        cls.enterClassContext(unittest.mock.patch.dict(os.environ, cls.proxy.environment(), WEIR_SERVER=f"127.0.0.1:{cls.proxy.server_port}"))
+        cls.enterClassContext(
+            unittest.mock.patch.dict(os.environ, cls.proxy.environment(), WEIR_SERVER=f"127.0.0.1:{cls.proxy.server_port}"))
         super().setUpClass()
 
     def setUp(self):
@@ -154,7 +155,8 @@ class S3BatchOutput(WithBucket):
 
     def test_a_killed_commit_shows_the_old_or_the_new_rows(self):
         self.call("sql", self.copying(0, 2))
-        self.kill_at(lambda request: request.method == "PUT" and request.path.endswith("_SUCCESS"), "sql", self.copying(2, 4, ", OVERWRITE"))
+        self.kill_at(
+            lambda request: request.method == "PUT" and request.path.endswith("_SUCCESS"), "sql", self.copying(2, 4, ", OVERWRITE"))
         self.assertEqual([self.stored(), self.ids()], [[0, 1, 2, 3], [0, 1]])
         self.kill_at(lambda request: request.method == "DELETE" and not request.query, "sql", self.copying(4, 6, ", OVERWRITE"))
         self.assertEqual(self.ids(), [4, 5])
@@ -275,8 +277,10 @@ class S3StreamOutput(WithBucket):
           :source (distributed-files "times.jsonl" :format 'json :follow true) :time :id :watermark (bounded-out-of-orderness "1 s")
           :sink (distributed-path "{self.url}/counts" :format 'json :directories 'daily) :late (distributed-path "{self.url}/late")
           :on-error (dead-letter (distributed-path "{self.url}/bad"))
-          (window (tumbling-window "1 h") (group-by :id (aggregate :n (count)))))"""), "--state", self.name, "--checkpoint-interval", "100ms")
-        nodes.wait_until(lambda: process.poll() is not None or any("counts/1970-01-01/part-" in name for name in self.names()), "a window ends", 90)
+          (window (tumbling-window "1 h") (group-by :id (aggregate :n (count)))))"""), "--state", self.name,
+            "--checkpoint-interval", "100ms")
+        nodes.wait_until(
+            lambda: process.poll() is not None or any("counts/1970-01-01/part-" in name for name in self.names()), "a window ends", 90)
         with (self.directory / "times.jsonl").open("a") as file:
             file.write('{"id": 77}\nbroken\n')
         nodes.wait_until(lambda: process.poll() is not None or sum("/part-" in name for name in self.names()) == 3, "both are written", 90)
@@ -346,7 +350,8 @@ class S3ClusterOutput(WithBucket, harness.WithCluster):
         return nodes.start_cluster(harness.WEIR, cls.directory / "cluster", 3, ["--lend-s3-credentials", "--slots", "4"])
 
     def feed(self, count):
-        self.bucket.put(f"{self.name}-input/{self.count}.jsonl", "".join(f'{{"id": {id}}}\n' for id in range(self.count, self.count + count)))
+        self.bucket.put(
+            f"{self.name}-input/{self.count}.jsonl", "".join(f'{{"id": {id}}}\n' for id in range(self.count, self.count + count)))
         self.count += count
 
     def stream(self, options="FORMAT json, PARTITION_BY (day)"):
@@ -416,4 +421,5 @@ class S3Contract(contract.Contract):
     def committed(self, name):
         # Without a commit, the folder has no visible file, which is an error.
         statuses = (0,) if self.bucket.keys(f"{name}/_SUCCESS") else (0, 1, 2)
-        return contract.parsed(self.command("sql", self.declared(name) + "FROM t", "--format", "json", statuses=statuses).stdout.splitlines())
+        return contract.parsed(
+            self.command("sql", self.declared(name) + "FROM t", "--format", "json", statuses=statuses).stdout.splitlines())
