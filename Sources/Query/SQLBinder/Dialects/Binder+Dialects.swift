@@ -59,12 +59,7 @@ extension Binder {
     }
 
     /// Makes `\w` and classes such as `[:alpha:]` in the pattern of a call match all letters.
-    private func withUnicodeClasses(_ value: Expression) throws(QueryError) -> Expression {
-        if case .cast = value.kind {
-            var result = value
-            result.arguments[0] = try self.withUnicodeClasses(value.arguments[0])
-            return result
-        }
+    func withUnicodeClasses(_ value: Expression) throws(QueryError) -> Expression {
         if value.kind == .not { return try self.withUnicodeClasses(value.arguments[0]).negated }
         guard case .call(let name) = value.kind, name.hasPrefix("regexp_") || name == "~" || name == "substring",
             value.arguments.count > 1, value.arguments[1].type == .text

@@ -64,7 +64,8 @@ extension Binder {
             _ = try self.containerCall(name, texts, at: range)
             let list = try Expression.makeCall(function, texts, at: range)
             self.setNestedType(of: list, toListOf: list.arguments[0])
-            return list
+            // The conversion to a list evaluates a constant call, so the pattern must be adapted first.
+            return self.dialect == .postgres ? try self.withUnicodeClasses(list) : list
         }
         let lists = function == "list_concat" ? arguments : Array(arguments.prefix(1))
         guard !lists.isEmpty, lists.allSatisfy({ $0.type == .null || self.elementType(of: $0) != nil }) else {
