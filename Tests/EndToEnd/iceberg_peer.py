@@ -10,6 +10,7 @@ import pathlib
 import random
 import unittest
 import uuid
+from unittest import mock
 
 import fastavro
 import iceberg_catalog
@@ -19,6 +20,7 @@ import pyarrow.parquet as pq
 import s3server
 from lake import table
 from pyiceberg import types
+from pyiceberg.avro.decoder import StreamingBinaryDecoder
 from pyiceberg.conversions import from_bytes
 from pyiceberg.expressions import EqualTo
 from pyiceberg.expressions.literals import literal
@@ -59,6 +61,8 @@ def read_avro(path):
 class Peer(lake.WithCatalog):
     def setUp(self):
         super().setUp()
+        # The compiled decoder of pyiceberg rounds each double to 32 bits.
+        self.enterContext(mock.patch("pyiceberg.avro.file.new_decoder", StreamingBinaryDecoder))
         self.client = iceberg_catalog.client(self.catalog.url)
 
     def read(self, name="shop.t", options=""):
@@ -86,7 +90,8 @@ class Peer(lake.WithCatalog):
         for index, (transform, columns) in enumerate([("void", []), *TRANSFORMS.items()]):
             with self.subTest(transform):
                 # pyiceberg cannot write these partitions.
-                usable = [column for column in columns if column not in ("uid", "code", "place.x", "1 né")]
+                usable = [column for column in columns if column not in ("uid", "code", "place.x", "1 né")
+                          and (transform, column) not in [("identity", "raw"), ("bucket[7]", "clock")]]
                 self.partitioned(f"shop.t{index}", transform, usable, str(1 + index % 2)).append(DATA)
                 self.assertEqual(self.read(f"shop.t{index}"), ordered(DATA))
                 self.check_filters(f"shop.t{index}", usable or SCALARS)
