@@ -67,6 +67,9 @@ final class CSVSplitStarts: Sendable {
 
     private func scan(from start: Int64, to edge: Int64, _ file: CSVFile) throws(ConnectorError) -> Int64 {
         let block = SourceBlock(capacity: 256 << 10)
+        // The read-ahead of a new reader grows over several requests, for which all other readers would wait.
+        let fetched = self.input.prefetch(start..<edge, of: file.resource)
+        defer { withExtendedLifetime(fetched) {} }
         let reader = try self.input.makeReader(of: file.resource, from: start)
         defer { reader.close() }
         var starts = CSVRecordStarts(file.layout.syntax)

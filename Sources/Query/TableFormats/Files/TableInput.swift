@@ -135,6 +135,15 @@ final class TableInput: Sendable {
         }
     }
 
+    /// Fetches as many of a remote file's records in a range as the current thread may read ahead.
+    func prefetch(_ range: Range<Int64>, of resource: String) -> (any Prefetch)? {
+        guard let files = self.source as? any FileSource, let budget = ReadAhead.current?.byteLimit else { return nil }
+        let end = min(range.upperBound, range.lowerBound + Int64(budget))
+        return (try? files.openFile(resource) as? any RemoteFile)?.prefetch(
+            ReadAhead.ranges(ofRecordsFrom: range.lowerBound, to: end)
+        )
+    }
+
     /// Calls `body` for each file, while the first bytes of later remote files are being fetched.
     func visitHeads(of files: [File], _ body: (File) throws(QueryError) -> Void) throws(QueryError) {
         var rest = files[...]
