@@ -202,6 +202,7 @@ let query: [Target] = [
     target("Query/SQLBinder", ["Columns", "Expressions", "QueryPlan", "SQLSyntax", "StreamQuery"], isCold: true),
     target("Query/StreamPlanning", ["Columns", "Expressions", "QueryPlan", "StreamQuery"], isCold: true),
     target("Query/QueryEngine", ["Columns", "Expressions", "QueryPlan"]),
+    target("Query/ViewSnapshots", ["Columns", "Expressions", "QueryEngine", "QueryPlan"]),
     target(
         "Query/StreamOperators",
         ["Columns", "Expressions", "QueryEngine", "QueryPlan", "RowState", "StreamQuery", "Counters"]
@@ -338,9 +339,11 @@ let services: [Target] = [
             "ObjectStorage",
         ]
     ),
+    target("Services/SQL/CatalogCore", ["Columns", "CoreTypes", "WireFormat"], isCold: true),
     target(
         "Services/SQL/QueryExecution",
         [
+            "CatalogCore", "ViewSnapshots",
             "CoreTypes", "JobsCore", "ConnectorKit", "Engine", "WorkerService", "Columns", "Environment", "Expressions",
             "FluentSyntax", "JobExecution", "PathCalls", "Platform", "QueryEngine", "QueryPlan", "SQLBinder",
             "SQLSyntax", "Storage", "TableFormats", "Telemetry", "WireFormat", "JobPlan", "StreamFormats",
@@ -356,6 +359,16 @@ let services: [Target] = [
             "StreamPlanning", "StreamQuery", "WorkerService",
             "CoreTypes", "ObjectStorage", "SQLBinder", "Storage", "TableFormats", "TableKit",
         ],
+        isCold: true
+    ),
+    target("Services/SQL/PostgresProtocol", ["Calendars", "Columns", "CoreTypes", "Expressions"]),
+    target(
+        "Services/SQL/SQLServer",
+        ["Columns", "CoreTypes", "Credentials", "Platform", "PostgresProtocol", "QueryExecution", "SecureChannels"]
+    ),
+    target(
+        "Services/SQL/ViewService",
+        ["CatalogCore", "Columns", "JobManagement", "JobsCore", "QueryExecution", "ViewSnapshots"],
         isCold: true
     ),
     target(
@@ -384,8 +397,14 @@ let runtime: [Target] = [
         ]
     ),
     target(
+        "Runtime/SQLProcess",
+        ["CatalogCore", "DataService", "ProgramRuntime", "QueryExecution", "SQLServer", "ViewService"],
+        isCold: true
+    ),
+    target(
         "Runtime/NodeRuntime",
         [
+            "SQLProcess",
             "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "ClusterCore",
             "ClusterService", "Credentials", "RaftKV", "Platform", "JobExecution", "JobManagement", "ProgramRuntime",
             "Telemetry", "ActorService", "DataCore", "DataService", "ServingService", "EventualService",
@@ -645,6 +664,13 @@ let testTargets: [Target] = [
         [
             "Columns", "CoreTypes", "Expressions", "QueryEngine", "QueryPlan", "RowState", "StreamOperators",
             "StreamQuery", "SeedKit",
+        ]
+    ),
+    tests(
+        "SQLServerTests",
+        [
+            "CatalogCore", "Columns", "CoreTypes", "Expressions", "JobsCore", "PostgresProtocol", "QueryPlan", "SeedKit",
+            "ViewService", "ViewSnapshots", "WireFormat",
         ]
     ),
     tests("TidyTests", []),
