@@ -186,7 +186,14 @@ extension ObjectStore {
         return range.isEmpty ? .success(ObjectBytes(count: 0)) : nil
     }
 
+    /// The number of times that an object may be replaced during one `get`, beyond which the call fails.
+    private static var replacementLimit: Int { 16 }
+
     package func get(_ key: String, bytesLimit: Int) -> Pending<StoredObject?> {
+        self.get(key, bytesLimit: bytesLimit, replacements: 0)
+    }
+
+    private func get(_ key: String, bytesLimit: Int, replacements: Int) -> Pending<StoredObject?> {
         self.head(key).then { outcome throws(ConnectorError) -> Pending<StoredObject?> in
             guard let version = try outcome.get() else { return .success(nil) }
             guard version.byteCount <= bytesLimit else {
@@ -196,8 +203,15 @@ extension ObjectStore {
                     "cannot read '\(self.name(of: key))': it is larger than \(bytesLimit) bytes"
                 )
             }
-            return self.read(version, range: 0..<version.byteCount).map {
-                StoredObject(version: version, bytes: $0.array)
+            return self.read(version, range: 0..<version.byteCount).then {
+                outcome throws(ConnectorError) -> Pending<StoredObject?> in
+                // The caller has asked for the current content, and not for this version.
+                if case .failure(let error) = outcome, [.changed, .missing].contains(error.objectFailure),
+                    replacements < Self.replacementLimit
+                {
+                    return self.get(key, bytesLimit: bytesLimit, replacements: replacements + 1)
+                }
+                return .success(StoredObject(version: version, bytes: try outcome.get().array))
             }
         }
     }
