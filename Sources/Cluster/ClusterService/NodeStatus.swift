@@ -57,6 +57,9 @@ package struct NodeStatus: Codable, Hashable, Sendable {
     /// The reason why the cluster's scheduled backups are failing, or nil if they are not.
     package var backupProblem: String?
 
+    /// The address at which the queried node accepts PostgreSQL clients, or nil if it accepts none.
+    package var sql: String?
+
     /// The status of a standalone process, which is the only node of its cluster and accepts no connections.
     package static let ofOne = NodeStatus(
         cluster: "",

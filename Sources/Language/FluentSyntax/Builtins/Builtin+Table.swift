@@ -184,6 +184,7 @@ extension Builtin {
         case .clusterSelf: Row("cluster:self", 0...0, "", .cluster, .reads, .topLevelOrTask, .host)
         case .clusterLeader: Row("cluster:leader", 0...0, "", .cluster, .reads, .topLevelOrTask, .host)
         case .clusterNodeCount: Row("cluster:node-count", 0...0, "", .cluster, .reads, .topLevelOrTask, .host)
+        case .viewLookup: Row("view-lookup", 2...2, "view key", .cluster, [.reads, .external], .topLevelOrTask, .host)
         case .clusterOnNodeJoin:
             Row("cluster:on-node-join", 1...1, "function", .cluster, [.writes, .callback], .topLevel, .never)
         case .clusterOnNodeLeave:

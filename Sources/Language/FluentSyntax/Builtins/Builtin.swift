@@ -224,6 +224,7 @@ package enum Builtin: UInt16, CaseIterable, Hashable, Sendable {
     case fnil
     case addTime
     case truncateTime
+    case viewLookup
 }
 
 extension Builtin {
