@@ -1,4 +1,5 @@
 """Nodes of a cluster as processes on this machine, for scripts."""
+import contextlib
 import http.client
 import json
 import os
@@ -10,6 +11,7 @@ import subprocess
 import time
 
 READY_LIMIT_SECONDS = 30
+SQL = ("--sql", "127.0.0.1:0")
 VICTIMS = ["the worker", "its node", "the manager", "all nodes"]
 
 
@@ -27,6 +29,7 @@ class Node:
             self.options.append("--insecure")
         self.slow_disk = slow_disk
         self.number = 0
+        self.sql = None
         self.process = None
 
     def begin(self, variables=None):
@@ -47,6 +50,16 @@ class Node:
         if not words or words[0] != "ready":
             raise RuntimeError(f"{self.directory}: it doesn't become ready; see {self.directory}.log")
         self.http, self.number, self.listen = words[1].removeprefix("http://"), int(words[3]), words[5]
+        if "--sql" in self.options:
+            self.sql = self.options[self.options.index("--sql") + 1] = words[7]
+
+    @property
+    def sql_port(self):
+        return int(self.sql.rpartition(":")[2])
+
+    def sql_process(self):
+        """Returns the ID of the node's SQL process, or None if it is not running."""
+        return next((pid for pid in children_of([self]) if is_sql_process(pid)), None)
 
     def start(self):
         self.begin()
@@ -157,12 +170,25 @@ def wait_until(is_true, what, limit=30):
     raise RuntimeError(f"not within {limit} s: {what}")
 
 
+def is_sql_process(pid):
+    try:
+        return pathlib.Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")[1:2] == [b"sql-process"]
+    except OSError:
+        return False
+
+
 def workers_of(nodes):
     """The worker processes of some nodes, by process id."""
+    return [pid for pid in children_of(nodes) if not is_sql_process(pid)]
+
+
+def children_of(nodes):
     pids = []
     for node in nodes:
         for task in pathlib.Path(f"/proc/{node.process.pid}/task").glob("*/children"):
-            pids += [int(pid) for pid in task.read_text().split()]
+            # A thread may end at any time.
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                pids += [int(pid) for pid in task.read_text().split()]
     return pids
 
 
