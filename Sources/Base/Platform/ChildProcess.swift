@@ -174,6 +174,9 @@ package enum ProcessRank {
     /// not permitted. Call it before starting any threads.
     package static func takePriorityOfParent() { _ = weir_take_priority_of_parent() }
 
+    /// Sets the nice value of the calling thread, which later threads inherit.
+    package static func lowerPriority(to nice: Int32) { _ = weir_yield_to_other_threads(nice) }
+
     /// Redirects standard output to standard error.
     package static func sendOutputToErrors() { _ = dup2(STDERR_FILENO, STDOUT_FILENO) }
 
