@@ -55,5 +55,11 @@ package final class BindingRecord {
     /// Whether the statement is valid only because of a primary key.
     package var usesPrimaryKey = false
 
+    /// Whether the plan contains values from the session or its catalog, and therefore must not be reused.
+    package var readsSession = false
+
+    /// The calls of `set_config`, which the caller applies when it executes the statement.
+    package var changedSettings: [(name: String, value: String, isLocal: Bool)] = []
+
     package init() {}
 }

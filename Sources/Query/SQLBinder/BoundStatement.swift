@@ -56,6 +56,9 @@ package struct BoundQuery: Sendable {
     /// The positions of the numbers that are printed without trailing zeros.
     package var trimmedColumns: [Int] = []
 
+    /// The types of the system catalogs that clients must receive, such as `oid`, by column position.
+    package var postgresTypes: [Int: PostgresType] = [:]
+
     package init(plan: LogicalPlan, fields: [Field]) {
         self.plan = plan
         self.fields = fields

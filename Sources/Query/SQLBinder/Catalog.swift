@@ -28,6 +28,7 @@ package struct Catalog: Sendable {
     package var functions: [String: UserFunction] = [:]
 
     package var environment = CatalogEnvironment()
+    package var session = SessionDescription()
 
     package init() {}
 

@@ -1,0 +1,46 @@
+package import Columns
+
+/// The properties of a session that the system catalogs and their functions report.
+package struct SessionDescription: Sendable {
+    package var user = "weir"
+    package var database = "weir"
+    package var isSuperuser = true
+    package var processID: Int32 = 0
+
+    /// The settings of a connection, by their displayed names, such as `DateStyle`.
+    package var settings: [String: String] = [:]
+
+    /// A function that lists the stored relations, which is called at most once for each statement.
+    package var storedRelations: @Sendable () -> [ListedRelation] = { [] }
+
+    package init() {}
+}
+
+/// A table or view as the system catalogs list it.
+package struct ListedRelation: Sendable {
+    /// The values of `pg_class.relkind`.
+    package enum Kind: String, Sendable {
+        case table = "r"
+        case view = "v"
+        case materialisedView = "m"
+    }
+
+    /// The OIDs of stored relations.
+    ///
+    /// System objects have lower ones, and the objects of a session have higher ones.
+    package static let storedOIDs = 16_384..<1_000_000_000
+
+    package var oid: Int
+    package var schema: String
+    package var name: String
+    package var kind: Kind
+    package var fields: [Field]
+
+    /// The query of a view, which every user may see.
+    package var definition: String?
+
+    package init(oid: Int, schema: String, name: String, kind: Kind, fields: [Field], definition: String? = nil) {
+        (self.oid, self.schema, self.name) = (oid, schema, name)
+        (self.kind, self.fields, self.definition) = (kind, fields, definition)
+    }
+}
