@@ -8,6 +8,8 @@ package protocol KeyedTable: Table {
     /// Returns all columns of the rows whose key starts with `prefix`, or nil if there are more than `limit` of them.
     func rows(withKey prefix: [Scalar], limit: Int) -> ColumnBatch?
 
-    /// Returns the newest snapshot of the same definition, or nil if the statement must be bound again.
-    func current() throws(QueryError) -> (any KeyedTable)?
+    /// A function that returns the newest snapshot of the same definition, or nil if a statement must be bound again.
+    ///
+    /// It does not retain the rows, because cached plans keep it.
+    var current: @Sendable () throws(QueryError) -> (any KeyedTable)? { get }
 }

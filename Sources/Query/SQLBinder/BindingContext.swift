@@ -12,6 +12,9 @@ package struct BindingContext {
     /// The values of `$name` parameters, by name without the dollar sign.
     package var parameters: [String: String]
 
+    /// The values of `$1`, `$2` and so on, if the statement is prepared.
+    package var positional: PositionalParameters?
+
     /// The value of `now()` in microseconds since 1970-01-01 00:00 UTC.
     package var nowMicroseconds: Int64
 

@@ -9,6 +9,7 @@ extension Expression {
         at range: Range<Int>? = nil
     ) throws(QueryError) -> Expression {
         guard value.type != type else { return value }
+        NullConversions.record(value, as: type)
         let range = range ?? value.range
         guard value.type.canBeCast(to: type) else {
             if isLenient, value.type.isNested { return .literal(.null, type) }

@@ -151,7 +151,7 @@ extension Binder {
         let (symbol, range) = (try self.text(of: syntax.operands[1]), self.range(of: syntax))
         var value = self.typedValue(try self.expression(syntax.operands[0], scope))
         let operand = try self.listOperand(syntax.operands[2], scope)
-        let isRounded = value.type.isDecimal || value.type.isNumeric && operand.type == .json
+        let isRounded = value.type.isDecimal && operand.type != .null || value.type.isNumeric && operand.type == .json
         var list = try self.list(
             operand,
             of: isRounded ? Self.fieldType(comparedWith: value.type) : value.type,

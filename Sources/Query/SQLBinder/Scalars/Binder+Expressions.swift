@@ -73,6 +73,7 @@ extension Binder {
         if result.type.isNested { try self.checkSize(of: result.type, at: syntax.range) }
         if result.range == nil || result.columnID != nil { result.range = self.range(of: syntax) }
         if case .cast = syntax.kind { result.narrow = syntax.narrow }
+        self.trackParameters(of: syntax, boundTo: result)
         return result
     }
 
@@ -90,7 +91,7 @@ extension Binder {
         case .star:
             let help = "* is allowed only as a select-list item without an alias, or in count(*)"
             throw QueryError("syntax", "* is not allowed here", help: help, at: syntax.range)
-        default: return .literal(.text(try self.text(of: syntax)), .text)
+        default: return try self.positionalParameter(syntax) ?? .literal(.text(self.text(of: syntax)), .text)
         }
     }
 

@@ -73,7 +73,7 @@ package final class QueryCancellation: Sendable {
         cancelJob?()
     }
 
-    var isCancelled: Bool { self.state.withLock { $0.isCancelled } || !self.isWanted() }
+    package var isCancelled: Bool { self.state.withLock { $0.isCancelled } || !self.isWanted() }
 
     /// Runs a job, and calls `cancelJob` if cancellation is or has been requested.
     func running(_ run: () -> JobSummary, cancelJob: @escaping @Sendable () -> Void) -> JobSummary {
