@@ -48,14 +48,17 @@ package struct TokenList: Sendable {
 
     package var count: Int { self.grants.count }
 
-    package init(_ bytes: [UInt8]) {
+    package init(_ bytes: [UInt8]) { self.init(bytes) { _, _ in } }
+
+    /// Reads a file, and passes each token that has a name to `named`, because the list keeps only digests.
+    init(_ bytes: [UInt8], named: (_ token: [UInt8], TokenGrant) -> Void) {
         var conflicting: Set<Digest> = []
         let text = bytes.dropFirst(bytes.starts(with: Self.byteOrderMark) ? Self.byteOrderMark.count : 0)
         let lines = text.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
         for (number, line) in zip(1..., lines.map(Self.trimmed)) where !line.isEmpty && line.first != UInt8(ascii: "#")
         {
             do throws(LineError) {
-                let (token, grant) = try self.read(line, number: number)
+                let (token, grant) = try self.read(line, number: number, named: named)
                 if let other = self.grants.updateValue(grant, forKey: token),
                     other.role != grant.role || other.program != grant.program
                 {
@@ -71,7 +74,11 @@ package struct TokenList: Sendable {
 
     package subscript(token: String) -> TokenGrant? { self.grants[Digest(of: Array(token.utf8))] }
 
-    private mutating func read(_ line: ArraySlice<UInt8>, number: Int) throws(LineError) -> (Digest, TokenGrant) {
+    private mutating func read(
+        _ line: ArraySlice<UInt8>,
+        number: Int,
+        named: ([UInt8], TokenGrant) -> Void
+    ) throws(LineError) -> (Digest, TokenGrant) {
         let end = line.indices.dropFirst().first { line[$0] == UInt8(ascii: "#") && Self.blanks.contains(line[$0 - 1]) }
         let comment = Self.trimmed(line[(end ?? line.endIndex)...].dropFirst())
         let content = line[..<(end ?? line.endIndex)]
@@ -90,6 +97,7 @@ package struct TokenList: Sendable {
         } else if Self.words(comment).contains(where: Self.isAttribute) {
             self.warn(number, "role= and program= have no effect after '#'")
         }
+        if !comment.isEmpty { named(Array(token), grant) }
         return (Digest(of: Array(token)), grant)
     }
 

@@ -2,6 +2,7 @@
 
 #include <limits.h>
 #include <openssl/evp.h>
+#include <openssl/hmac.h>
 #include <openssl/rand.h>
 #include <openssl/x509.h>
 #include <openssl/x509v3.h>
@@ -13,6 +14,14 @@ int weir_random(uint8_t *bytes, size_t count) {
 
 int weir_digest(const uint8_t *bytes, size_t count, uint8_t *digest) {
     return EVP_Digest(bytes, count, digest, NULL, EVP_sha256(), NULL) == 1;
+}
+
+int weir_authenticate(const uint8_t *key, const uint8_t *bytes, size_t count, uint8_t *digest) {
+    return HMAC(EVP_sha256(), key, WEIR_DIGEST_BYTES, bytes, count, digest, NULL) != NULL;
+}
+
+int weir_derive_key(const uint8_t *password, int count, const uint8_t *salt, int salt_count, int iterations, uint8_t *key) {
+    return PKCS5_PBKDF2_HMAC((const char *)password, count, salt, salt_count, iterations, EVP_sha256(), WEIR_DIGEST_BYTES, key);
 }
 
 static EVP_PKEY *private_key_of(const uint8_t *bytes) {

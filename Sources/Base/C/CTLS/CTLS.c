@@ -91,6 +91,16 @@ bool weir_tls_context_use_pem_files(weir_tls_context *context, const char *chain
         && SSL_CTX_use_PrivateKey_file(context, key_path, SSL_FILETYPE_PEM) == 1 && SSL_CTX_check_private_key(context) == 1;
 }
 
+size_t weir_tls_context_channel_binding(weir_tls_context *context, uint8_t *hash) {
+    X509 *certificate = SSL_CTX_get0_certificate(context);
+    int algorithm = NID_undef;
+    if (!certificate || !OBJ_find_sigid_algs(X509_get_signature_nid(certificate), &algorithm, NULL)) return 0;
+    if (algorithm == NID_undef) return 0;
+    const EVP_MD *digest = algorithm == NID_md5 || algorithm == NID_sha1 ? EVP_sha256() : EVP_get_digestbynid(algorithm);
+    unsigned count = 0;
+    return digest && X509_digest(certificate, digest, hash, &count) == 1 ? count : 0;
+}
+
 bool weir_tls_context_trust(weir_tls_context *context, const char *path) {
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER, NULL);
     if (!path) return SSL_CTX_set_default_verify_paths(context) == 1;

@@ -65,6 +65,13 @@ package import NIOCore
         return context
     }
 
+    /// The hash of a server's certificate that binds a login to its connection, or nil if RFC 5929 defines none.
+    package var channelBinding: [UInt8]? {
+        var hash = [UInt8](repeating: 0, count: 64)
+        let count = unsafe weir_tls_context_channel_binding(self.pointer, &hash)
+        return count > 0 ? Array(hash.prefix(count)) : nil
+    }
+
     /// Adds TLS to the end of the pipeline of an accepted HTTPS connection.
     package func secureServer(_ channel: any Channel) throws {
         try channel.pipeline.syncOperations.addHandler(TLSChannelCodec(try TLSConnection(self)))

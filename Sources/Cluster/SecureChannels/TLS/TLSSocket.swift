@@ -42,6 +42,27 @@ package final class TLSSocket: Sendable {
         self.state = Mutex(State(session: session))
     }
 
+    /// Performs the server's side of the handshake on an accepted socket.
+    package static func accept(_ socket: StreamSocket, context: TLSContext) throws(EnvironmentError) -> TLSSocket {
+        let connection: TLSConnection
+        do { connection = try TLSConnection(context) } catch {
+            throw EnvironmentError("accept \(socket.peer)", reason: .other(code: 0), detail: error.description)
+        }
+        let secured = TLSSocket(socket, TLSSession(connection: connection))
+        while try secured.receive() {
+            let isComplete = try secured.perform("accept") { tls throws(TLSError) in try tls.handshake() }
+            try secured.send()
+            if isComplete { return secured }
+        }
+        throw EnvironmentError("accept \(socket.peer)", reason: .other(code: 0), detail: "the connection has ended")
+    }
+
+    /// Sends `close_notify`, unless the connection has failed.
+    package func shutDown() {
+        try? self.perform("write to") { $0.shutDown() }
+        try? self.send()
+    }
+
     /// Waits for data, and returns the number of bytes read into `buffer`, or 0 at the end of the connection.
     package func read(into buffer: UnsafeMutableRawBufferPointer) throws(EnvironmentError) -> Int {
         while true {

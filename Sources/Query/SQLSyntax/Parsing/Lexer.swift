@@ -1,8 +1,8 @@
 internal import Columns
 
 /// One word, literal or symbol of SQL text.
-struct Token {
-    enum Kind: UInt8 {
+package struct Token {
+    package enum Kind: UInt8 {
         /// A keyword or an unquoted name, whose text is in lower case.
         case word
         case quotedName
@@ -13,18 +13,18 @@ struct Token {
         case end
     }
 
-    let text: String
+    package let text: String
     let start: Int32
     let end: Int32
 
     /// For an opening parenthesis, the index of the matching closing parenthesis, or 0.
-    var partner: Int32 = 0
-    let kind: Kind
+    package var partner: Int32 = 0
+    package let kind: Kind
 
-    var range: Range<Int> { Int(self.start)..<Int(self.end) }
+    package var range: Range<Int> { Int(self.start)..<Int(self.end) }
 
     /// Whether the token is this keyword or symbol.
-    func matches(_ text: String) -> Bool { (self.kind == .word || self.kind == .symbol) && self.text == text }
+    package func matches(_ text: String) -> Bool { (self.kind == .word || self.kind == .symbol) && self.text == text }
 }
 
 /// The scanner that splits SQL text into tokens.

@@ -4,9 +4,9 @@ package import Columns
 ///
 /// It never backtracks, so its running time is linear in the length of the text.
 package final class SQLParser {
-    let bytes: [UInt8]
+    package let bytes: [UInt8]
     let tokens: [Token]
-    var index = 0
+    package var index = 0
     var depth = 0
 
     /// The table that the `SELECT … INTO` of the current statement creates.
@@ -19,7 +19,7 @@ package final class SQLParser {
     /// The narrow types of the scalar types that have been parsed for the current casts or column.
     var narrowTypes: [(start: Int, type: NarrowType)] = []
 
-    private init(_ bytes: [UInt8]) throws(QueryError) {
+    package init(_ bytes: [UInt8]) throws(QueryError) {
         self.bytes = bytes
         self.tokens = try Lexer.tokens(of: bytes)
     }
@@ -79,44 +79,46 @@ package final class SQLParser {
 }
 
 extension SQLParser {
-    var current: Token { self.tokens[self.index] }
+    package var current: Token { self.tokens[self.index] }
 
     /// The position of the current token.
-    var start: Int { Int(self.tokens[self.index].start) }
+    package var start: Int { Int(self.tokens[self.index].start) }
 
-    func peek(_ distance: Int) -> Token { self.tokens[min(self.index + distance, self.tokens.count - 1)] }
+    package func peek(_ distance: Int) -> Token { self.tokens[min(self.index + distance, self.tokens.count - 1)] }
 
     /// Returns the range from a position to the end of the last token that was consumed.
-    func range(from start: Int) -> Range<Int> { start..<max(start, Int(self.tokens[max(self.index - 1, 0)].end)) }
+    package func range(from start: Int) -> Range<Int> {
+        start..<max(start, Int(self.tokens[max(self.index - 1, 0)].end))
+    }
 
-    @discardableResult func advance() -> Token {
+    @discardableResult package func advance() -> Token {
         let token = self.current
         if token.kind != .end { self.index += 1 }
         return token
     }
 
-    func isAt(_ text: String) -> Bool { self.tokens[self.index].matches(text) }
+    package func isAt(_ text: String) -> Bool { self.tokens[self.index].matches(text) }
 
-    func isAt(_ first: String, _ second: String) -> Bool { self.isAt(first) && self.peek(1).matches(second) }
+    package func isAt(_ first: String, _ second: String) -> Bool { self.isAt(first) && self.peek(1).matches(second) }
 
-    func isAt(anyOf texts: Set<String>, _ distance: Int = 0) -> Bool {
+    package func isAt(anyOf texts: Set<String>, _ distance: Int = 0) -> Bool {
         let token = self.peek(distance)
         return (token.kind == .word || token.kind == .symbol) && texts.contains(token.text)
     }
 
-    @discardableResult func accept(_ text: String) -> Bool {
+    @discardableResult package func accept(_ text: String) -> Bool {
         guard self.isAt(text) else { return false }
         self.index += 1
         return true
     }
 
-    @discardableResult func accept(_ first: String, _ second: String) -> Bool {
+    @discardableResult package func accept(_ first: String, _ second: String) -> Bool {
         guard self.isAt(first, second) else { return false }
         self.index += 2
         return true
     }
 
-    func expect(_ text: String) throws(QueryError) {
+    package func expect(_ text: String) throws(QueryError) {
         guard !self.accept(text) else { return }
         throw self.unexpected(text.first?.isLetter == true ? text.uppercased() : "'\(text)'")
     }
@@ -134,13 +136,13 @@ extension SQLParser {
         self.depth += 1
     }
 
-    func list<Element>(_ element: () throws(QueryError) -> Element) throws(QueryError) -> [Element] {
+    package func list<Element>(_ element: () throws(QueryError) -> Element) throws(QueryError) -> [Element] {
         var elements: [Element] = []
         repeat { elements.append(try element()) } while self.accept(",")
         return elements
     }
 
-    func parenthesised<Element>(_ element: () throws(QueryError) -> Element) throws(QueryError) -> [Element] {
+    package func parenthesised<Element>(_ element: () throws(QueryError) -> Element) throws(QueryError) -> [Element] {
         try self.expect("(")
         var elements: [Element] = []
         repeat { elements.append(try element()) } while self.accept(",") && !self.isAt(")")
@@ -177,12 +179,12 @@ extension SQLParser {
 
     func optionalNames() throws(QueryError) -> [Name] { self.isAt("(") ? try self.parenthesised(self.name) : [] }
 
-    func unsupported(_ feature: String, _ help: String) -> QueryError {
+    package func unsupported(_ feature: String, _ help: String) -> QueryError {
         .unsupportedSyntax(feature, help, at: self.current.range)
     }
 
     /// Returns a syntax error for the current token, or for a preceding misspelt keyword that was parsed as an alias.
-    func unexpected(_ expectation: String, canBeName: Bool = false) -> QueryError {
+    package func unexpected(_ expectation: String, canBeName: Bool = false) -> QueryError {
         let token = self.current
         let shown = String(decoding: self.bytes[token.range].prefix(40), as: UTF8.self)
         let found = token.kind == .end ? "the end of the text" : token.kind == .string ? shown : "'\(shown)'"

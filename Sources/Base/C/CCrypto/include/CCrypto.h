@@ -21,6 +21,12 @@ int weir_random(uint8_t *bytes, size_t count);
 /* Computes a SHA-256 digest. */
 int weir_digest(const uint8_t *bytes, size_t count, uint8_t *digest);
 
+/* Computes HMAC-SHA-256 with a key of WEIR_DIGEST_BYTES bytes. */
+int weir_authenticate(const uint8_t *key, const uint8_t *bytes, size_t count, uint8_t *digest);
+
+/* Derives WEIR_DIGEST_BYTES bytes from a password with PBKDF2-HMAC-SHA-256. */
+int weir_derive_key(const uint8_t *password, int count, const uint8_t *salt, int salt_count, int iterations, uint8_t *key);
+
 /* Derives the public key from a private key. */
 int weir_public_key(const uint8_t *private_key, uint8_t *public_key);
 

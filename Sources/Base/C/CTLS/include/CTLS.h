@@ -48,6 +48,10 @@ bool weir_tls_context_add_certificate(weir_tls_context *context, const uint8_t *
 bool weir_tls_context_use_key(weir_tls_context *context, const uint8_t *der, size_t count);
 bool weir_tls_context_use_pem_files(weir_tls_context *context, const char *chain_path, const char *key_path);
 
+/// Writes the `tls-server-end-point` channel binding (RFC 5929), of at most 64 bytes, and returns its length.
+/// The length is 0 if the certificate's signature algorithm has no hash function.
+size_t weir_tls_context_channel_binding(weir_tls_context *context, uint8_t *hash);
+
 /// Verifies peers against a PEM file or a directory of such files; null selects the system's authorities.
 bool weir_tls_context_trust(weir_tls_context *context, const char *_Nullable path);
 
