@@ -91,7 +91,9 @@ extension Binder {
         case .star:
             let help = "* is allowed only as a select-list item without an alias, or in count(*)"
             throw QueryError("syntax", "* is not allowed here", help: help, at: syntax.range)
-        default: return try self.positionalParameter(syntax) ?? .literal(.text(self.text(of: syntax)), .text)
+        default:
+            if let value = self.positionalParameter(syntax) { return value }
+            return .literal(.text(try self.text(of: syntax)), .text)
         }
     }
 
