@@ -17,7 +17,7 @@ struct JobDraft {
 
         /// The defining statement of each view and declared external table in the catalog, keyed by lower-case name.
         let views: [String: Statement]
-        let query: BoundQuery
+        var query: BoundQuery
 
         /// The destination of the rows, or nil if they are returned to the session.
         var target: WriteTarget?

@@ -21,6 +21,7 @@ package final class QuerySession {
     var settings = QuerySettings()
     var schemas = ProvidedSchemas()
     let zones = ZoneStore()
+    var statements = StatementCache()
 
     /// The rows of the in-memory tables, keyed by lower-case name.
     var tables: [String: StoredTable] = [:]

@@ -63,7 +63,7 @@ extension StatementRun {
         )
     }
 
-    private func resources(processCount: Int?) -> PlannedQuery.Resources {
+    func resources(processCount: Int?) -> PlannedQuery.Resources {
         PlannedQuery.Resources(
             planning: self.options.plannerOptions(processCount: processCount ?? 1),
             threadCount: (self.options.threadCount - 1) / (processCount ?? 1) + 1,
@@ -118,6 +118,7 @@ extension StatementRun {
         }
         observer.jobEnded(summary)
         guard summary.state == .finished else { throw self.error(of: summary, job) }
+        self.writtenRows = summary.outputRecords
         self.committedTables.formUnion(self.databaseTables(of: draft))
         let reported = summary.operators.map { stage in
             let busy = 1_000 * (stage.busyMicroseconds ?? 0)
@@ -163,14 +164,11 @@ extension StatementRun {
     }
 
     private func error(of summary: JobSummary, _ job: QueryJob) -> QueryError {
-        if summary.state == .cancelled { return .cancelled }
-        if summary.isReaderGone { return QueryError("output", summary.failure, cause: .readerGone) }
-        if let error = job.firstError { return error }
         // A worker process sends its error as rendered text, whereas the sinks and the coordinator send a plain message.
-        if summary.failure.hasPrefix(self.text.source.name + ":") {
+        if job.firstError == nil, summary.failure.hasPrefix(self.text.source.name + ":") {
             self.jobFailure = QueryFailure(text: summary.failure, diagnostic: nil, isRefusal: false)
         }
-        return QueryError("job-failed", summary.failure.inSQLTerms)
+        return job.error(of: summary)
     }
 
     /// Returns the description of a job that is sent to worker processes.
@@ -232,5 +230,14 @@ extension StatementRun {
             }
         }
         if let limit = cluster.restartLimit { settings.coordination.restartLimit = limit }
+    }
+}
+
+extension QueryJob {
+    /// Returns the reason why a run of this job did not finish.
+    func error(of summary: JobSummary) -> QueryError {
+        if summary.state == .cancelled { return .cancelled }
+        if summary.isReaderGone { return QueryError("output", summary.failure, cause: .readerGone) }
+        return self.firstError ?? QueryError("job-failed", summary.failure.inSQLTerms)
     }
 }

@@ -1,12 +1,12 @@
 internal import Columns
 internal import Environment
-internal import Expressions
+package import Expressions
 internal import Platform
 internal import QueryPlan
 internal import SQLBinder
 
 extension QuerySession {
-    var time: TimeContext { TimeContext(self.zones, zone: self.settings.zone) }
+    package var time: TimeContext { TimeContext(self.zones, zone: self.settings.zone) }
 }
 
 extension StatementRun {

@@ -31,9 +31,12 @@ final class StatementRun {
     let cancellation: QueryCancellation
     let formats: FormatCatalog
 
-    /// The destination of results, or nil if the statements are only checked.
-    var output: ResultOutput? { self.destination?.printingTimes(in: self.session.time) }
-    private let destination: ResultOutput?
+    let results: Results
+
+    /// The rows of `EXPLAIN`, `DESCRIBE` or `SHOW`, unless they are printed.
+    var textRows: [[String]] = []
+    var writtenRows: Int64 = 0
+    var positional: PositionalParameters?
     var findings = QueryFindings()
     var askedSchemas: Set<TableReference> = []
 
@@ -70,14 +73,19 @@ final class StatementRun {
         ifUnrecorded: 1
     )
 
-    init(_ session: QuerySession, text: QueryText, output: ResultOutput?, cancellation: QueryCancellation) {
+    convenience init(_ session: QuerySession, text: QueryText, output: ResultOutput?, cancellation: QueryCancellation) {
+        self.init(session, text: text, results: output.map { .printed($0) } ?? .none, cancellation: cancellation)
+    }
+
+    init(_ session: QuerySession, text: QueryText, results: Results, cancellation: QueryCancellation) {
+        let isPrinted = if case .printed = results { true } else { false }
         self.session = session
         self.text = text
-        self.destination = output
+        self.results = results
         self.cancellation = cancellation
         self.formats = FormatCatalog(
             connectors: session.connectors,
-            readsPipes: output != nil && session.options.settings.workerCount == nil
+            readsPipes: isPrinted && session.options.settings.workerCount == nil
         ) { [observer = session.observer] in observer.log(.warning, $0) }
     }
 
@@ -151,6 +159,7 @@ final class StatementRun {
             context.evaluate = self.evaluate
             context.clock = { SystemWallClock().millisecondsSince1970 * 1_000 }
             context.warn = self.report
+            context.positional = self.positional
             let bound = try self.session.time.apply { () throws(QueryError) in try context.bind(statement) }
             self.session.neededGeneration = self.draft.identifiers.neededGeneration
             if let target = bound.target, self.mustFollowDeferred(target.reference),
@@ -178,6 +187,14 @@ final class StatementRun {
             try self.runDeferred()
             return try self.bind(statement, isDeferred: isDeferred)
         }
+    }
+
+    /// Binds a prepared statement without running it.
+    func bind(_ statement: Statement, with parameters: PositionalParameters) throws(QueryError) -> JobDraft {
+        self.positional = parameters
+        guard try self.bind(statement, isDeferred: false) != nil else { throw Self.dependency }
+        if statement.isQuery { try self.refuseStream(self.draft) }
+        return self.draft
     }
 
     /// Returns whether the deferred statements must finish before another statement can use their input or output.
@@ -231,7 +248,7 @@ final class StatementRun {
 
     private func execute(_ statement: BoundStatement) throws(QueryError) {
         switch statement {
-        case .query(let query): try self.show(query)
+        case .query(let query): try self.show(query, of: self.draft)
         case .createTable, .insert, .copy: _ = try self.store(statement)
         case .createView(let view): self.define(.view(view))
         case .createFunction(let function, let range):
@@ -291,27 +308,6 @@ final class StatementRun {
         return explained.plan + explained.warnings.map { "warning: \($0)\n" }.joined()
     }
 
-    private func show(_ query: BoundQuery) throws(QueryError) {
-        if self.draft.isStream { return try self.runStream(self.draft) }
-        guard let output, self.session.options.cluster == nil else { return try self.publish() }
-        let printer = try ResultPrinter(query.fields, trimming: query.trimmedColumns, to: output, formats: self.formats)
-        _ = try self.run(self.draft, receive: printer.show)
-        try printer.finish()
-    }
-
-    /// Stores the result of a query on a cluster, where `weir results` finds it, and prints its first lines.
-    private func publish() throws(QueryError) {
-        self.draft.redirect(to: TableReference(connector: StandardConnector.output, format: "csv"))
-        guard let summary = try self.run(self.draft, receive: { _ in })?.summary else { return }
-        let lines = (try? JobOutput(directory: summary.output).page(from: JobOutput.Place()).lines) ?? []
-        let shown = lines.prefix(Self.publishedRowLimit + 1)
-        let count = "\(Quantity.exact(summary.outputRecords)) \(summary.outputRecords == 1 ? "row" : "rows")"
-        let footer = summary.outputRecords < shown.count ? "(\(count))" : "(\(count); only the first rows are shown)"
-        try self.output?.write(Array((shown + [footer]).map { $0 + "\n" }.joined().utf8))
-    }
-
-    private static let publishedRowLimit = 100
-
     /// Runs a statement whose rows are not printed.
     ///
     /// - Returns: The plan with its runtime metrics, if `needsJob` is set.
@@ -332,6 +328,7 @@ final class StatementRun {
             try self.runStream(self.draft)
         } else if let table, let query = statement.query {
             if !needsJob, let rows = try query.plan.literalRows() {
+                self.writtenRows = rows.reduce(0) { $0 + Int64($1.count) }
                 try table.insert(rows)
             } else {
                 let rows = CollectedRows(limitBytes: self.freeTableBytes, table: table.definition.name)
@@ -368,24 +365,6 @@ final class StatementRun {
         self.session.tables[name.lowercased()] = nil
         self.session.viewStatements[name.lowercased()] = nil
     }
-
-    func describe(_ fields: [Field]) throws(QueryError) {
-        let rows = fields.map { [$0.name, $0.typeDescription, $0.isNullable ? "YES" : "NO"] }
-        try self.show(["column_name", "column_type", "null"], rows: rows)
-    }
-
-    /// Prints rows of text without truncation.
-    private func show(_ names: [String], rows: [[String]]) throws(QueryError) {
-        guard var output = self.output else { return }
-        (output.rowLimit, output.widthLimit) = (nil, nil)
-        let printer = try ResultPrinter(names.map { Field($0, .text) }, to: output, formats: self.formats)
-        for start in stride(from: 0, to: rows.count, by: ColumnBatch.rowLimit) {
-            let part = rows[start...].prefix(ColumnBatch.rowLimit)
-            let columns = names.indices.map { index in Column(.bytes, part.map { .text($0[index]) }) }
-            try printer.show(ColumnBatch(columns, count: part.count))
-        }
-        try printer.finish()
-    }
 }
 
 extension StatementRun: TableResolver {
@@ -421,7 +400,7 @@ extension StatementRun: TableResolver {
 }
 
 extension Statement {
-    fileprivate var isQuery: Bool { if case .query = self.kind { true } else { false } }
+    var isQuery: Bool { if case .query = self.kind { true } else { false } }
 }
 
 /// An in-memory buffer for a query's result rows.

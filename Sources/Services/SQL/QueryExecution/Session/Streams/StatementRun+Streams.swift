@@ -51,6 +51,7 @@ extension StatementRun {
     /// Runs a stream until its input ends or it is stopped, or just records its plan if the statements are only being
     /// checked.
     func runStream(_ draft: JobDraft) throws(QueryError) {
+        try self.refuseStream(draft)
         var draft = draft
         let shown = draft.members.indices.filter { draft.members[$0].target == nil }
         guard shown.count <= 1 else {

@@ -158,11 +158,15 @@ extension LogicalPlan {
 
     /// Returns the in-memory tables that the plan reads.
     var snapshots: Set<ObjectIdentifier> {
-        var (found, visited, waiting) = (Set<ObjectIdentifier>(), Set<Int>(), [self])
+        Set(self.tables.filter { $0 is TableSnapshot }.map { ObjectIdentifier($0) })
+    }
+
+    var tables: [any Table] {
+        var (found, visited, waiting) = ([any Table](), Set<Int>(), [self])
         while let plan = waiting.popLast() {
             waiting += plan.inputs
             switch plan.operation {
-            case .scan(let table, _) where table is TableSnapshot: found.insert(ObjectIdentifier(table))
+            case .scan(let table, _): found.append(table)
             case .shared(let shared) where visited.insert(shared.id).inserted: waiting.append(shared.plan)
             default: break
             }

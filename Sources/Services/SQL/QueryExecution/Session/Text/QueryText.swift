@@ -72,18 +72,27 @@ package struct QueryText: Sendable {
         return result + text[start...]
     }
 
-    /// Renders an error, attributing it to `offset` if it has no source range.
-    func failure(_ error: QueryError, at offset: Int, isRefusal: Bool = false) -> QueryFailure {
-        let range = error.range ?? offset..<offset
+    /// Returns an error without the secrets of the text and its parameters.
+    func masked(_ error: QueryError) -> QueryError {
         let secrets =
             SQLSecrets(in: self.source.bytes).values
             + self.parameters.filter { Secret.isSecret($0.key, value: $0.value) }.values
         let ordered = secrets.filter { !$0.isEmpty }.sorted { $0.count > $1.count }
+        var error = error
+        (error.message, error.help) = (
+            ordered.reduce(error.message, Self.masking), ordered.reduce(error.help, Self.masking)
+        )
+        return error
+    }
+
+    /// Renders an error, attributing it to `offset` if it has no source range.
+    func failure(_ error: QueryError, at offset: Int, isRefusal: Bool = false) -> QueryFailure {
+        let (error, range) = (self.masked(error), error.range ?? offset..<offset)
         let diagnostic = Diagnostic(
             .error,
             error.code,
-            ordered.reduce(error.message, Self.masking),
-            help: ordered.reduce(error.help, Self.masking),
+            error.message,
+            help: error.help,
             at: SourceRange(start: range.lowerBound, end: range.upperBound)
         )
         let text = DiagnosticRenderer(source: self.displayed).text(diagnostic)

@@ -1,0 +1,95 @@
+package import Columns
+package import SQLBinder
+internal import SQLSyntax
+
+/// A parsed statement with the types of its parameters and columns.
+///
+/// It is bound again for each execution, so it sees the current definitions and rows.
+///
+/// Isolation: the thread of its session.
+package final class PreparedStatement {
+    let text: QueryText
+
+    /// The syntax tree, or nil if the text has no statement or was recognised as a cached lookup.
+    let syntax: Statement?
+
+    /// The command tag without a row count, which is empty if the text has no statement.
+    package let command: String
+    package internal(set) var parameters: [Field] = []
+
+    /// The types under which the parameters are described to a PostgreSQL client.
+    package internal(set) var parameterPostgresTypes: [PostgresType] = []
+
+    /// The columns of the result, or nil if the statement returns no rows.
+    package internal(set) var fields: [Field]?
+
+    /// The positions of the numbers that are printed without trailing zeros.
+    package internal(set) var trimmedColumns: [Int] = []
+
+    /// The PostgreSQL types of those columns for which the field does not determine it, by position.
+    package internal(set) var postgresTypes: [Int: PostgresType] = [:]
+    package internal(set) var changesCatalog = false
+    package internal(set) var isSubscription = false
+
+    /// Whether the statement runs a job, so that a server should limit how many of its kind run at once.
+    package internal(set) var needsAdmission = false
+
+    /// The plan of a key lookup, with the values that this text has for its literals.
+    var lookup: (plan: KeyLookup, literals: [ParameterValue])?
+
+    /// The types that the caller has declared.
+    let declaredTypes: [SQLType?]
+
+    package var parameterTypes: [SQLType] { self.parameters.map(\.type) }
+
+    init(_ text: QueryText, syntax: Statement?, command: String, declaredTypes: [SQLType?]) {
+        (self.text, self.syntax, self.command, self.declaredTypes) = (text, syntax, command, declaredTypes)
+    }
+}
+
+/// The outcome of waiting for the next rows of a result.
+package enum CursorStep {
+    case rows(ColumnBatch)
+    case pending
+    case end
+}
+
+/// A reader of a statement's rows.
+package protocol RowCursor: AnyObject {
+    /// Returns the next rows, or ``CursorStep/pending`` if there are none after the wait.
+    func next(waitingMilliseconds: Int) throws(QueryError) -> CursorStep
+
+    /// Discards the remaining rows, and cancels the query if it is still running.
+    func close()
+}
+
+/// The rows of one execution of a statement.
+package final class StatementResult: RowCursor {
+    /// The columns, whose decimals may have another scale than the statement's if that depends on a parameter.
+    package let fields: [Field]
+    package let trimmedColumns: [Int]
+
+    /// The settings that the statement has changed with `set_config`, which the caller applies.
+    package internal(set) var changedSettings: [(name: String, value: String, isLocal: Bool)] = []
+
+    /// The number of rows that `INSERT` or `COPY` has written.
+    package internal(set) var writtenRows: Int64 = 0
+    private var batches: ArraySlice<ColumnBatch>
+    private var rest: (any RowCursor)?
+
+    init(_ fields: [Field], trimming: [Int] = [], batches: [ColumnBatch] = [], rest: (any RowCursor)? = nil) {
+        (self.fields, self.trimmedColumns, self.batches, self.rest) = (fields, trimming, batches[...], rest)
+    }
+
+    deinit { self.rest?.close() }
+
+    package func next(waitingMilliseconds: Int) throws(QueryError) -> CursorStep {
+        while let batch = self.batches.popFirst() { if batch.count > 0 { return .rows(batch) } }
+        return try self.rest?.next(waitingMilliseconds: waitingMilliseconds) ?? .end
+    }
+
+    package func close() {
+        self.batches = []
+        self.rest.take()?.close()
+    }
+}

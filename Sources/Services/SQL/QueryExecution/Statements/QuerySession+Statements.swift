@@ -1,0 +1,161 @@
+package import Columns
+internal import ConnectorKit
+internal import Expressions
+internal import FluentSyntax
+package import SQLBinder
+internal import SQLSyntax
+
+/// What a session keeps between its prepared statements.
+struct StatementCache {
+    /// The number of key lookups that are cached, beyond which the oldest is replaced.
+    static let lookupLimit = 32
+
+    var lookups: [PreparedStatement] = []
+
+    /// The number of statements that may have changed a setting or a temporary object.
+    var changeCount = 0
+    let spilled = SpilledResults()
+
+    /// The binding of the statement that was prepared last, which an immediate execution uses.
+    var latest: (statement: PreparedStatement, draft: JobDraft, expiry: ContinuousClock.Instant)?
+}
+
+/// The interface for clients that describe a statement, run it with parameters, and read its rows as columns.
+///
+/// These calls run on the caller's thread, which needs the stack size of ``PinnedThreads``.
+extension QuerySession {
+    struct PlanVersion: Equatable {
+        let stored: UInt64
+        let temporary: Int
+    }
+
+    func planVersion() throws(QueryError) -> PlanVersion {
+        PlanVersion(stored: try self.catalogVersion(), temporary: self.statements.changeCount)
+    }
+
+    /// The user, database and settings that the system catalogs report.
+    package var description: SessionDescription {
+        get { self.catalog.session }
+        set { (self.catalog.session, self.statements.latest) = (newValue, nil) }
+    }
+
+    /// Splits a text at its semicolons, and omits empty statements.
+    package static func statementRanges(in bytes: [UInt8]) -> [Range<Int>] {
+        var (scanner, ranges, start, isEmpty) = (LenientScanner(bytes: bytes), [Range<Int>](), 0, true)
+        while let token = scanner.next() {
+            guard token.kind == .separator, bytes[token.range.lowerBound] == UInt8(ascii: ";") else {
+                isEmpty = false
+                continue
+            }
+            if !isEmpty { ranges.append(start..<token.range.lowerBound) }
+            (start, isEmpty) = (token.range.upperBound, true)
+        }
+        return isEmpty ? ranges : ranges + [start..<bytes.count]
+    }
+
+    /// Parses one statement, and determines the types of its columns and of the parameters without a declared type.
+    package func prepare(
+        _ bytes: [UInt8],
+        parameterTypes: [SQLType?] = [],
+        cancellation: QueryCancellation = QueryCancellation()
+    ) throws(QueryError) -> PreparedStatement {
+        let text = QueryText(SourceFile(name: "<input>", bytes: bytes), parameters: self.options.parameters)
+        self.statements.latest = nil
+        if let cached = try self.cachedLookup(text, parameterTypes) { return cached }
+        return try self.withRun(text, cancellation) { run throws(QueryError) in try run.prepare(parameterTypes) }
+    }
+
+    private func cachedLookup(_ text: QueryText, _ types: [SQLType?]) throws(QueryError) -> PreparedStatement? {
+        for known in self.statements.lookups.reversed() where known.declaredTypes == types {
+            guard let plan = known.lookup?.plan, let literals = plan.literals(in: text.source.bytes),
+                try plan.version == self.planVersion(), !plan.isObsolete
+            else { continue }
+            let copy = PreparedStatement(text, syntax: nil, command: known.command, declaredTypes: types)
+            (copy.fields, copy.trimmedColumns, copy.lookup) = (known.fields, known.trimmedColumns, (plan, literals))
+            (copy.parameters, copy.parameterPostgresTypes) = (known.parameters, known.parameterPostgresTypes)
+            copy.postgresTypes = known.postgresTypes
+            return copy
+        }
+        return nil
+    }
+
+    /// Runs a statement.
+    ///
+    /// A query continues in the background, and any other statement is complete when the call returns. `finished` is
+    /// called once, on any thread, when the work has ended or failed.
+    package func open(
+        _ statement: PreparedStatement,
+        parameters: [ParameterValue] = [],
+        cancellation: QueryCancellation = QueryCancellation(),
+        finished: @escaping @Sendable () -> Void = {}
+    ) throws(QueryError) -> StatementResult {
+        var finished: (@Sendable () -> Void)? = finished
+        defer { finished?() }
+        let values = try self.values(parameters, for: statement)
+        if let (plan, literals) = statement.lookup, try plan.version == self.planVersion(),
+            let rows = try plan.rows(parameters: values, literals: literals)
+        {
+            return StatementResult(statement.fields ?? [], trimming: statement.trimmedColumns, batches: [rows])
+        }
+        return try self.withRun(statement.text, cancellation) { run throws(QueryError) in
+            try run.open(statement, values, finished: &finished)
+        }
+    }
+
+    private func values(
+        _ given: [ParameterValue],
+        for statement: PreparedStatement
+    ) throws(QueryError) -> [ParameterValue] {
+        guard given.count == statement.parameters.count else {
+            let counts = "\(statement.parameters.count), but the number of values is \(given.count)"
+            throw QueryError("parameter-count", "the number of parameters is \(counts)")
+        }
+        var values = given
+        for (index, parameter) in statement.parameters.enumerated() where values[index].type != parameter.type {
+            // Keys are usually integers, and this avoids the cost of a general cast.
+            if parameter.type == .bigint || parameter.type == .integer, case .bytes(let bytes) = values[index].value,
+                let number = Int64(String(decoding: bytes, as: UTF8.self)),
+                parameter.type == .bigint || Int32(exactly: number) != nil
+            {
+                values[index] = ParameterValue(.int64(number), parameter.type)
+                continue
+            }
+            do throws(QueryError) {
+                values[index] = try self.time.at(JobDraft().nowMicroseconds).apply { () throws(QueryError) in
+                    try given[index].converted(to: parameter.type)
+                }
+            } catch {
+                throw QueryError(
+                    error.code,
+                    "the parameter \(parameter.name) is invalid: \(error.message)",
+                    help: error.help
+                )
+            }
+        }
+        return values
+    }
+
+    /// Changes one of Weir's own settings, as `SET` does.
+    package func set(_ name: String, to value: String) throws(QueryError) {
+        let key = name.lowercased()
+        self.statements.changeCount += 1
+        if key == Dialect.setting { return self.catalog.dialect = try Dialect(named: value) }
+        if key == "timezone", value == self.settings.zone ?? "UTC" { return }
+        func quoted(_ text: String) -> String { "'" + text.replacing("'", with: "''") + "'" }
+        let isWord = key.utf8.allSatisfy { $0 == UInt8(ascii: "_") || $0 &- UInt8(ascii: "a") < 26 }
+        let text =
+            "SET \(isWord ? key : quoted(key)) = \(key == "search_path" && !value.isEmpty ? value : quoted(value))"
+        do { _ = try self.open(self.prepare(Array(text.utf8))) } catch {
+            throw QueryError(error.code, error.message, help: error.help)
+        }
+    }
+
+    private func withRun<Value>(
+        _ text: QueryText,
+        _ cancellation: QueryCancellation,
+        _ body: (StatementRun) throws(QueryError) -> Value
+    ) throws(QueryError) -> Value {
+        let run = StatementRun(self, text: text, results: .columns, cancellation: cancellation)
+        do { return try run.caller.run { () throws(QueryError) in try body(run) } } catch { throw text.masked(error) }
+    }
+}
