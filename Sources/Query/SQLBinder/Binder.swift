@@ -45,6 +45,7 @@ final class Binder {
     /// The known nested types of JSON columns and of expressions that access their members.
     var nestedTypes: [Expression: NestedType] = [:]
     var nested = NestedBinding()
+    var system = SystemBinding()
 
     /// The number of scopes created so far, which is also the next scope's serial number.
     private(set) var scopeCount = 0

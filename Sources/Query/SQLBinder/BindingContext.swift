@@ -23,6 +23,9 @@ package struct BindingContext {
     /// A function that receives the warnings about a statement.
     package var warn: ((QueryError) -> Void)?
 
+    /// A function that lists the stored objects for the system catalogs.
+    package var listStored: () throws(QueryError) -> StoredListing = { StoredListing() }
+
     /// Plans that the statement can reference as tables, keyed by lower-case name.
     package var plans: [String: (plan: SharedPlan, fields: [Field])] = [:]
 

@@ -217,6 +217,7 @@ extension Binder {
     /// Returns a query with the columns that are printed without trailing zeros.
     func printed(_ query: BoundQuery) -> BoundQuery {
         var query = query
+        query.postgresTypes = self.system.resultTypes
         if self.dialect == .postgres {
             query.trimmedColumns = query.fields.indices.filter { query.fields[$0].type.hasTrimmedText }
         }

@@ -149,8 +149,8 @@ extension Binder {
     /// Binds `value operator ANY (list)` or `value operator ALL (list)`.
     func quantifiedList(_ syntax: ExpressionSyntax, isAll: Bool, _ scope: Scope) throws(QueryError) -> Expression {
         let (symbol, range) = (try self.text(of: syntax.operands[1]), self.range(of: syntax))
-        var value = self.typedValue(try self.expression(syntax.operands[0], scope))
-        let operand = try self.listOperand(syntax.operands[2], scope)
+        var value = self.typedValue(try self.aliasOID(self.expression(syntax.operands[0], scope)))
+        let operand = try self.aliasOID(self.listOperand(syntax.operands[2], scope))
         let isRounded = value.type.isDecimal || value.type.isNumeric && operand.type == .json
         var list = try self.list(
             operand,

@@ -20,6 +20,7 @@ extension Binder {
         try self.checkDepth(of: result.plan, at: syntax.range)
         result.plan = result.plan.located(at: self.substituteRange ?? syntax.range)
         if self.depth == 1, self.activeViews.isEmpty { result.plan = self.comparingByValue(in: result.plan) }
+        if self.depth == 1, self.activeViews.isEmpty { try self.finishSystemQuery(&result) }
         return self.withNestedTypes(result)
     }
 
@@ -191,7 +192,13 @@ extension Binder {
     }
 
     func converted(_ value: Expression, to type: SQLType, at range: Range<Int>?) throws(QueryError) -> Expression {
-        value.type == type ? value : try .makeCast(value, to: type, isLenient: false, at: range)
+        guard value.type != type else { return value }
+        guard OIDAlias(value.type) != nil else { return try .makeCast(value, to: type, at: range) }
+        return try .makeCast(
+            type.leaves[0].isNumeric ? self.aliasOID(value) : self.aliasName(value),
+            to: type,
+            at: range
+        )
     }
 
     /// Returns a plan that computes new values for its columns.

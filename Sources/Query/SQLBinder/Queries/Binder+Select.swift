@@ -125,6 +125,7 @@ extension Binder {
         }
         for (column, item) in zip(columns, scope.items) {
             self.narrowTypes[column.id] = item.value.narrow
+            if item.syntax?.typeName?.word == "oid", column.type == .bigint { self.system.types[column.id] = .oid }
             self.setNestedType(of: column.expression, to: self.nestedType(of: item.value))
         }
         for (column, value) in zip(columns, values).dropFirst(names.count) {

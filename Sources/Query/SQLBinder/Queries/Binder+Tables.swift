@@ -27,7 +27,8 @@ extension Binder {
         case .setFunction(let function, let name, let call, let hasOrdinality):
             relation = try self.setTable(function, name, call, hasOrdinality: hasOrdinality, syntax, siblings: siblings)
         case .function(let name, let arguments, let options):
-            relation = try self.tableFunction(name, arguments, options, syntax)
+            let scalar = try self.functionTable(name, syntax, siblings: siblings)
+            relation = if let scalar { scalar } else { try self.tableFunction(name, arguments, options, syntax) }
         case .timeWindow(let window, let input):
             try self.descend(at: syntax.range)
             defer { self.depth -= 1 }
@@ -88,6 +89,7 @@ extension Binder {
             if name.isQuoted, name.text.contains(where: { $0 == "." || $0 == "/" }) {
                 return try self.file(name.text, at: name.range)
             }
+            if let table = try self.systemTable(name) { return table }
             throw self.unknownTable(name, others: visible.map(\.syntax.name.text) + self.context.plans.keys.sorted())
         }
         try self.countTable(at: name.range)

@@ -67,6 +67,7 @@ extension Binder {
             }
             return try self.converted(self.runningClock(at: range), to: time.type, at: range)
         }
+        if let result = try self.systemCall(name.key, &arguments, syntax, scope) { return result }
         let timed = try self.timeCall(name.key, arguments, at: range) { function throws(QueryError) in
             try self.scalarCall(Name(function, at: name.range), [], syntax, scope)
         }

@@ -22,6 +22,7 @@ extension Binder {
             }
             rows.append(try self.row(operand, scope))
         }
+        if rows.allSatisfy({ $0.count == 1 }) { rows = try self.comparingOIDs(rows.map { $0[0] }).map { [$0] } }
         if zip(rows, syntax.operands).contains(where: {
             !$1.isRow && $0.count == 1 && self.typedValue($0[0]).type.members != nil
         }) {
@@ -87,7 +88,8 @@ extension Binder {
         var (tests, left, right) = ([Expression](), left, right)
         for index in left.indices {
             let isOrdering = comparison != .equal && comparison != .notEqual
-            let pair = try self.comparedValues([left[index], right[index]], isOrdering: isOrdering, at: range)
+            let operands = try self.comparingOIDs([left[index], right[index]])
+            let pair = try self.comparedValues(operands, isOrdering: isOrdering, at: range)
             (left[index], right[index]) = (pair[0], pair[1])
         }
         if left.count == 1 || comparison == .equal || comparison == .notEqual {

@@ -164,7 +164,8 @@ extension Binder {
                 return try self.chain(operators, operands, syntax, scope)
             }
             let type: SQLType = Expression.Arithmetic(rawValue: operators[0]) == nil ? .text : .double
-            return try self.chain(operators, self.readingFields(operands, syntax.operands, as: type), syntax, scope)
+            let values = try operands.map(self.aliasName)
+            return try self.chain(operators, self.readingFields(values, syntax.operands, as: type), syntax, scope)
         case .isNull: return try self.nullableFields(operands, syntax.operands)[0].isNullTest
         case .isTruth(let truth):
             let value = try self.boolean(operands[0], syntax.operands[0], in: truth ? "IS TRUE" : "IS FALSE")
@@ -177,6 +178,9 @@ extension Binder {
             return try self.between(values, isSymmetric: isSymmetric, at: range, scope)
         case .conditional(let hasSubject): return try self.conditional(operands, hasSubject: hasSubject, syntax, scope)
         case .cast(let type, let isLenient):
+            if let cast = try self.systemCast(operands[0], to: type, isLenient: isLenient, syntax, scope) {
+                return cast
+            }
             if let cast = try self.dialectCast(operands[0], to: type, isLenient: isLenient, syntax) { return cast }
             let values = type == .text ? try self.readingFields(operands, syntax.operands, as: .text) : operands
             return try .makeCast(values[0], to: type, isLenient: isLenient, at: range)
@@ -225,7 +229,8 @@ extension Binder {
         for index in stride(from: hasSubject ? 1 : 0, to: operands.count - 1, by: 2) {
             let test = syntax.operands[index]
             if let subject {
-                arguments[index] = try .makeComparison(.equal, subject, operands[index], at: self.range(of: test))
+                let pair = try self.comparingOIDs([subject, operands[index]])
+                arguments[index] = try .makeComparison(.equal, pair[0], pair[1], at: self.range(of: test))
             } else {
                 arguments[index] = try self.boolean(operands[index], test, in: "WHEN")
             }

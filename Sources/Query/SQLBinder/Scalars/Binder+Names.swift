@@ -16,6 +16,8 @@ extension Binder {
             value = column
         } else if names.count == 1, let row = try self.wholeRow(of: names[0], scope) {
             value = row
+        } else if names.count == 1, let property = try self.sessionValue(names[0]) {
+            value = property
         } else {
             throw names.count > 1 ? self.unknownQualifier(names[0], scope) : self.unknownColumn(names[0], scope)
         }

@@ -36,7 +36,7 @@ extension Binder {
 
     /// Merges the first two names of `schema.table.column`, unless the first one is a table or a column.
     func mergingSchema(_ names: [Name], _ scope: Scope) -> [Name] {
-        guard names.count > 2, self.environment.contains(names[0].key),
+        guard names.count > 2, self.environment.contains(names[0].key) || SystemRelation.schemas.contains(names[0].key),
             !scope.chain.contains(where: { !$0.list.matches(names[1], of: names[0]).isEmpty })
         else { return names }
         var table = names[1]

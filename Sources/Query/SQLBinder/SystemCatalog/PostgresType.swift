@@ -59,6 +59,7 @@ package struct PostgresType: Hashable, Sendable {
     package static let numeric = Self(1700, 1231, "numeric", -1, "N", .decimal(precision: 38, scale: 20))
     package static let uuid = Self(2950, 2951, "uuid", 16, "U", .text)
     package static let jsonb = Self(3802, 3807, "jsonb", -1, "U", .json)
+    static let oidvector = Self(30, 0, "oidvector", -1, "A", .list(.bigint))
     static let regproc = Self(24, 1008, "regproc", 4, "N", .bigint)
     static let regclass = Self(2205, 2210, "regclass", 4, "N", .bigint)
     static let regtype = Self(2206, 2211, "regtype", 4, "N", .bigint)
@@ -69,7 +70,7 @@ package struct PostgresType: Hashable, Sendable {
         .bool, .bytea, .char, .name, .int8, .int2, .int4, .regproc, .text, .oid, .json, .float4, .float8, .unknown,
         .bpchar, .varchar, .date, .time, .timestamp, .timestamptz, .interval, .numeric, .regclass, .regtype,
         Self(2249, 2287, "record", -1, "P", nil), Self(2278, 0, "void", 4, "P", nil),
-        Self(2279, 0, "trigger", 4, "P", nil), .uuid, .jsonb, .regnamespace, .regrole,
+        Self(2279, 0, "trigger", 4, "P", nil), .uuid, .jsonb, .regnamespace, .regrole, .oidvector,
     ]
 
     /// All types, with the arrays after their element types.

@@ -16,6 +16,15 @@ package struct SessionDescription: Sendable {
     package init() {}
 }
 
+/// The objects of the stored catalog.
+package struct StoredListing: Sendable {
+    package var relations: [ListedRelation] = []
+    package var schemas: [String] = []
+    package var functions: [FunctionDefinition] = []
+
+    package init() {}
+}
+
 /// A table or view as the system catalogs list it.
 package struct ListedRelation: Sendable {
     /// The values of `pg_class.relkind`.
@@ -38,6 +47,9 @@ package struct ListedRelation: Sendable {
 
     /// The query of a view, which every user may see.
     package var definition: String?
+
+    /// The declared column types of a system table.
+    var systemTypes: [PostgresType] = []
 
     package init(oid: Int, schema: String, name: String, kind: Kind, fields: [Field], definition: String? = nil) {
         (self.oid, self.schema, self.name) = (oid, schema, name)

@@ -54,7 +54,9 @@ extension SQLParser {
     private func namedOperand() throws(QueryError) -> ExpressionSyntax {
         let start = self.start
         guard self.isAtName else { throw self.unexpected("an expression", canBeName: !self.isAt("select")) }
-        if self.isAt(anyOf: ["pg_catalog", "public", "main"]), self.peek(1).matches("."), self.peek(3).matches("(") {
+        if self.systemPrefix() > 0 || self.isAt(anyOf: ["public", "main"]), self.peek(1).matches("."),
+            self.peek(3).matches("(")
+        {
             self.index += 2
         }
         var names = [try self.label()]

@@ -33,7 +33,8 @@ extension SQLParser {
     private static let quantifiers = Keywords.set("any some all")
 
     /// The precedence of the current token as an infix operator.
-    private var precedence: Precedence {
+    var precedence: Precedence {
+        if self.isAt("operator"), self.isAtSpelledOperator { return .other }
         let token = self.current
         guard token.kind == .word || token.kind == .symbol, let level = Self.precedences[token.text] else {
             return .lowest
@@ -77,6 +78,7 @@ extension SQLParser {
             case .comparison: left = try self.comparison(left, from: start)
             case .membership: left = try self.membership(left, from: start)
             case .zone: left = try self.timeZone(left, from: start)
+            case .other where self.isAtSpelledOperator: left = try self.spelledOperation(left, from: start)
             default: left = try self.chain(left, level, from: start)
             }
         }
@@ -130,7 +132,7 @@ extension SQLParser {
     ) throws(QueryError) -> ExpressionSyntax {
         var operands = [first]
         var operators: [String] = []
-        while self.precedence == level {
+        while self.precedence == level, !self.isAtSpelledOperator {
             let symbol = self.advance().text
             operators.append(symbol == "**" ? "^" : symbol)
             operands.append(try self.expression(above: level))

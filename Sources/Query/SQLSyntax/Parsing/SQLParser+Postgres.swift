@@ -31,9 +31,10 @@ package enum SetFunction: String, Sendable {
 extension SQLParser {
     /// The name of the type that starts at the current token.
     var typeName: TypeName {
-        let length = self.peek(1).matches("varying") ? 2 : 1
+        let first = self.systemPrefix()
+        let length = first + (self.peek(first + 1).matches("varying") ? 2 : 1)
         let size = self.peek(length).matches("(") ? Int(self.peek(length + 1).text) : nil
-        return TypeName(word: length == 2 ? "varchar" : self.current.text, size: size)
+        return TypeName(word: length == first + 2 ? "varchar" : self.peek(first).text, size: size)
     }
 
     /// Parses an application of `|/`, `||/` or `@`, or returns nil if there is none.

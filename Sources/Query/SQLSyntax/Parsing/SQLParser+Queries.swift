@@ -237,8 +237,10 @@ extension SQLParser {
 
     /// Skips a `COLLATE` clause that asks for the ordering by bytes, which is the only one.
     func skipByteCollation() {
-        if self.isAt("collate"), ["c", "posix", "binary", "ucs_basic"].contains(self.peek(1).text.lowercased()) {
-            self.index += 2
+        guard self.isAt("collate") else { return }
+        let distance = 1 + self.systemPrefix(at: 1)
+        if ["c", "posix", "binary", "ucs_basic", "default"].contains(self.peek(distance).text.lowercased()) {
+            self.index += distance + 1
         }
     }
 
@@ -346,6 +348,7 @@ extension SQLParser {
     func tablePrimary() throws(QueryError) -> FromSyntax {
         let start = self.start
         let isLateral = self.accept("lateral")
+        if self.peek(3).matches("(") { self.index += self.systemPrefix() }
         let source: FromSyntax.Source
         if self.isAtSubquery {
             source = .query(try self.subquery(), isLateral: isLateral)
@@ -369,7 +372,7 @@ extension SQLParser {
             if name.schema == nil { self.namedTables.append(name.key) }
             source = .named(name)
         }
-        return FromSyntax(source: source, range: self.range(from: start))
+        return FromSyntax(source: source, range: self.range(from: start), call: try self.scalarCall(source))
     }
 
     func unnestArgument() throws(QueryError) -> ExpressionSyntax {

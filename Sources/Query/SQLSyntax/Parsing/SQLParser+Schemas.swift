@@ -7,7 +7,8 @@ extension SQLParser {
     /// Parses the name of a table, which may be qualified with a schema.
     func tableName() throws(QueryError) -> Name {
         let start = self.start
-        if self.isAt(anyOf: Self.catalogs), self.peek(1).matches("."), self.peek(3).matches(".") { self.index += 2 }
+        let isDatabase = self.isAt(anyOf: Self.catalogs) || self.isAtName && self.current.text == "weir"
+        if isDatabase, self.peek(1).matches("."), self.peek(3).matches(".") { self.index += 2 }
         var name = try self.name()
         if self.isAt("."), self.peek(1).kind == .word || self.peek(1).kind == .quotedName {
             self.advance()

@@ -21,14 +21,15 @@ extension SQLParser {
     }()
 
     func type() throws(QueryError) -> SQLType {
-        guard self.current.kind == .word else { throw self.unexpected("a type") }
+        self.index += self.systemPrefix()
+        guard self.current.kind == .word || self.current.kind == .quotedName else { throw self.unexpected("a type") }
         let nestedHelp = "use the type JSON to exchange nested data with Lisp"
         if self.isAt(anyOf: ["struct", "map", "list", "array", "row"]) {
             throw self.unsupported("the type \(self.current.text.uppercased())", nestedHelp)
         }
         let first = self.index
         let token = self.advance()
-        guard var type = Self.types[token.text] else {
+        guard var type = Self.types[token.text] ?? Self.systemTypes[token.text] else {
             let nearest = Spelling.nearest(to: token.text, among: Array(Self.types.keys))
             let help = nearest.map { "did you mean \($0.uppercased())?" }
             let common = "common types are BIGINT, DOUBLE, DECIMAL(p,s), TEXT, BOOLEAN, DATE and TIMESTAMP"

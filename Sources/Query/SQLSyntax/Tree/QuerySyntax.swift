@@ -123,6 +123,9 @@ package struct FromSyntax: Sendable {
 
     /// The time expression in `FOR SYSTEM_TIME AS OF`.
     package var systemTime: ExpressionSyntax?
+
+    /// The function of the source as an expression, if it could be a scalar function.
+    package var call: ExpressionSyntax?
 }
 
 /// A call of `tumble`, `hop` or `session` in `FROM`, excluding its table argument.
