@@ -648,7 +648,7 @@ let testTargets: [Target] = [
         "QuerySessionTests",
         [
             "Columns", "ConnectorKit", "FluentSyntax", "JobExecution", "JobsCore", "QueryExecution", "QueryPlan",
-            "SQLBinder", "SQLSyntax", "TableFormats", "WorkerService",
+            "SQLBinder", "SQLSyntax", "TableFormats", "WorkerService", "Platform",
         ]
     ),
     tests(

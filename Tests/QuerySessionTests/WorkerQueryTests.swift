@@ -14,15 +14,6 @@ import WorkerService
 
 /// Tests that a worker accepts exactly the plan of its manager.
 struct WorkerQueryTests {
-    private struct NoConnectors: ConnectorResolver {
-        func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> any Source { throw call.error("unused") }
-        func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> any Sink { throw call.error("unused") }
-
-        func makeStreamSink(_ call: ConnectorSettings) throws(ConnectorError) -> any StreamSink {
-            throw call.error("unused")
-        }
-    }
-
     /// Returns the description of a query over a view and a table that an earlier input has defined.
     private static func description() throws -> JobDescription {
         var options = QueryOptions()
@@ -68,5 +59,14 @@ struct WorkerQueryTests {
         let accepted = (0...plan.count).filter { (try? WorkerPlan(Array(plan[..<$0]))) != nil }
 
         #expect(accepted == [plan.count])
+    }
+}
+
+struct NoConnectors: ConnectorResolver {
+    func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> any Source { throw call.error("unused") }
+    func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> any Sink { throw call.error("unused") }
+
+    func makeStreamSink(_ call: ConnectorSettings) throws(ConnectorError) -> any StreamSink {
+        throw call.error("unused")
     }
 }

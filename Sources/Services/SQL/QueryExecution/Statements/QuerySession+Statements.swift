@@ -14,7 +14,7 @@ struct StatementCache {
 
     /// The number of statements that may have changed a setting or a temporary object.
     var changeCount = 0
-    let spilled = SpilledResults()
+    var spilled = SpilledResults()
 
     /// The binding of the statement that was prepared last, which an immediate execution uses.
     var latest: (statement: PreparedStatement, draft: JobDraft, expiry: ContinuousClock.Instant)?
