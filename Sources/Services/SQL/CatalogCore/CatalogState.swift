@@ -1,0 +1,140 @@
+package import Columns
+
+/// The storage of a cluster's catalog.
+///
+/// Isolation: any thread that may block.
+package protocol CatalogStore: Sendable {
+    /// Returns a recent state, or the last known one while the cluster has no leader.
+    func cached() throws(QueryError) -> CatalogState
+
+    /// Returns a state that includes every change that was committed before the call.
+    func latest() throws(QueryError) -> CatalogState
+
+    /// Changes the latest state atomically, and calls `change` again if another change came first.
+    @discardableResult
+    func update(_ change: (inout CatalogState) throws(QueryError) -> Void) throws(QueryError) -> CatalogState
+}
+
+/// The stored objects and secrets of a cluster at one moment.
+package struct CatalogState: Sendable {
+    /// The first OID that PostgreSQL gives to an object of a user.
+    package static let firstOID = 16_384
+
+    /// A number that changes with every transaction.
+    package var version: UInt64 = 0
+    var nextOID = Self.firstOID
+    private var byNamespace: [ObjectKey.Namespace: [String: StoredObject]] = [:]
+    var secrets: [String: String] = [:]
+
+    /// The keys whose rows must be written.
+    var changed: Set<ObjectKey> = []
+
+    package init() {}
+
+    package internal(set) subscript(key: ObjectKey) -> StoredObject? {
+        get { self.byNamespace[key.namespace]?[key.name] }
+        set {
+            self.byNamespace[key.namespace, default: [:]][key.name] = newValue
+            self.changed.insert(key)
+        }
+    }
+
+    var unordered: some Sequence<StoredObject> { self.byNamespace.values.lazy.flatMap(\.values) }
+    var count: Int { self.byNamespace.values.reduce(self.secrets.count) { $0 + $1.count } }
+
+    package var objects: [StoredObject] { self.unordered.sorted { $0.key < $1.key } }
+    package var schemas: [String] { self.names(in: .schema) }
+    package var secretNames: [String] { self.secrets.keys.sorted() }
+    package var hasFunctions: Bool { self.byNamespace[.function]?.isEmpty == false }
+
+    package var materializedViews: [StoredObject] {
+        self.unordered.filter { $0.kind == .materializedView }.sorted { $0.key < $1.key }
+    }
+
+    package func names(in namespace: ObjectKey.Namespace) -> [String] {
+        namespace == .secret ? self.secretNames : self.byNamespace[namespace]?.keys.sorted() ?? []
+    }
+
+    package func contains(_ key: ObjectKey) -> Bool {
+        key.namespace == .secret ? self.secrets[key.name] != nil : self[key] != nil
+    }
+
+    package func secret(named name: String) -> String? { self.secrets[name] }
+
+    /// Returns the keys together with all keys that can be reached from them.
+    static func closure(of keys: [ObjectKey], _ next: (ObjectKey) -> [ObjectKey]) -> Set<ObjectKey> {
+        var (found, pending) = (Set<ObjectKey>(), keys)
+        while let key = pending.popLast() {
+            if found.insert(key).inserted { pending += next(key) }
+        }
+        return found
+    }
+
+    /// Returns everything that is needed to bind the given objects.
+    ///
+    /// A materialized view is read from its rows, so its own inputs are not included.
+    package func expansion(of keys: [ObjectKey]) -> [ObjectKey] {
+        Self.closure(of: keys) { key in
+            guard let object = self[key] else { return [] }
+            return object.requirements.filter { object.kind != .materializedView || $0.namespace == .schema }
+        }.sorted()
+    }
+
+    /// Returns the secrets that a generation needs but that do not exist, as after a restore.
+    package func missingSecrets(of generation: Generation) -> [String] {
+        self.expansion(of: generation.definition.dependencies.map(\.key))
+            .filter { $0.namespace == .secret && !self.contains($0) }.map(\.name)
+    }
+
+    /// Returns the parameters that supply a script's secrets.
+    package func secretParameters(for script: [UInt8]) -> [String: String] {
+        var parameters: [String: String] = [:]
+        for name in PinnedObjects(in: script).secrets { parameters[PinnedObjects.parameter(name)] = self.secrets[name] }
+        return parameters
+    }
+}
+
+/// The transitions of generations, which are idempotent and return whether they changed anything.
+extension CatalogState {
+    /// The length in bytes at which the reason for a failure is truncated.
+    private static let failureBytesLimit = 8 << 10
+
+    /// Makes a pending generation the current one.
+    @discardableResult package mutating func promote(_ generation: String, of view: ObjectKey) -> Bool {
+        guard var object = self[view], let pending = object.pending, pending.id == generation else { return false }
+        (object.current, object.pending, object.failure, object.definition) = (pending, nil, nil, pending.definition)
+        self[view] = object
+        return true
+    }
+
+    /// Removes a pending generation, and also its view if that has no current one.
+    @discardableResult package mutating func discard(_ generation: String, of view: ObjectKey, failure: String?) -> Bool
+    {
+        guard var object = self[view], object.pending?.id == generation else { return false }
+        object.pending = nil
+        if let failure {
+            let message = String(decoding: failure.utf8.prefix(Self.failureBytesLimit), as: UTF8.self)
+            object.failure = StoredObject.Failure(generation: generation, message: message)
+        }
+        self[view] = object.current == nil ? nil : object
+        return true
+    }
+
+    /// Adds a copy of the current generation as the pending one, unless there already is one.
+    @discardableResult package mutating func beginRefresh(of view: ObjectKey, id: String, at time: Int64) -> Bool {
+        guard var next = self[view]?.current, self[view]?.pending == nil, next.id != id else { return false }
+        (next.script, next.id, next.createdAt, next.notes) = (next.script.replacing(next.id, with: id), id, time, [:])
+        self[view]?.pending = next
+        return true
+    }
+
+    @discardableResult
+    package mutating func annotate(_ generation: String, of view: ObjectKey, _ name: String, _ value: String?) -> Bool {
+        guard var object = self[view] else { return false }
+        if object.current?.id == generation { object.current?.notes[name] = value }
+        if object.pending?.id == generation { object.pending?.notes[name] = value }
+        guard object != self[view] else { return false }
+        self[view] = object
+        return true
+    }
+}

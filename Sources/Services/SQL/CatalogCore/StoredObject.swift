@@ -1,0 +1,148 @@
+package import Columns
+
+/// The identity of a stored object or a secret.
+package struct ObjectKey: Hashable, Comparable, Sendable {
+    package enum Namespace: String, Sendable { case relation, function, schema, secret }
+
+    package let namespace: Namespace
+
+    /// The name in lower case, which is `schema.table` for a relation outside the default schema.
+    package let name: String
+
+    package init(_ namespace: Namespace, _ name: String) {
+        (self.namespace, self.name) = (namespace, name.lowercased())
+    }
+
+    package static func relation(_ name: String) -> ObjectKey { ObjectKey(.relation, name) }
+
+    /// The key as it is stored, such as `relation/orders`.
+    package var text: String { "\(self.namespace.rawValue)/\(self.name)" }
+
+    package init?(text: String) {
+        let parts = text.utf8.split(separator: UInt8(ascii: "/"), maxSplits: 1).map {
+            String(decoding: $0, as: UTF8.self)
+        }
+        guard parts.count == 2, let namespace = Namespace(rawValue: parts[0]) else { return nil }
+        self.init(namespace, parts[1])
+    }
+
+    package static func < (left: ObjectKey, right: ObjectKey) -> Bool {
+        (left.name, left.namespace.rawValue) < (right.name, right.namespace.rawValue)
+    }
+}
+
+/// A schema, table, view or function that a cluster stores.
+package struct StoredObject: Hashable, Sendable {
+    package enum Kind: String, Sendable {
+        case schema, table, view, function
+        case materializedView = "materialized view"
+        /// A row that is damaged or that a newer version wrote, which can only be dropped.
+        case unreadable
+
+        package var namespace: ObjectKey.Namespace {
+            self == .schema ? .schema : self == .function ? .function : .relation
+        }
+    }
+
+    /// The reason why a generation was discarded.
+    package struct Failure: Hashable, Sendable {
+        package let generation: String
+        package let message: String
+    }
+
+    package let kind: Kind
+    package let name: String
+    package internal(set) var key: ObjectKey
+    package var oid = 0
+
+    /// The definition, which for a materialized view is that of ``current``, or else that of ``pending``.
+    package var definition: Definition
+    package var current: Generation?
+    package var pending: Generation?
+    package var failure: Failure?
+
+    package init(_ kind: Kind, name: String, _ definition: Definition) {
+        (self.kind, self.name, self.definition) = (kind, name, definition)
+        self.key = ObjectKey(kind.namespace, name)
+    }
+
+    private var dot: String.Index? { self.key.namespace == .relation ? self.name.firstIndex(of: ".") : nil }
+    package var schema: String { self.dot.map { String(self.name[..<$0]) } ?? "public" }
+    package var bareName: String { self.dot.map { String(self.name[$0...].dropFirst()) } ?? self.name }
+
+    /// The objects that must exist for as long as this one does.
+    package var requirements: [ObjectKey] {
+        let used = self.definition.dependencies + (self.pending?.definition.dependencies ?? [])
+        return used.map(\.key) + (self.dot == nil ? [] : [ObjectKey(.schema, self.schema)])
+    }
+
+    /// The kind and the name, for messages.
+    package var title: String { "the \(self.kind == .unreadable ? "object" : self.kind.rawValue) '\(self.name)'" }
+}
+
+/// A `CREATE` statement, with everything that was resolved when it ran.
+package struct Definition: Hashable, Sendable {
+    /// An object or a secret that the statement names.
+    package struct Dependency: Hashable, Sendable {
+        package let key: ObjectKey
+
+        /// The number of columns that a relation had, so that `*` never includes columns that are added later.
+        package let columnCount: Int
+
+        package init(_ key: ObjectKey, columnCount: Int = 0) { (self.key, self.columnCount) = (key, columnCount) }
+    }
+
+    package var text: String
+
+    /// The columns of a relation, or the parameters and then the result of a function.
+    package var fields: [Field]
+
+    /// The schema that the files or the connector provided, if the statement declares a table without columns.
+    package var inferred: RowSchema?
+    package var settings: [String: String] = [:]
+    package var plannerGeneration = 1
+    package var dependencies: [Dependency] = []
+
+    package init(text: String, fields: [Field] = []) { (self.text, self.fields) = (text, fields) }
+
+    /// Returns whether the columns of another definition are the first columns of this one.
+    func keepsColumns(of other: Definition) -> Bool {
+        self.fields.starts(with: other.fields) { $0.name.lowercased() == $1.name.lowercased() && $0.type == $1.type }
+    }
+}
+
+/// One computation of a materialized view, which runs as one job.
+package struct Generation: Hashable, Sendable {
+    /// A random identifier of 32 hexadecimal digits.
+    package var id: String
+
+    /// The SQL of the job, which contains all definitions that it needs.
+    package var script: String
+    package var definition: Definition
+    package var options = ViewOptions()
+    package var isStreaming = true
+
+    /// The time of creation, in milliseconds since 1970.
+    package var createdAt: Int64 = 0
+
+    /// The annotations of the reconciler.
+    package var notes: [String: String] = [:]
+
+    package init(id: String, script: String, definition: Definition) {
+        (self.id, self.script, self.definition) = (id, script, definition)
+    }
+}
+
+/// The options of a materialized view.
+package struct ViewOptions: Hashable, Sendable {
+    package var freshnessMilliseconds: Int64 = 1_000
+    package var refreshMilliseconds: Int64?
+    package var retainMilliseconds: Int64?
+    package var maxBytes: Int64 = 1 << 30
+    package var orderBy: [String] = []
+    package var allowsPartial = false
+    package var allowsStale = false
+    package var parallelism: Int?
+
+    package init() {}
+}
