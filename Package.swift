@@ -339,7 +339,7 @@ let services: [Target] = [
             "ObjectStorage",
         ]
     ),
-    target("Services/SQL/CatalogCore", ["Columns", "CoreTypes", "WireFormat"], isCold: true),
+    target("Services/SQL/CatalogCore", ["Columns", "RecordCodecs", "TableFormats", "WireFormat"], isCold: true),
     target(
         "Services/SQL/QueryExecution",
         [
@@ -392,7 +392,7 @@ let runtime: [Target] = [
             "ClusterCore", "ClusterService", "Credentials", "RaftKV", "Platform", "Storage", "SecureChannels",
             "WorkerService", "JobExecution", "Telemetry", "PathCalls", "ActorsCore", "ActorService", "ActorSimulation",
             "DataCore", "DataService", "ServingCore", "ServingService", "HTTPCore", "HTTPCalls", "EventualService",
-            "QueryExecution", "StreamingSQL", "Calendars", "TableKit",
+            "QueryExecution", "StreamingSQL", "Calendars", "TableKit", "CatalogCore", "Columns",
             "ObjectStorage",
         ]
     ),
@@ -451,7 +451,7 @@ let programs: [Target] = [
             "Telemetry", "WireFormat", "Engine", "FluentSyntax", "ActorsCore", "ActorService", "DataCore",
             "DataService", "ServingCore", "ServingService", "EventualService", "APIClient", "WebAssets", hummingbird,
             hummingbirdCore,
-            httpTypes, logging, http1,
+            httpTypes, logging, http1, "CatalogCore", "QueryExecution",
         ] + nio
     ),
     target(
@@ -669,7 +669,8 @@ let testTargets: [Target] = [
     tests(
         "SQLServerTests",
         [
-            "CatalogCore", "Columns", "CoreTypes", "Expressions", "JobsCore", "PostgresProtocol", "QueryPlan", "SeedKit",
+            "CatalogCore", "Columns", "CoreTypes", "Expressions", "JobsCore", "PostgresProtocol", "QueryPlan",
+            "SeedKit",
             "ViewService", "ViewSnapshots", "WireFormat",
         ]
     ),

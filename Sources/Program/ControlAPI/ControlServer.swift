@@ -102,7 +102,9 @@ package struct ControlServer: Sendable {
         KeyValueRoutes(node: self.node, maps: maps).add(to: router)
         let data = DataAccess(node: self.node, log: self.data, groups: maps)
         self.addRoutes(of: data, to: router)
-        JobRoutes(node: self.node, runtime: self.runtime, recorder: self.traces.recorder).add(to: router)
+        JobRoutes(node: self.node, data: self.data, runtime: self.runtime, recorder: self.traces.recorder).add(
+            to: router
+        )
         MetricRoutes(node: self.node, runtime: self.runtime).add(to: router)
         let backups = BackupService(data: data, runtime: self.runtime)
         defer { backups?.stop() }

@@ -16,6 +16,12 @@ final class Binder {
     var commonTables: CommonTables?
     var views: [String: SharedQuery] = [:]
 
+    /// The stored views, or those of the session while a stored view is being bound, because their names may be equal.
+    var otherViews: [String: SharedQuery] = [:]
+
+    /// The schema that was inferred when the stored table that is being bound was created.
+    var fixedSchema: RowSchema?
+
     /// The search path of the view that is being bound, or nil for that of the session.
     var searchPath: [String]?
 

@@ -41,6 +41,9 @@ package struct Catalog: Sendable {
     package mutating func set(_ entry: Entry) { self.entriesByKey[entry.name.lowercased()] = entry }
 
     package mutating func remove(_ name: String) { self.entriesByKey[name.lowercased()] = nil }
+
+    /// Removes all tables, views and functions.
+    mutating func removeAll() { (self.entriesByKey, self.functions) = ([:], [:]) }
 }
 
 /// The declaration of a table.

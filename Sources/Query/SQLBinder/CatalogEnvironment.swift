@@ -18,9 +18,9 @@ package struct CatalogEnvironment: Equatable, Sendable {
 
     package init() {}
 
-    var existingPath: [String] { self.searchPath.filter(self.contains) }
+    package var existingPath: [String] { self.searchPath.filter(self.contains) }
 
-    static func isDefault(_ schema: String?) -> Bool { schema.map(self.defaultNames.contains) ?? true }
+    package static func isDefault(_ schema: String?) -> Bool { schema.map(self.defaultNames.contains) ?? true }
 
     func contains(_ schema: String) -> Bool { Self.isDefault(schema) || self.schemas.contains(schema) }
 
@@ -36,9 +36,10 @@ package struct CatalogEnvironment: Equatable, Sendable {
 
 extension Catalog {
     /// Returns the catalog name that a written name refers to, even if no such entry exists.
-    package func resolve(_ name: Name, searchPath: [String]? = nil) -> Name {
+    package func resolve(_ name: Name, searchPath: [String]? = nil, stored: (any StoredObjects)? = nil) -> Name {
         let path = searchPath ?? self.environment.searchPath
-        return name.qualified(by: name.schema ?? path.first { self[name.qualified(by: $0).text] != nil })
+        func exists(_ name: Name) -> Bool { self[name.text] != nil || stored?.hasRelation(named: name.text) == true }
+        return name.qualified(by: name.schema ?? path.first { exists(name.qualified(by: $0)) })
     }
 }
 

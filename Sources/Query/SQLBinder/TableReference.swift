@@ -20,6 +20,9 @@ package protocol TableResolver {
 
     /// The connectors of bounded, typed tables, each of which has a table function `NAME_scan`.
     var tableConnectors: [String] { get }
+
+    /// The objects of a cluster's catalog, if the statement can use any.
+    var stored: (any StoredObjects)? { get }
 }
 
 extension TableResolver {
@@ -27,6 +30,7 @@ extension TableResolver {
     package var fileFormats: [String] { [] }
     package var topicConnectors: [String] { [] }
     package var tableConnectors: [String] { [] }
+    package var stored: (any StoredObjects)? { nil }
 }
 
 /// Files or a connector that a statement reads or writes.

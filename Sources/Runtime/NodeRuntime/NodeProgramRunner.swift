@@ -34,7 +34,7 @@ struct NodeProgramRunner: ProgramRunner {
     }
 
     func files(of submission: JobSubmission, isWanted: @escaping @Sendable () -> Bool) -> ProgramFiles {
-        self.runtime.files(of: submission, isWanted: isWanted)
+        self.runtime.files(of: self.data.addingSecrets(to: submission), isWanted: isWanted)
     }
 
     func prepare(
@@ -43,7 +43,7 @@ struct NodeProgramRunner: ProgramRunner {
         connectors: any ConnectorResolver,
         observer: any RunObserver
     ) -> any RunnableProgram {
-        let submission = attempt.submission
+        let submission = self.data.addingSecrets(to: attempt.submission)
         var options = RunOptions()
         options.parameters = submission.runParameters
         options.showsValues = submission.showsValues
@@ -66,7 +66,7 @@ struct NodeProgramRunner: ProgramRunner {
         connectors: any ConnectorResolver,
         observer: any RunObserver
     ) -> any RunnableProgram {
-        let submission = attempt.submission
+        let submission = self.data.addingSecrets(to: attempt.submission)
         var options = QueryOptions()
         options.parameters = submission.runParameters
         options.settings = submission.settings

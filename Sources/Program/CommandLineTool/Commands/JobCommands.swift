@@ -162,7 +162,16 @@ struct SubmitCommand: ToolCommand {
             console.note(failure.text)
             return .refused
         }
-        guard let file = CheckedFile.load(self.file, parameters: arguments, console: console) else { return .refused }
+        let file: CheckedFile
+        do { file = try CheckedFile.load(self.file, parameters: arguments) } catch {
+            // Only a node can check a program that names a stored table.
+            if case .wrong(let report) = error, SubmittedSource(report.source, isSQL: false).needsCatalog {
+                return self.submit(report.source, program: nil, arguments, console)
+            }
+            error.show(console)
+            return .refused
+        }
+        if !file.warnings.diagnostics.isEmpty { console.note(file.warnings.text) }
         let problems = file.program.parameters.problems(with: arguments.keys, in: [file.source.name])
         guard problems.isEmpty else {
             for problem in problems { console.note("error: \(problem)") }

@@ -1,6 +1,7 @@
 import APIClient
 import BackupCore
 import BackupStorage
+import CatalogCore
 import ClusterService
 import CoreTypes
 import DataCore
@@ -155,8 +156,9 @@ struct BackupWriter {
         var program = job.program.withoutSecretsInSource
         var isMasked = program.source != job.program.source
         if !program.isSQL {
-            let masked = MaskedProgram(program.source)
-            (program.source, isMasked) = (masked.bytes, masked.isChanged)
+            let end = PinnedObjects(in: program.source).programLength
+            let masked = MaskedProgram(Array(program.source[..<end]))
+            (program.source, isMasked) = (masked.bytes + program.source[end...], masked.isChanged)
         }
         let document = ProgramDocument(program, hasStream: true)
         var entry = BackupManifest.Job(id: JobName.text(of: job.id), submission: document.submission)

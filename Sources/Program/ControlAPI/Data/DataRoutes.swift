@@ -1,4 +1,5 @@
 import APIClient
+import CatalogCore
 import ClusterService
 import DataCore
 import Engine
@@ -8,6 +9,7 @@ import HTTPTypes
 import Hummingbird
 import NIOCore
 import NIOPosix
+import ProgramRuntime
 
 /// The routes for administering the cluster's transactional store.
 ///
@@ -62,6 +64,9 @@ struct DataRoutes {
                 for: nil
             )
         }
+        if space == CatalogRows.secretSpace {
+            _ = try await self.data.commit(DataTransaction(operations: .reloadingCatalog(ifIn: [space])), for: nil)
+        }
         return try .json(RemovalDocument(bytes: Int64(bytes)))
     }
 
@@ -97,7 +102,8 @@ struct DataRoutes {
         let clock = self.data.node.configuration.clock.millisecondsSince1970
         let first = DataStore.firstVersion(restoring: saved, millisecondsSince1970: clock)
         _ = try await self.data.commit(DataTransaction(operations: [.skipVersions(to: first)]), for: nil)
-        let transaction = DataTransaction(operations: operations)
+        let reload: [DataTransaction.Operation] = .reloadingCatalog(ifIn: entries.map(\.key.space))
+        let transaction = DataTransaction(operations: operations + reload)
         guard case .done(let version, _, _) = try await self.data.commit(transaction, for: remembered) else {
             throw Problem.otherVersions
         }

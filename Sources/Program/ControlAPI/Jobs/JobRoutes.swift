@@ -3,6 +3,7 @@ import ClusterCore
 import ClusterService
 import CoreTypes
 import Credentials
+import DataService
 import Environment
 import FoundationEssentials
 import HTTPTypes
@@ -41,10 +42,10 @@ struct JobRoutes {
     let reviews: ProgramReviews
     private let recorder: SpanRecorder
 
-    init(node: ClusterNode, runtime: RuntimeConfiguration, recorder: SpanRecorder) {
+    init(node: ClusterNode, data: any DataLog, runtime: RuntimeConfiguration, recorder: SpanRecorder) {
         self.node = node
         self.jobs = JobsClient(node)
-        self.reviews = ProgramReviews(runtime)
+        self.reviews = ProgramReviews(runtime, data: data)
         self.recorder = recorder
     }
 
@@ -204,6 +205,10 @@ struct JobRoutes {
             try await self.follow(from, with: &program, context)
         }
         try context.checkAccess(to: program.programName)
+        program.source = try await self.reviews.pinnedSource(
+            of: program,
+            hasAccess: context.caller.grant?.program == nil
+        )
         try Self.checkSize(of: program)
         if program.isSQL { program.isStreamingSQL = false }
         let start = ContinuousClock.now

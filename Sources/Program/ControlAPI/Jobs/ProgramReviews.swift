@@ -1,3 +1,4 @@
+import DataService
 import HTTPTypes
 internal import JobManagement
 import JobsCore
@@ -12,6 +13,8 @@ import Synchronization
 /// A program that is slow to check therefore does not delay other clients' requests.
 final class ProgramReviews: Sendable {
     let runtime: RuntimeConfiguration
+    let data: any DataLog
+    let catalog: ReplicatedCatalog
     private let openCount = Mutex(0)
 
     /// The thread pool, which is shared by all nodes in this process and never shut down.
@@ -31,7 +34,9 @@ final class ProgramReviews: Sendable {
     /// Definitions that are not reached in time are discovered only when the program runs.
     static let evaluationLimit = Duration.seconds(5)
 
-    init(_ runtime: RuntimeConfiguration) { self.runtime = runtime }
+    init(_ runtime: RuntimeConfiguration, data: any DataLog) {
+        (self.runtime, self.data, self.catalog) = (runtime, data, ReplicatedCatalog(data))
+    }
 
     /// Checks a program.
     func check(_ program: JobSubmission) async throws -> ProgramReview {
@@ -47,7 +52,7 @@ final class ProgramReviews: Sendable {
         return try await self.onThread {
             let clock = SystemMonotonicClock()
             let end = clock.now + Self.evaluationLimit
-            return runtime.review(program) { !client.isGone && clock.now < end }
+            return runtime.review(self.data.addingSecrets(to: program)) { !client.isGone && clock.now < end }
         }
     }
 
@@ -59,7 +64,9 @@ final class ProgramReviews: Sendable {
         return try await self.onThread {
             let clock = SystemMonotonicClock()
             let end = clock.now + Self.evaluationLimit
-            return runtime.objection(toReplacing: job, with: program) { clock.now < end }
+            var job = job
+            job.program = self.data.addingSecrets(to: job.program)
+            return runtime.objection(toReplacing: job, with: self.data.addingSecrets(to: program)) { clock.now < end }
         }
     }
 

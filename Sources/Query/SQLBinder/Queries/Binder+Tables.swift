@@ -84,6 +84,7 @@ extension Binder {
             try self.countTable(at: name.range)
             return self.relation(self.reference(to: SharedQuery(plan: plan, fields: fields)), named: name.text)
         }
+        if let relation = try self.storedRelation(name) { return relation }
         guard let entry = self.context.catalog[self.resolve(name).text] else {
             if name.isQuoted, name.text.contains(where: { $0 == "." || $0 == "/" }) {
                 return try self.file(name.text, at: name.range)
@@ -107,7 +108,7 @@ extension Binder {
         return relation
     }
 
-    private func recordPrimaryKey(of table: TableDefinition, _ relation: Relation) {
+    func recordPrimaryKey(of table: TableDefinition, _ relation: Relation) {
         guard !table.primaryKey.isEmpty else { return }
         let names = Set(table.fields.map(\.name))
         let stored = relation.columns.filter { names.contains($0.name) }.map(\.value)
@@ -116,7 +117,7 @@ extension Binder {
         for id in stored.compactMap(\.columnID) { self.primaryKeys[id] = key }
     }
 
-    private func rows(
+    func rows(
         of table: TableDefinition,
         _ contents: (any Table)?,
         at range: Range<Int>
@@ -143,6 +144,7 @@ extension Binder {
         if case let wide = reference.withoutNarrowTypes, wide != reference {
             return self.declaring(reference.fieldTypes + (reference.fields ?? []), for: try self.scan(wide, at: range))
         }
+        try self.checkAccess(reference, at: range)
         if let table = self.externalTables[reference] { return self.scan(table) }
         do {
             var table = try self.context.resolver.table(reference)
@@ -230,7 +232,7 @@ extension Binder {
         return try self.commonTable(table.syntax, outer: table.outer)
     }
 
-    private func reference(to view: ViewDefinition, at range: Range<Int>) throws(QueryError) -> BoundQuery {
+    func reference(to view: ViewDefinition, at range: Range<Int>) throws(QueryError) -> BoundQuery {
         let key = view.name.lowercased()
         if let shared = self.views[key] { return self.reference(to: shared) }
         var query = try self.query(of: view, at: range)
@@ -263,6 +265,7 @@ extension Binder {
         let dialect = exchange(&self.dialect, with: view.dialect)
         defer { self.dialect = dialect }
         do {
+            try self.loadStoredFunctions(for: view.source[view.query.range])
             return try self.renamed(self.query(view.query, outer: nil), to: view.columns)
         } catch {
             guard isFirstOfOtherText else { throw error }

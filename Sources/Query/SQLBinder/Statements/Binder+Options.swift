@@ -8,6 +8,7 @@ extension Binder {
         var keys: Set<String> = []
         for option in options {
             guard keys.insert(option.name.key).inserted else { throw .duplicate("option", option.name) }
+            try self.checkSecrets(in: option)
             switch (option.name.key, option.value) {
             case ("path", let value?) where paths.isEmpty:
                 reference.paths = try self.paths(value, at: option.name.range)
@@ -63,6 +64,7 @@ extension Binder {
         case nil: return .text("true")
         case .expression(let expression): return .text(try self.text(of: expression))
         case .word(let word): return .text(["true", "false"].contains(word.key) ? word.key : word.text)
+        case .secret(let name): return .text(try self.secret(name))
         case .list(let items):
             for item in items { values.append(try self.value(of: item)) }
             return .list(values)

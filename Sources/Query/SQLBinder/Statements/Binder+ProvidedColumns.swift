@@ -10,6 +10,7 @@ extension Binder {
         isWritten: Bool,
         at range: Range<Int>
     ) throws(QueryError) -> RowSchema? {
+        if let fixed = self.fixedSchema, reference?.fields == nil { return fixed }
         guard let reference, reference.connector != nil else { return nil }
         do { return try self.context.resolver.schema(of: reference.withoutNarrowTypes, isWritten: isWritten) } catch {
             var error = error

@@ -6,7 +6,9 @@ extension Binder {
     private var environment: CatalogEnvironment { self.context.catalog.environment }
 
     /// Returns the catalog name of an existing table or view.
-    func resolve(_ name: Name) -> Name { self.context.catalog.resolve(name, searchPath: self.searchPath) }
+    func resolve(_ name: Name) -> Name {
+        self.context.catalog.resolve(name, searchPath: self.searchPath, stored: self.stored)
+    }
 
     /// Returns a `CREATE` clause with the catalog name of its table or view.
     func resolve(_ creation: CreationSyntax) throws(QueryError) -> CreationSyntax {
@@ -23,7 +25,7 @@ extension Binder {
 
     /// Returns the error for a table in `FROM` that does not exist.
     func unknownTable(_ name: Name, others: [String]) -> QueryError {
-        let names = self.context.catalog.entries.map(\.name)
+        let names = self.context.catalog.entries.map(\.name) + (self.stored?.relationNames ?? [])
         let help = "to read a file, put its path in single quotes"
         var error = QueryError.unknown("table", self.resolve(name), among: others + names, otherwise: help)
         if let other = names.first(where: { ".\($0.lowercased())".hasSuffix(".\(name.key)") }) {
@@ -51,6 +53,7 @@ extension Binder {
         guard !environment.contains(name.key) else {
             // Scripts for DuckDB create `public`, and scripts for PostgreSQL may create `main`.
             if isOptional || CatalogEnvironment.isDefault(name.key) { return .nothing }
+            if self.stored?.schemas.contains(name.key) == true { return .nothing }
             let message = "the schema '\(name.text)' already exists"
             throw QueryError("duplicate-name", message, help: "add IF NOT EXISTS", at: name.range)
         }

@@ -30,6 +30,7 @@ extension BindingContext {
 
 extension Binder {
     fileprivate func statement(_ statement: Statement) throws(QueryError) -> BoundStatement {
+        try self.loadStoredFunctions(for: statement)
         switch statement.kind {
         case .query(let query): return .query(try self.result(query))
         case .createTable(let creation, let table):
@@ -68,6 +69,7 @@ extension Binder {
         case .set(let name, let value) where name.key == "disabled_optimisations": return try self.disable(value)
         case .describe(let query): return .describe(try self.describe(query))
         case .showTables: return .showTables
+        case .stored(let syntax): throw .needsServer(syntax)
         case .set(let name, let value): return .set(name: name.key, value: try self.text(of: value))
         case .explain(let explained, let isAnalysed):
             let bound = try self.statement(explained)
@@ -156,7 +158,7 @@ extension Binder {
         return dropped.isEmpty ? .nothing : .drop(dropped)
     }
 
-    private func createTable(_ name: Name, _ syntax: TableSyntax) throws(QueryError) -> BoundStatement {
+    func createTable(_ name: Name, _ syntax: TableSyntax) throws(QueryError) -> BoundStatement {
         if let query = syntax.query {
             let rows = self.withUniqueNames(try self.renamed(self.result(query), to: syntax.queryColumns))
             var fields = rows.fields
@@ -224,6 +226,7 @@ extension Binder {
 
 extension Binder {
     private func target(_ name: Name) throws(QueryError) -> TableDefinition {
+        if let table = try self.storedTarget(name) { return table }
         let name = self.resolve(name)
         switch self.context.catalog[name.text] {
         case .table(let table, _): return table.writable

@@ -28,6 +28,7 @@ extension SQLParser {
     private func statementKind() throws(QueryError) -> Statement.Kind {
         if self.isAtQuery { return try self.queryStatement() }
         if let statement = try self.schemaStatement() { return statement }
+        if let statement = try self.storedStatement() { return .stored(statement) }
         if self.accept("create") { return try self.create() }
         if let kind = try self.zoneStatement() { return kind }
         if self.accept("set") { return try self.setting() }
@@ -84,7 +85,7 @@ extension SQLParser {
         if self.accept("function") { return try self.createFunction(replaces: replaces) }
         if self.accept("index") { return try self.createIndex() }
         if self.isAt("unique", "index") { throw self.unsupported("CREATE UNIQUE INDEX", "declare a PRIMARY KEY") }
-        try self.refuse("materialized", "CREATE MATERIALIZED VIEW", "use CREATE TABLE … AS or CREATE VIEW")
+        try self.refuse("materialized", "a temporary materialized view", "use CREATE TEMPORARY TABLE … AS")
         try self.refuse("external", "CREATE EXTERNAL TABLE", "use CREATE TABLE … WITH (path = '…')")
         if self.isAt(anyOf: Keywords.set("macro procedure trigger sequence type")) {
             let feature = "CREATE \(self.current.text.uppercased())"
@@ -93,13 +94,7 @@ extension SQLParser {
         let isRecursive = self.accept("recursive", "view")
         let isView = isRecursive || self.accept("view")
         guard isView || self.accept("table") else { throw self.unexpected("TABLE or VIEW") }
-        let isOptional = self.accept("if", "not")
-        if isOptional { try self.expect("exists") }
-        let creation = CreationSyntax(name: try self.tableName(), replaces: replaces, isOptional: isOptional)
-        guard !replaces || !isOptional else {
-            let message = "OR REPLACE cannot be combined with IF NOT EXISTS"
-            throw QueryError("syntax", message, help: "remove one of them", at: creation.name.range)
-        }
+        let creation = try self.creation(replaces: replaces, self.tableName)
         guard isView else { return .createTable(creation, try self.tableBody()) }
         let columns = try self.optionalNames()
         try self.expect("as")
@@ -276,7 +271,7 @@ extension SQLParser {
     }
 
     /// Parses `name = value`, `name value` or `name`.
-    private func option() throws(QueryError) -> OptionSyntax {
+    func option() throws(QueryError) -> OptionSyntax {
         let name = try self.labelOrString()
         if self.isAt(",") || self.isAt(")") { return OptionSyntax(name: name, value: nil) }
         _ = self.accept("=") || self.accept("=>") || self.accept(":=")
@@ -286,6 +281,7 @@ extension SQLParser {
     func optionValue() throws(QueryError) -> OptionSyntax.Value {
         try self.descend()
         defer { self.depth -= 1 }
+        if let name = try self.secretReference() { return .secret(name) }
         if self.accept("{") {
             var members: [OptionSyntax] = []
             repeat {

@@ -179,6 +179,8 @@ package struct OptionSyntax: Sendable {
         case expression(ExpressionSyntax)
         /// An unquoted word, such as `json` in `FORMAT json`.
         case word(Name)
+        /// `SECRET name`.
+        case secret(Name)
         case list([Value])
         case structure([OptionSyntax])
     }

@@ -19,6 +19,7 @@ package struct Statement: Sendable {
         /// `SET search_path`, or `USE`, whose schema must exist.
         case setSearchPath([Name], mustExist: Bool)
         case showTables
+        case stored(StoredSyntax)
         case set(Name, ExpressionSyntax)
         case explain(Statement, isAnalysed: Bool)
     }

@@ -16,6 +16,7 @@ struct DataflowEndpoints: DataflowConnectors {
 
     /// A function that returns whether a sink's existing output should be overwritten.
     var overwrites: (ConnectorCall) -> Bool = { _ in false }
+    var resolver: (any ConnectorResolver)? { self.connectors }
 
     func makeSource(_ call: ConnectorCall) throws(ConnectorError) -> any Source {
         try self.connectors.makeSource(call.settings(overwriting: false))

@@ -2,6 +2,7 @@ internal import BackupStorage
 internal import StreamingSQL
 internal import QueryExecution
 internal import CoreTypes
+internal import DataService
 internal import Engine
 internal import Environment
 internal import EventualService
@@ -149,7 +150,6 @@ package final class ProgramSession: Sendable {
 
     private func options(_ description: ProgramDescription, _ security: NodeTLS?) -> RunOptions {
         var options = RunOptions()
-        options.parameters = description.parameters
         options.actors = .nowhere(
             "a worker process cannot use actors or data outside jobs; use the same version of weir on all nodes"
         )
@@ -159,6 +159,7 @@ package final class ProgramSession: Sendable {
         if description.job == StreamRequest.jobName { options.streamFeed = self.feed }
         options.streaming.stateDirectory = self.stateDirectory
         options.jobData = StoreRelay.parentStore(nodeDirectory: self.nodeDirectory, parameters: [:])
+        options.parameters = options.jobData?.addingSecrets(of: description.source, to: description.parameters) ?? [:]
         // On a node, the state directory is named after the job.
         options.clusterJob = self.stateDirectory.split(separator: "/").last.flatMap { JobName.number(of: String($0)) }
         options.streaming.resumes = true

@@ -14,6 +14,9 @@ package protocol DataflowConnectors {
     func makeSource(_ call: ConnectorCall) throws(ConnectorError) -> any Source
     func makeSink(_ call: ConnectorCall) throws(ConnectorError) -> any Sink
     func makeTables(_ calls: [ConnectorCall]) throws(EvaluationError) -> [TableSource]
+
+    /// The connectors through which queries read stored tables, or nil if the dataflow is not running.
+    var resolver: (any ConnectorResolver)? { get }
 }
 
 /// The settings and services with which one process plans and runs the queries of a dataflow definition.
@@ -79,6 +82,9 @@ struct DataflowFacts {
     /// The digest of the manager's plan, or an empty string before planning.
     var digest = ""
 
+    /// The descriptions of the stored tables, which are omitted if there are none, so that older workers can take part.
+    var descriptions: [[UInt8]] = []
+
     /// The default size estimate for a source that is not a set of existing files.
     private static let unknownBytes: Int64 = 100 << 20
 
@@ -104,7 +110,7 @@ struct DataflowFacts {
         }
         self.estimatedRows = Dictionary(rows) { first, _ in first }
         self.digest = try reader.readText()
-        try reader.end()
+        while reader.count > 0 { self.descriptions.append(try reader.readBytes()) }
     }
 
     var encoded: [UInt8] {
@@ -115,6 +121,7 @@ struct DataflowFacts {
             writer.write(source.value)
         }
         writer.write(self.digest)
+        for description in self.descriptions { writer.write(description) }
         return writer.bytes
     }
 }

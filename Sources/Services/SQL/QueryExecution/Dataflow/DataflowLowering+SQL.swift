@@ -43,14 +43,6 @@ struct EmbeddedQueries: Sendable {
     }
 }
 
-/// A table resolver that rejects file references, because a dataflow reads files only through its sources.
-private struct NoFiles: TableResolver {
-    func table(_ reference: TableReference) throws(QueryError) -> any Table {
-        let help = "read it with (source NAME …), and make it a table with (flow NAME SOURCE (columns …))"
-        throw QueryError("unsupported", "a query in a dataflow cannot read a file directly", help: help)
-    }
-}
-
 extension DataflowLowering {
     func table(
         of records: Records,
@@ -81,12 +73,14 @@ extension DataflowLowering {
         }
         var context = BindingContext(
             catalog: Catalog(),
-            resolver: NoFiles(),
+            resolver: self.resolver,
             identifiers: self.identifiers,
             parameters: self.environment.parameters,
             nowMicroseconds: self.facts.nowMicroseconds
         )
         context.clock = clock
+        context.catalog.environment.schemas = self.resolver.stored?.schemas ?? []
+        self.resolver.isInStream = clock != nil
         for (name, table) in self.tables.sorted(by: { $0.key < $1.key }) {
             guard context.plans.updateValue(table, forKey: name.lowercased()) != nil else { continue }
             let message = "two tables are named \(name.lowercased()), because SQL ignores the case of names"

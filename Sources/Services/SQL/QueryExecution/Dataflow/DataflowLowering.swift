@@ -59,6 +59,7 @@ final class DataflowLowering {
     /// The flows that end in a `columns` step, by name.
     var tables: [String: (plan: SharedPlan, fields: [Field])] = [:]
     var queries = EmbeddedQueries()
+    let resolver: DataflowTables
 
     /// Whether the functions that run as part of a scan are deterministic.
     private(set) var areScansRepeatable = true
@@ -75,6 +76,7 @@ final class DataflowLowering {
         self.definition = definition
         self.environment = environment
         self.facts = facts
+        self.resolver = DataflowTables(environment, descriptions: facts.descriptions)
         // A stream loads its lookups before its sinks are open, so lookups cannot produce dead letters.
         let policy = definition.settings.onError
         self.onError = definition.isStream && policy != .skip ? .fail : policy

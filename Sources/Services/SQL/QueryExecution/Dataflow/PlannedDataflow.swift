@@ -42,6 +42,7 @@ package struct PlannedDataflow {
                 errors.queries = lowering.queries
                 try outcome.get()
                 let query = try Self.query(of: lowering)
+                facts.descriptions = lowering.resolver.descriptions
                 facts.digest = WorkerPlan.digest(of: query.graph)
                 return .success(PlannedDataflow(name: definition.name, query: query, facts: facts, errors: errors))
             } catch {

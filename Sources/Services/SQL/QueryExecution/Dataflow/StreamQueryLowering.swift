@@ -209,4 +209,5 @@ private struct NoConnectors: DataflowConnectors {
     func makeSource(_ call: ConnectorCall) throws(ConnectorError) -> any Source { throw Self.unavailable }
     func makeSink(_ call: ConnectorCall) throws(ConnectorError) -> any Sink { throw Self.unavailable }
     func makeTables(_ calls: [ConnectorCall]) -> [TableSource] { [] }
+    var resolver: (any ConnectorResolver)? { nil }
 }

@@ -1,3 +1,5 @@
+package import CatalogCore
+package import Columns
 package import JobExecution
 package import JobsCore
 internal import Platform
@@ -34,6 +36,9 @@ package struct QueryOptions: Sendable {
     package var isClusterWorker = false
     /// The cluster on which the stream's other processes run, if there are any.
     package var streamCluster: ClusterRunOptions?
+
+    /// A function that loads the rows of a materialized view for a job, or nil if the job cannot read such views.
+    package var viewTables: (@Sendable (StoredObject) throws(QueryError) -> any Table)?
 
     package init() {}
 

@@ -18,6 +18,7 @@ package final class QuerySession {
     var neededGeneration = 1
 
     var catalog = Catalog()
+    var server: ServerCatalog?
     var settings = QuerySettings()
     var schemas = ProvidedSchemas()
     let zones = ZoneStore()

@@ -15,13 +15,14 @@ extension StatementRun {
 
     /// Asks a table's connector for its schema, once for each batch of statements.
     func schema(of reference: TableReference, isWritten: Bool) throws(QueryError) -> RowSchema? {
+        try self.checkAccess(to: reference)
         let key = ProvidedSchemas.key(reference, isWritten: isWritten)
         if !self.askedSchemas.contains(key) {
             if !isWritten, reference.hasInferredFields { try self.checkIndependence(of: reference) }
             do { self.session.schemas[key] = try self.streamFormats.schema(of: reference, isWritten: isWritten) } catch
             {
                 // An earlier insert may create the table.
-                guard error.code == "unknown-table" else { throw error }
+                guard error.code == "unknown-table" else { throw self.scope?.masking(error) ?? error }
                 try self.checkIndependence(of: reference)
                 throw self.unwritten.contains { $0.connector == reference.connector } ? Self.dependency : error
             }
@@ -54,6 +55,7 @@ extension StatementRun {
     /// Whether the settings or a declared table would make a later statement a stream.
     var hasUnboundedInput: Bool {
         if self.session.settings.mode != .auto { return self.session.settings.mode != .batch }
+        if self.draft.isEndless { return true }
         return self.session.viewStatements.keys.contains { name in
             guard case .table(let table, _) = self.session.catalog[name], let reference = table.external else {
                 return false

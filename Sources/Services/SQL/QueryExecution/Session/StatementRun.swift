@@ -36,6 +36,7 @@ final class StatementRun {
     private let destination: ResultOutput?
     var findings = QueryFindings()
     var askedSchemas: Set<TableReference> = []
+    var scope: StoredScope?
 
     /// The tables of databases that earlier statements have written.
     var committedTables: Set<String> = []
@@ -52,7 +53,7 @@ final class StatementRun {
     var isValidating = true
 
     /// The job that receives the statement currently being bound.
-    private var draft = JobDraft()
+    var draft = JobDraft()
 
     /// The deferred statements, which write files and have not run yet.
     private var deferred: JobDraft?
@@ -77,8 +78,9 @@ final class StatementRun {
         self.cancellation = cancellation
         self.formats = FormatCatalog(
             connectors: session.connectors,
-            readsPipes: output != nil && session.options.settings.workerCount == nil
+            readsPipes: output != nil && session.options.settings.workerCount == nil && session.server == nil
         ) { [observer = session.observer] in observer.log(.warning, $0) }
+        self.usePinnedObjects()
     }
 
     var streamFormats: StreamFormats { StreamFormats(formats: self.formats, connectors: self.session.connectors) }
@@ -123,7 +125,7 @@ final class StatementRun {
             if case .table(let definition, _) = self.session.catalog[self.session.catalog.resolve(name).text] {
                 definition.external != nil
             } else {
-                false
+                self.scope != nil
             }
         default: false
         }
@@ -151,7 +153,7 @@ final class StatementRun {
             context.evaluate = self.evaluate
             context.clock = { SystemWallClock().millisecondsSince1970 * 1_000 }
             context.warn = self.report
-            let bound = try self.session.time.apply { () throws(QueryError) in try context.bind(statement) }
+            let bound = try self.bind(statement, in: context)
             self.session.neededGeneration = self.draft.identifiers.neededGeneration
             if let target = bound.target, self.mustFollowDeferred(target.reference),
                 self.deferred?.conflicts(with: target) == true
@@ -162,6 +164,7 @@ final class StatementRun {
             self.draft.schemas = self.session.schemas
             self.draft.add(bound, at: self.offset, self.session.catalog, views: self.session.viewStatements)
             if bound.query != nil { self.draft.members[self.draft.members.count - 1].record = context.record }
+            try self.refuseStream(bound, self.draft)
             return bound
         } catch {
             guard error.code == Self.dependency.code else { throw self.draft.explained(error, in: statement) }
@@ -354,7 +357,8 @@ final class StatementRun {
     private var freeTableBytes: Int {
         let options = self.session.options
         let local = Int(max(options.memoryBytes ?? 0, QueryOptions.memoryStandardBytes))
-        let limit = options.cluster == nil ? local : Self.nodeTableBytesLimit
+        let own = options.cluster == nil ? local : Self.nodeTableBytesLimit
+        let limit = self.session.server == nil ? own : ServerCatalog.tableBytesLimit
         return self.session.tables.values.reduce(limit) { $0 - $1.byteCount }
     }
 
@@ -396,6 +400,7 @@ extension StatementRun: TableResolver {
 
     func table(_ reference: TableReference) throws(QueryError) -> any Table {
         guard !self.cancellation.isCancelled else { throw .cancelled }
+        try self.checkAccess(to: reference)
         let written = (self.deferred?.targets.map(\.reference) ?? []) + self.unwritten
         guard !self.mustFollowDeferred(reference) || !written.contains(where: reference.overlaps) else {
             throw Self.dependency
@@ -415,7 +420,7 @@ extension StatementRun: TableResolver {
         } catch {
             // Only errors in options have a source range. Other errors concern the files, not the statement.
             self.isValidating = error.range != nil || (try? self.streamFormats.isStreamOnly(reference)) != false
-            throw error
+            throw self.scope?.masking(error) ?? error
         }
     }
 }

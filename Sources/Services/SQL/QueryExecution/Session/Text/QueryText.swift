@@ -61,7 +61,7 @@ package struct QueryText: Sendable {
     /// The length up to which a secret can be part of a word by chance, where a mask would reveal it.
     private static let shortSecretLimit = 5
 
-    private static func masking(_ text: String, secret: String) -> String {
+    static func masking(_ text: String, secret: String) -> String {
         guard secret.count <= Self.shortSecretLimit else { return text.replacing(secret, with: Secret.mask) }
         var (result, start) = ("", text.startIndex)
         for range in text.ranges(of: secret)

@@ -16,6 +16,12 @@ package struct SQLSecrets {
         var lists: [Bool] = []
         while let token = scanner.next() {
             defer { previous = token }
+            if token.kind == .word, token.range.count == 6, self.text(of: token).lowercased() == "secret",
+                self.takeSecret(after: previous, &scanner)
+            {
+                name = nil
+                continue
+            }
             // Outside options, a string such as '%password=%' is data, unless it is a URL.
             if token.kind == .string, lists.last == true || self.text(of: token).contains("://") {
                 self.addCredentials(in: token.range)
@@ -39,6 +45,31 @@ package struct SQLSecrets {
             }
         }
     }
+
+    /// Handles the tokens after the word `SECRET`, or returns false if that word is not a keyword here.
+    ///
+    /// A reference to a secret stays visible, whereas a definition is masked from its name to its semicolon.
+    private mutating func takeSecret(after previous: LenientScanner.Token?, _ scanner: inout LenientScanner) -> Bool {
+        var ahead = scanner
+        guard let previous, let first = ahead.next() else { return false }
+        let keyword = previous.kind == .word ? self.text(of: previous).lowercased() : ""
+        if Self.definingWords.contains(keyword) || keyword.sorted() == "create".sorted() {
+            var hasName = first.kind != .word
+            while let token = scanner.next(), token.kind != .separator || self.text(of: token) != ";" {
+                let isKeyword = ["if", "not", "exists", "as"].contains(self.text(of: token).lowercased())
+                if token.kind == .word, isKeyword { continue }
+                if exchange(&hasName, with: true) || token.kind != .word { self.ranges.append(token.range) }
+            }
+            return true
+        }
+        guard first.kind == .word, previous.kind != .open, previous.kind != .separator, let last = ahead.next(),
+            [",", ")", "}"].contains(self.text(of: last))
+        else { return false }
+        _ = scanner.next()
+        return true
+    }
+
+    private static let definingWords = ["create", "replace", "alter", "temporary", "persistent"]
 
     package var isEmpty: Bool { self.ranges.isEmpty }
 

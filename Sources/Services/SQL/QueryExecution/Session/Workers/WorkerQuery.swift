@@ -66,6 +66,7 @@ package enum WorkerQuery {
             let formats = FormatCatalog(connectors: connectors)
             let streamFormats = StreamFormats(formats: formats, connectors: connectors)
             let tables = DescribedTables(plan, formats, streamFormats)
+            tables.stored = StoredScope(pinnedIn: description.source)
             tables.generation = plan.stream?.generation ?? generation
             let time = TimeContext(ZoneStore(description.timeZones, readsFiles: false), zone: plan.zone)
             let draft = try time.apply { () throws(QueryError) in
@@ -202,7 +203,10 @@ package enum WorkerQuery {
         catalog.dialect = known.dialect
         var context = BindingContext(
             catalog: catalog,
-            resolver: UndescribedTables(descriptions: plan.descriptions),
+            resolver: UndescribedTables(
+                descriptions: plan.descriptions,
+                stored: StoredScope(pinnedIn: description.source)
+            ),
             identifiers: PlanIdentifiers(),
             parameters: description.parameters,
             nowMicroseconds: plan.nowMicroseconds
@@ -238,6 +242,7 @@ private struct UndescribedTables: TableResolver {
     static let error = QueryError("different-plan", "the job's manager did not send a description of this table")
 
     let descriptions: [TableReference: [UInt8]]
+    var stored: (any StoredObjects)?
 
     func table(_ reference: TableReference) throws(QueryError) -> any Table { throw Self.error }
 
@@ -250,6 +255,7 @@ private struct UndescribedTables: TableResolver {
 private final class DescribedTables: TableResolver {
     let settings: QuerySettings
     var generation: Int?
+    var stored: (any StoredObjects)?
     private let descriptions: [TableReference: [UInt8]]
     private let formats: FormatCatalog
     private let streamFormats: StreamFormats

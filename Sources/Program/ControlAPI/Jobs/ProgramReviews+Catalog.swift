@@ -1,0 +1,35 @@
+internal import CatalogCore
+import DataCore
+import DataService
+import FluentSyntax
+import HTTPTypes
+import JobsCore
+import ProgramRuntime
+internal import QueryExecution
+
+extension ProgramReviews {
+    /// Returns the source of a program with copies of the stored objects that it uses.
+    ///
+    /// A source that already has copies, such as one from a backup, keeps them.
+    func pinnedSource(of program: JobSubmission, hasAccess: Bool) async throws -> [UInt8] {
+        guard program.isAcceptable else { return program.source }
+        return try await self.onThread {
+            let isPinned = !PinnedObjects(in: program.source).isEmpty
+            let source = SubmittedSource(SourceFile(name: program.name, bytes: program.source), isSQL: program.isSQL)
+            guard hasAccess || !isPinned && !source.needsCatalog else {
+                throw Problem.insufficientScope("a token that is limited to one program cannot use stored SQL objects")
+            }
+            guard hasAccess, !isPinned, source.mayUseCatalog else { return program.source }
+            do {
+                let connectors = self.runtime.connectors(program.runParameters)
+                return try source.pinning(self.catalog.latest(), connectors: connectors)
+            } catch let failure as QueryFailure {
+                throw Problem(.unprocessableContent, failure.text)
+            } catch {
+                // A cluster without a catalog accepts jobs even while its store has no leader.
+                if self.data.inspect({ $0.bytes[CatalogRows.space] ?? 0 }) == 0 { return program.source }
+                throw Problem(.serviceUnavailable, "\(error)")
+            }
+        }
+    }
+}

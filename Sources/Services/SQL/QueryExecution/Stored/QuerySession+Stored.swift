@@ -1,0 +1,147 @@
+package import CatalogCore
+package import Columns
+internal import SQLBinder
+internal import SQLSyntax
+
+/// The service that builds materialized views and supplies their rows.
+///
+/// Isolation: any thread that may block.
+package protocol ViewProvider: Sendable {
+    /// Throws unless all members of the cluster support a stored catalog.
+    func checkCanChangeCatalog() throws(QueryError)
+    func table(
+        of view: StoredObject,
+        cancellation: QueryCancellation,
+        warn: (String) -> Void
+    ) throws(QueryError) -> any Table
+
+    /// Returns a table such as `weir.views`, or nil if there is none with this name.
+    func systemTable(_ name: String, in catalog: CatalogState) throws(QueryError) -> (any Table)?
+
+    /// Waits until a generation is current and can be read, and discards it if the wait is cancelled.
+    func wait(
+        for generation: String,
+        of view: StoredObject,
+        cancellation: QueryCancellation,
+        warn: (String) -> Void
+    ) throws(QueryError)
+    func refresh(_ view: StoredObject, cancellation: QueryCancellation, warn: (String) -> Void) throws(QueryError)
+
+    /// Returns the view's rows and then its changes, each after the columns `batch` and `diff`.
+    func subscribe(to view: StoredObject, cancellation: QueryCancellation) throws(QueryError) -> any RowCursor
+}
+
+/// The connection of a session to a cluster's catalog.
+struct ServerCatalog: Sendable {
+    /// The maximum total size of the temporary tables of one connection.
+    static let tableBytesLimit = 64 << 20
+
+    let store: any CatalogStore
+    let views: any ViewProvider
+    let isAdmin: Bool
+}
+
+/// The description of a statement that runs against the stored catalog instead of being bound.
+struct StoredCommand {
+    let tag: String
+    var fields: [Field]?
+    var isSubscription = false
+    var changesCatalog: Bool { self.fields == nil && !self.isSubscription }
+
+    fileprivate static func show(_ columns: String...) -> StoredCommand {
+        StoredCommand(tag: "SHOW", fields: columns.map { Field($0, .text) })
+    }
+}
+
+extension QuerySession {
+    /// Makes the session use and change a cluster's catalog, so that only `TEMPORARY` objects are its own.
+    package func attach(_ store: any CatalogStore, views: any ViewProvider, isAdmin: Bool) {
+        self.server = ServerCatalog(store: store, views: views, isAdmin: isAdmin)
+    }
+
+    package func storedObjects() throws(QueryError) -> [StoredObject] { try self.server?.store.cached().objects ?? [] }
+
+    /// Returns a number that changes whenever a cached plan may have become outdated by stored DDL.
+    func catalogVersion() throws(QueryError) -> UInt64 { try self.server?.store.cached().version ?? 0 }
+
+    func isTemporary(_ name: Name) -> Bool { self.catalog[self.catalog.resolve(name).text] != nil }
+
+    func storedCommand(_ statement: Statement) -> StoredCommand? {
+        guard self.server != nil else { return nil }
+        func unlessTemporary(_ tag: String) -> StoredCommand? {
+            MentionedNames(in: Array(statement.source[statement.range])).isTemporary ? nil : StoredCommand(tag: tag)
+        }
+        switch statement.kind {
+        case .stored(.subscribe): return StoredCommand(tag: "SUBSCRIBE", isSubscription: true)
+        case .stored(.showCreate): return .show("name", "definition")
+        case .stored(.show): return .show("name")
+        case .showTables: return .show("name", "kind")
+        case .stored(let syntax): return StoredCommand(tag: syntax.command)
+        case .createTable: return unlessTemporary("CREATE TABLE")
+        case .createView: return unlessTemporary("CREATE VIEW")
+        case .createFunction: return unlessTemporary("CREATE FUNCTION")
+        case .createSchema: return StoredCommand(tag: "CREATE SCHEMA")
+        case .dropSchemas: return StoredCommand(tag: "DROP SCHEMA")
+        case .createIndex(let table) where !self.isTemporary(table): return StoredCommand(tag: "CREATE INDEX")
+        case .dropFunction(let name, _) where self.catalog.functions[name.key] == nil:
+            return unlessTemporary("DROP FUNCTION")
+        case .drop(let names, let isView, _, _) where !names.allSatisfy(self.isTemporary):
+            return unlessTemporary(isView ? "DROP VIEW" : "DROP TABLE")
+        default: return nil
+        }
+    }
+
+    /// Returns a syntax error with the advice that applies to a connection.
+    func advising(_ error: QueryError) -> QueryError {
+        guard self.server != nil, error.code == "unsupported" else { return error }
+        var error = error
+        switch error.message.prefix(while: \.isLetter) {
+        case "UPDATE", "DELETE", "MERGE", "TRUNCATE":
+            error.help = "change the rows in the system that holds them; materialized views follow their sources"
+        case "ALTER": error.help = "repeat the whole definition with CREATE OR REPLACE"
+        case "GRANT", "REVOKE": error.help = "set the role of the user's token in the token file"
+        default: break
+        }
+        return error
+    }
+}
+
+extension ServerCatalog {
+    /// Returns the relations for the system catalogs.
+    func listing(of state: CatalogState) -> [ListedRelation] {
+        let kinds: [StoredObject.Kind: ListedRelation.Kind] = [
+            .table: .table, .view: .view, .materializedView: .materialisedView,
+        ]
+        var relations = state.objects.compactMap { object in
+            kinds[object.kind].map { kind in
+                ListedRelation(
+                    oid: object.oid,
+                    schema: object.schema,
+                    name: object.bareName,
+                    kind: kind,
+                    fields: object.definition.fields,
+                    definition: kind == .table ? nil : Self.query(in: Array(object.definition.text.utf8))
+                )
+            }
+        }
+        let schema = StoredScope.systemSchema
+        if let fields = try? self.views.systemTable(schema + ".views", in: CatalogState())?.fields {
+            let oid = ListedRelation.storedOIDs.upperBound - 1
+            relations.append(ListedRelation(oid: oid, schema: schema, name: "views", kind: .view, fields: fields))
+        }
+        return relations
+    }
+
+    /// Returns the text after the `AS` of a view's definition.
+    private static func query(in bytes: [UInt8]) -> String? {
+        var (scanner, depth) = (LenientScanner(bytes: bytes), 0)
+        while let token = scanner.next() {
+            depth += token.kind == .open ? 1 : token.kind == .close ? -1 : 0
+            guard depth == 0, token.kind == .word, bytes[token.range].map({ $0 | 0x20 }) == Array("as".utf8) else {
+                continue
+            }
+            return String(decoding: bytes[token.range.upperBound...].drop { $0 <= 0x20 }, as: UTF8.self)
+        }
+        return nil
+    }
+}

@@ -1,0 +1,208 @@
+internal import CatalogCore
+internal import Columns
+internal import Environment
+internal import Expressions
+internal import Platform
+internal import QueryPlan
+internal import SQLBinder
+internal import SQLSyntax
+internal import StreamFormats
+internal import TableFormats
+
+/// The `CREATE` statements of a stored catalog.
+extension StatementRun {
+    /// The number of times that a definition is bound while other statements change its inputs.
+    private static let bindingLimit = 3
+
+    /// The maximum number of columns that PostgreSQL's clients accept.
+    private static let columnLimit = 1_664
+
+    func create(_ statement: Statement, _ server: ServerCatalog) throws(QueryError) {
+        if case .createTable(let creation, let table) = statement.kind, table.options == nil {
+            throw QueryError(
+                "unsupported",
+                "Weir does not store the rows of tables",
+                help: "use CREATE TEMPORARY TABLE or CREATE MATERIALIZED VIEW, or add WITH (path = '…') or "
+                    + "WITH (connector = '…')",
+                at: creation.name.range
+            )
+        }
+        guard server.isAdmin else { throw .needsAdmin(to: "change the catalog") }
+        try server.views.checkCanChangeCatalog()
+        switch statement.kind {
+        case .stored(.createSecret(let creation, let value)):
+            try server.store.update { state throws(QueryError) in
+                try state.createSecret(creation.name.key, value: value, creation.mode)
+            }
+        case .createSchema(let name, let isOptional):
+            if isOptional, CatalogEnvironment.isDefault(name.key) { return }
+            try Self.checkIsOwn(schema: name)
+            try self.create(.schema, name, isOptional ? .skip : .fail, statement, server)
+        case .createTable(let new, _): try self.create(.table, new.name, new.mode, statement, server)
+        case .createView(let new, _, _): try self.create(.view, new.name, new.mode, statement, server)
+        case .createFunction(let new, _): try self.create(.function, new.name, new.mode, statement, server)
+        case .stored(.createView(let new, _, _, _)):
+            try self.create(.materializedView, new.name, new.mode, statement, server)
+        default: throw QueryError("internal", "the statement does not define an object")
+        }
+    }
+
+    private func create(
+        _ kind: StoredObject.Kind,
+        _ name: Name,
+        _ mode: CreationMode,
+        _ statement: Statement,
+        _ server: ServerCatalog
+    ) throws(QueryError) {
+        for attempt in 1...Self.bindingLimit {
+            let scope = self.use(try server.store.latest(), of: server)
+            (scope.isDefining, self.draft) = (true, JobDraft())
+            var (object, state) = (try self.newObject(kind, name, statement), scope.catalog)
+            do throws(QueryError) {
+                if try state.needsCreation(kind, object.key, mode, text: object.definition.text) {
+                    try self.session.time.at(self.draft.nowMicroseconds).apply { () throws(QueryError) in
+                        try self.resolve(&object, statement, scope)
+                    }
+                    guard !self.cancellation.isCancelled else { throw .cancelled }
+                    state = try server.store.update { state throws(QueryError) in
+                        try state.create(object, mode, boundIn: scope.catalog)
+                    }
+                }
+            } catch {
+                if error == CatalogState.outdated, attempt < Self.bindingLimit { continue }
+                throw error
+            }
+            // A refresh that is under way is not the work of this statement.
+            guard kind == .materializedView, let view = state[object.key], let pending = view.pending,
+                view.current == nil || mode == .replace && view.definition != pending.definition
+            else { return }
+            return try server.views.wait(for: pending.id, of: view, cancellation: self.cancellation, warn: self.notify)
+        }
+    }
+
+    /// Returns an object with its name, text and settings.
+    private func newObject(
+        _ kind: StoredObject.Kind,
+        _ name: Name,
+        _ statement: Statement
+    ) throws(QueryError) -> StoredObject {
+        let (environment, body) = (
+            self.session.catalog.environment, name.range.lowerBound..<statement.rangeWithHint.upperBound
+        )
+        guard !name.text.contains(".") else {
+            throw QueryError("unsupported", "a stored name cannot contain a dot", help: "rename it", at: name.range)
+        }
+        var full = name.isQuoted && kind.namespace == .relation ? name.text : name.key
+        if kind.namespace == .relation, let schema = name.schema ?? environment.existingPath.first,
+            !CatalogEnvironment.isDefault(schema)
+        {
+            try Self.checkIsOwn(schema: Name(schema, at: name.range))
+            guard environment.schemas.contains(schema) else {
+                let help = "create it with CREATE SCHEMA"
+                throw QueryError("unknown-schema", "unknown schema '\(schema)'", help: help, at: name.range)
+            }
+            full = "\(schema).\(full)"
+        }
+        let bytes = Array(statement.source[body])
+        if let range = MentionedNames(in: bytes).parameter {
+            let place = body.lowerBound + range.lowerBound - 1..<body.lowerBound + range.upperBound
+            let message = "a stored definition cannot have parameters"
+            throw QueryError("invalid-definition", message, help: "write the value itself", at: place)
+        }
+        // Without OR REPLACE and IF NOT EXISTS, repetitions of a definition have the same text.
+        let head = MentionedNames(in: Array(statement.source[statement.range.lowerBound..<body.lowerBound]))
+        let keywords = (head.words.contains("recursive") ? "RECURSIVE " : "") + kind.rawValue.uppercased()
+        var definition = Definition(text: "CREATE \(keywords) \(String(decoding: bytes, as: UTF8.self))")
+        definition.settings[Dialect.setting] = self.session.catalog.dialect.rawValue
+        if kind == .view || kind == .materializedView, environment.existingPath != ["public"] {
+            definition.searchPath = environment.existingPath
+        }
+        return StoredObject(kind, name: full, definition)
+    }
+
+    /// Binds a definition, and records its columns and dependencies.
+    private func resolve(_ object: inout StoredObject, _ statement: Statement, _ scope: StoredScope) throws(QueryError)
+    {
+        var context = BindingContext(
+            catalog: self.session.catalog,
+            resolver: self,
+            identifiers: self.draft.identifiers,
+            nowMicroseconds: self.draft.nowMicroseconds
+        )
+        context.clock = { SystemWallClock().millisecondsSince1970 * 1_000 }
+        context.warn = { self.notify($0.description) }
+        context.evaluate = { _ throws(QueryError) in
+            let help = "list the values of PIVOT with IN (…), and write LIMIT and OFFSET as constants"
+            throw QueryError("invalid-definition", "the plan of a stored view cannot depend on the data", help: help)
+        }
+        switch statement.kind {
+        case .createTable(_, let syntax):
+            context.catalog.remove(object.name)
+            guard case .createTable(let table, _) = try context.bind(statement) else { return }
+            try self.resolve(table, isDeclared: !syntax.columns.isEmpty, in: &object.definition)
+        case .createView:
+            try SQLParser.refuseHints(in: statement.source)
+            object.definition.fields = try context.fields(ofView: statement, named: object.name)
+        case .createFunction:
+            context.catalog.functions = [:]
+            guard case .createFunction(let function, let range) = try context.bind(statement) else { return }
+            _ = try UserFunction(compiling: function, at: range)
+            object.definition.fields = function.parameters + [Field("result", function.type)]
+            return
+        case .stored(.createView(_, let columns, _, let query)):
+            object.definition.fields = try Self.renamed(context.bind(query).query?.fields ?? [], to: columns)
+        default: return
+        }
+        try Self.check(object.definition.fields)
+        object.definition.plannerGeneration = context.identifiers.neededGeneration
+        object.definition.dependencies = scope.used.sorted { $0.key < $1.key }.map { .init($0, columnCount: $1) }
+        guard case .stored(.createView(_, _, let options, let query)) = statement.kind else { return }
+        object.definition.settings["timezone"] = self.session.settings.zone
+        object.pending = try self.generation(of: object, query, options: options, context, scope)
+    }
+
+    private func resolve(_ table: TableDefinition, isDeclared: Bool, in definition: inout Definition) throws(QueryError)
+    {
+        guard var reference = table.external else { return }
+        try self.scope?.checkAccess(to: reference)
+        // This checks the names of the connector and its options, and contacts nothing.
+        _ = try self.streamFormats.isStreamOnly(reference)
+        var fields = table.fields
+        if !isDeclared, reference.fields == nil || reference.hasInferredFields {
+            (reference.fields, reference.primaryKey, reference.watermark) = (nil, [], nil)
+            definition.inferred = try self.schema(of: reference, isWritten: false)
+            if definition.inferred == nil {
+                definition.inferred = RowSchema(fields: try self.table(reference).fields)
+            }
+            fields = definition.inferred?.fields ?? []
+        } else if reference.isOfFiles, let all = try? self.table(reference).fields {
+            // The paths of files can add columns.
+            fields += all.dropFirst(fields.count)
+        }
+        definition.fields = table.addingComputedFields(to: fields)
+    }
+
+    private static func renamed(_ fields: [Field], to names: [Name]) throws(QueryError) -> [Field] {
+        guard names.count <= fields.count else {
+            let message = "the view has more names than its query has columns"
+            throw QueryError("column-count", message, help: "remove the extra names", at: names[fields.count].range)
+        }
+        var fields = fields
+        for (index, name) in names.enumerated() { fields[index].name = name.isQuoted ? name.text : name.key }
+        return fields
+    }
+
+    private static func check(_ fields: [Field]) throws(QueryError) {
+        guard fields.count <= Self.columnLimit else {
+            throw QueryError("limit-exceeded", "a stored relation can have at most \(Self.columnLimit) columns")
+        }
+        var seen: Set<String> = []
+        guard let repeated = fields.first(where: { !seen.insert($0.name.lowercased()).inserted }) else { return }
+        let message = "the column '\(repeated.name)' is specified twice"
+        throw QueryError("duplicate-column", message, help: "rename one of them with AS")
+    }
+}
+
+extension CreationSyntax {
+    fileprivate var mode: CreationMode { self.replaces ? .replace : self.isOptional ? .skip : .fail }
+}

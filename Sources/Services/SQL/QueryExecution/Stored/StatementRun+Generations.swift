@@ -1,0 +1,159 @@
+internal import CatalogCore
+internal import Columns
+internal import CoreTypes
+internal import Environment
+internal import JobExecution
+internal import JobsCore
+internal import Platform
+internal import SQLBinder
+internal import SQLSyntax
+internal import TableKit
+internal import Units
+
+/// The scripts of materialized views.
+extension StatementRun {
+    private static let viewOptions = [
+        "allow_partial", "allow_stale", "freshness", "max_size", "order_by", "parallelism", "refresh", "retain",
+    ]
+
+    /// The intervals in milliseconds at which a batch view can be refreshed.
+    private static let refreshIntervals: ClosedRange<Int64> = 1_000...366 * 86_400_000
+
+    /// Writes and plans the script of a view whose query has been bound.
+    func generation(
+        of view: StoredObject,
+        _ query: Statement,
+        options written: [OptionSyntax],
+        _ context: BindingContext,
+        _ scope: StoredScope
+    ) throws(QueryError) -> Generation {
+        let (definition, entropy) = (view.definition, SystemEntropy())
+        let (job, options) = try Self.options(written, values: context.values(of: written), of: view)
+        try self.checkInputs(isBatch: job.isBatch, context, scope)
+        var head = job.header + "SET dialect = '\(context.catalog.dialect.rawValue)';\n"
+        if let zone = self.session.settings.zone { head += "SET timezone = '\(zone)';\n" }
+        if case let limit = context.catalog.environment.recursionLimit, limit != SQLLimits.iterations {
+            head += "SET recursion_limit = \(limit);\n"
+        }
+        let path = definition.searchPath.map { "\"\($0.replacing("\"", with: "\"\""))\"" }
+        if !path.isEmpty { head += "SET search_path = \(path.joined(separator: ", "));\n" }
+        let script =
+            head + String(decoding: query.source[query.rangeWithHint], as: UTF8.self) + ";"
+            + PinnedObjects.lines(for: definition.dependencies.map(\.key), in: scope.catalog)
+        guard script.utf8.count <= JobSubmission.sourceBytesLimit else {
+            let limit = JobSubmission.sourceBytesLimit >> 20
+            throw QueryError("limit-exceeded", "the view and the definitions that it uses exceed \(limit) MiB")
+        }
+        let id = entropy.next().hexadecimal(digitCount: 16) + entropy.next().hexadecimal(digitCount: 16)
+        var generation = Generation(id: id, script: script, definition: definition)
+        (generation.options, generation.createdAt) = (options, context.nowMicroseconds / 1_000)
+        do { generation.isStreaming = try self.plan(script: Array(script.utf8), scope) } catch {
+            var error = scope.masking(error)
+            let shift = query.range.lowerBound - head.utf8.count
+            error.range = error.range.map { ($0.lowerBound + shift..<$0.upperBound + shift).clamped(to: query.range) }
+            throw error
+        }
+        return generation
+    }
+
+    /// Plans a script as its job will, and returns whether it is a stream.
+    private func plan(script: [UInt8], _ scope: StoredScope) throws(QueryError) -> Bool {
+        var options = self.session.options
+        options.parameters.merge(scope.catalog.secretParameters(for: script)) { $1 }
+        options.viewTables = { [tables = scope.tables] view throws(QueryError) in
+            guard let table = tables[view.key.name] else { throw CatalogState.outdated }
+            return table
+        }
+        let session = QuerySession(
+            options: options,
+            connectors: self.session.connectors,
+            observer: self.session.observer
+        )
+        return try session.planView(script, cancellation: self.cancellation).isStream
+    }
+
+    private func checkInputs(isBatch: Bool, _ context: BindingContext, _ scope: StoredScope) throws(QueryError) {
+        func refusal(_ subject: String, _ help: String) -> QueryError {
+            QueryError("unsupported", "a materialized view cannot \(subject)", help: help)
+        }
+        guard !context.record.readsSession, scope.tables.keys.allSatisfy({ scope.catalog[.relation($0)] != nil }) else {
+            throw refusal("read system tables or the properties of a session", "use CREATE VIEW")
+        }
+        guard self.session.settings.stateTimeToLive == nil else {
+            throw refusal(
+                "use state_ttl, because expired state is not retracted",
+                "SET state_ttl = '0', and use retain"
+            )
+        }
+        guard !isBatch, self.draft.isEndless else { return }
+        if let name = scope.tables.keys.min() {
+            let help = "put the shared query in a plain view and read that, or add WITH (refresh = '1 min')"
+            throw refusal("both follow a stream and read the materialized view '\(name)'", help)
+        }
+        guard self.draft.inputs.allSatisfy({ $0.reference.options["slot"] == nil }) else {
+            throw refusal("read a table that has the option slot", "remove it; each view has its own replication slot")
+        }
+    }
+
+    private static func options(
+        _ written: [OptionSyntax],
+        values: [String: TableOption],
+        of view: StoredObject
+    ) throws(QueryError) -> (ViewJob, ViewOptions) {
+        var (job, options, columns) = (ViewJob(name: view.name), ViewOptions(), view.definition.fields.map(\.name))
+        for name in written.map(\.name) {
+            var text = values[name.key]?.text ?? ""
+            if case .list(let items) = values[name.key]?.value {
+                text = items.compactMap { TableOption($0).text }.joined(separator: ", ")
+            }
+            try QueryError.at(name.range) { () throws(QueryError) in
+                if try !job.set(name.key, to: text, columns: columns) { try Self.set(name.key, to: text, in: &options) }
+            }
+        }
+        job.isBatch = options.refreshMilliseconds != nil
+        if job.isBatch, let other = values["freshness"] {
+            let help = "use refresh to recompute the view periodically, or freshness to follow a stream"
+            throw QueryError("option-value", "refresh and freshness cannot be combined", help: help, at: other.range)
+        }
+        (options.freshnessMilliseconds, options.retainMilliseconds) = (job.freshness, job.retain)
+        (options.maxBytes, options.orderBy) = (job.maxBytes, job.orderBy.map { columns[$0] })
+        return (job, options)
+    }
+
+    private static func set(_ name: String, to text: String, in options: inout ViewOptions) throws(QueryError) {
+        func invalid(_ expected: String) -> QueryError {
+            QueryError("option-value", "the option \(name) must be \(expected), but it is '\(text)'")
+        }
+        switch name {
+        case "refresh":
+            guard let time = DurationText.milliseconds(text), Self.refreshIntervals.contains(time) else {
+                throw invalid("a duration from '1 s' to '366 days'")
+            }
+            options.refreshMilliseconds = time
+        case "allow_partial", "allow_stale":
+            guard let flag = TableOptions.flags[text.lowercased()] else { throw invalid("true or false") }
+            if name == "allow_stale" { options.allowsStale = flag } else { options.allowsPartial = flag }
+        case "parallelism":
+            guard let count = Int(text), (1...RunSettings.parallelismLimit).contains(count) else {
+                throw invalid("a number from 1 to \(RunSettings.parallelismLimit)")
+            }
+            options.parallelism = count
+        case "state_ttl":
+            let message = "a materialized view cannot use state_ttl, because expired state is not retracted"
+            throw QueryError("unsupported", message, help: "use retain")
+        default:
+            let nearest = Spelling.nearest(to: name, among: Self.viewOptions).map { "did you mean \($0)? " } ?? ""
+            let help = nearest + "the options are " + Self.viewOptions.joined(separator: ", ")
+            throw QueryError("unknown-option", "a materialized view has no option '\(name)'", help: help)
+        }
+    }
+}
+
+extension Statement {
+    /// The statement's range, including a hint after its last token.
+    var rangeWithHint: Range<Int> {
+        let rest = self.source[self.range.upperBound...].drop { $0 <= 0x20 }
+        guard rest.starts(with: "/*+".utf8), let end = rest.firstRange(of: "*/".utf8) else { return self.range }
+        return self.range.lowerBound..<end.upperBound
+    }
+}

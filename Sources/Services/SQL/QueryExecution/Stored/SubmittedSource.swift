@@ -1,0 +1,166 @@
+package import CatalogCore
+internal import Columns
+package import ConnectorKit
+package import FluentSyntax
+internal import QueryPlan
+internal import SQLBinder
+internal import SQLSyntax
+internal import StreamFormats
+internal import TableFormats
+internal import WireFormat
+
+/// The source of a submitted job, which receives copies of the stored objects that it uses.
+package struct SubmittedSource {
+    /// A use of `(stored-table "name" option…)`.
+    private struct TableCall {
+        let name: String
+
+        /// The range of the symbol and the name.
+        let range: Range<Int>
+        let options: [String]
+        let isWritten: Bool
+    }
+
+    private static let form = "stored-table"
+
+    /// The forms and options whose argument is a sink.
+    private static let sinkPositions: Set = ["sink", "side", "sides", "output", "late", "alerts", "dead-letter"]
+
+    /// The prefix of the text that stands for a secret while a table is converted to a call.
+    private static let placeholder = "\u{0}"
+
+    private let source: SourceFile
+    private let isSQL: Bool
+    private var names: MentionedNames
+    private var calls: [TableCall] = []
+    private var hasQuery = false
+    private var bindsForm = false
+
+    package init(_ source: SourceFile, isSQL: Bool) {
+        (self.source, self.isSQL) = (source, isSQL)
+        self.names = MentionedNames(in: isSQL ? source.bytes : [])
+        let marks = ["sql", Self.form, PinnedObjects.parameter("")]
+        guard !isSQL, marks.contains(where: { source.bytes.firstRange(of: $0.utf8) != nil }) else { return }
+        var (texts, pending) = ([String](), [(Reader.read(source).forms, false)])
+        while let (items, isWritten) = pending.popLast() {
+            pending += self.scan(items, isWritten: isWritten, texts: &texts)
+        }
+        if self.bindsForm { self.calls = [] }
+        // A query may be computed from any of the program's strings.
+        for text in texts where self.hasQuery { self.names.add(Array(text.utf8)) }
+        let prefix = PinnedObjects.parameter("")
+        self.names.secrets = Set(texts.filter { $0.hasPrefix(prefix) }.map { String($0.dropFirst(prefix.count)) })
+    }
+
+    /// Whether the program can be checked only with a cluster's catalog.
+    package var needsCatalog: Bool { !self.calls.isEmpty }
+    package var mayUseCatalog: Bool { self.isSQL || self.hasQuery || self.needsCatalog || !self.names.secrets.isEmpty }
+
+    /// Examines the items of one form, and returns those of its nested forms.
+    private mutating func scan(_ items: [SyntaxNode], isWritten: Bool, texts: inout [String]) -> [([SyntaxNode], Bool)]
+    {
+        let words = items.map { item -> String in
+            switch item.kind {
+            case .symbol(let word), .keyword(let word): word
+            default: ""
+            }
+        }
+        if words.first == "sql" { self.hasQuery = true }
+        if words.first == Self.form, items.count > 1, case .string(let name) = items[1].kind {
+            let range = items[0].range.start..<items[1].range.end
+            self.calls.append(TableCall(name: name, range: range, options: words, isWritten: isWritten))
+        } else if words.contains(Self.form) {
+            self.bindsForm = true
+        }
+        var nested: [([SyntaxNode], Bool)] = []
+        for (index, item) in items.enumerated() {
+            let isSink = isWritten || !Self.sinkPositions.isDisjoint(with: [words[0], words[max(index - 1, 0)]])
+            switch item.kind {
+            case .list(let inner), .map(let inner): nested.append((inner, isSink && words[0] != "source"))
+            case .vector(let inner): nested.append((inner, isSink))
+            case .string(let text): texts.append(text)
+            default: break
+            }
+        }
+        return nested
+    }
+
+    /// Returns the source with its stored objects, and with a connector's call in place of each `stored-table`.
+    package func pinning(_ catalog: CatalogState, connectors: any ConnectorResolver) throws(QueryFailure) -> [UInt8] {
+        var (bytes, keys) = (self.source.bytes, self.names.keys(in: catalog))
+        for call in self.calls.sorted(by: { $0.range.lowerBound > $1.range.lowerBound }) {
+            let outcome = DeepStack.run {
+                Result { () throws(QueryError) in try Self.text(of: call, catalog, connectors) }
+            }
+            do throws(QueryError) {
+                let lineBreaks = bytes[call.range].filter { $0 == UInt8(ascii: "\n") }
+                bytes.replaceSubrange(call.range, with: Array(try outcome.get().utf8) + lineBreaks)
+            } catch {
+                let range = SourceRange(start: call.range.lowerBound, end: call.range.upperBound)
+                let problem = Diagnostic(.error, error.code, error.message, help: error.help, at: range)
+                let text = DiagnosticRenderer(source: self.source).text(problem)
+                throw QueryFailure(text: text, diagnostic: problem, isRefusal: true)
+            }
+            keys += catalog.expansion(of: [Self.key(of: call)]).filter { $0.namespace == .secret }
+        }
+        return bytes + PinnedObjects.lines(for: keys, in: catalog, isSQL: self.isSQL).utf8
+    }
+
+    private static func key(of call: TableCall) -> ObjectKey {
+        .relation(String(call.name.lowercased().trimmingPrefix("public.")))
+    }
+
+    private static func text(
+        of call: TableCall,
+        _ catalog: CatalogState,
+        _ connectors: any ConnectorResolver
+    ) throws(QueryError) -> String {
+        let (key, formats) = (Self.key(of: call), FormatCatalog(connectors: connectors))
+        let pinned = PinnedObjects(in: Array(PinnedObjects.lines(for: [key], in: catalog).utf8))
+        let parameters = pinned.secrets.map(PinnedObjects.parameter).map { ($0, Self.placeholder + $0) }
+        let context = BindingContext(
+            catalog: Catalog(),
+            resolver: DeclaredTables(stored: StoredScope(pinned.catalog)),
+            identifiers: PlanIdentifiers(),
+            parameters: Dictionary(parameters) { $1 },
+            nowMicroseconds: 0
+        )
+        guard catalog[key]?.kind == .table, let table = try context.storedTable(Name(key.name, at: call.range)),
+            let reference = table.external
+        else {
+            let help =
+                catalog[key] == nil ? "SHOW TABLES lists them" : "read a view with (sql \"SELECT …\") in a dataflow"
+            throw QueryError("unknown-table", "there is no stored table '\(call.name)'", help: help)
+        }
+        let settings = try StreamFormats(formats: formats, connectors: connectors)
+            .programCall(reference, fields: table.fields, isWritten: call.isWritten)
+        let options = settings.options.filter { !call.options.contains($0.key) }.sorted { $0.key < $1.key }
+        return ([settings.name] + settings.arguments.map(Self.text) + options.map { ":\($0) \(Self.text(of: $1))" })
+            .joined(separator: " ")
+    }
+
+    private static func text(of value: SettingValue) -> String {
+        switch value {
+        case .nil, .call, .other: return "nil"
+        case .boolean(let flag): return "\(flag)"
+        case .integer(let number): return "\(number)"
+        case .float(let number): return "\(number)"
+        case .string(let text):
+            guard text.hasPrefix(Self.placeholder) else { return JSONValue.string(text).text }
+            return "(param \(JSONValue.string(String(text.dropFirst())).text))"
+        case .list(let items): return "[" + items.map(Self.text).joined(separator: " ") + "]"
+        case .map(let entries):
+            let pairs = entries.sorted { $0.key < $1.key }.flatMap { [SettingValue.string($0), $1] }
+            return "{" + pairs.map(Self.text).joined(separator: " ") + "}"
+        }
+    }
+}
+
+/// A resolver that binds the declarations of stored tables without opening them.
+private struct DeclaredTables: TableResolver {
+    let stored: (any StoredObjects)?
+
+    func table(_ reference: TableReference) throws(QueryError) -> any Table {
+        throw QueryError("unsupported", "the declaration of a table cannot read another table")
+    }
+}
