@@ -811,6 +811,7 @@ let fuzzTargets: [Target] =
         fuzz("PostgresChanges", ["Columns", "ConnectorKit", "PostgresConnector", "TableKit"]),
         fuzz("SQLJob", ["QueryExecution"]),
         fuzz("RowState", ["RowState"]),
+        fuzz("Catalog", ["CatalogCore"]),
         fuzz("PostgresText", ["Columns", "ConnectorKit", "PostgresConnector"]),
         fuzz("S3", ["HTTPCore", "ObjectStorage", "RemoteStorage"]),
         fuzz("URL", ["HTTPCore"]),
