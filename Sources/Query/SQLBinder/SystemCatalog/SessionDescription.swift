@@ -10,8 +10,14 @@ package struct SessionDescription: Sendable {
     /// The settings of a connection, by their displayed names, such as `DateStyle`.
     package var settings: [String: String] = [:]
 
-    /// A function that lists the stored relations, which is called at most once for each statement.
-    package var storedRelations: @Sendable () -> [ListedRelation] = { [] }
+    package init() {}
+}
+
+/// The objects of the stored catalog.
+package struct StoredListing: Sendable {
+    package var relations: [ListedRelation] = []
+    package var schemas: [String] = []
+    package var functions: [FunctionDefinition] = []
 
     package init() {}
 }
@@ -38,6 +44,9 @@ package struct ListedRelation: Sendable {
 
     /// The query of a view, which every user may see.
     package var definition: String?
+
+    /// The declared column types of a system table.
+    var systemTypes: [PostgresType] = []
 
     package init(oid: Int, schema: String, name: String, kind: Kind, fields: [Field], definition: String? = nil) {
         (self.oid, self.schema, self.name) = (oid, schema, name)

@@ -107,12 +107,15 @@ extension QuerySession {
 }
 
 extension ServerCatalog {
-    /// Returns the relations for the system catalogs.
-    func listing(of state: CatalogState) -> [ListedRelation] {
+    /// Returns the objects for the system catalogs.
+    func listing(of state: CatalogState) -> StoredListing {
         let kinds: [StoredObject.Kind: ListedRelation.Kind] = [
             .table: .table, .view: .view, .materializedView: .materialisedView,
         ]
-        var relations = state.objects.compactMap { object in
+        let objects = state.objects
+        var listing = StoredListing()
+        listing.functions = objects.filter { $0.kind == .function }.compactMap { try? $0.function() }
+        listing.relations = objects.compactMap { object in
             kinds[object.kind].map { kind in
                 ListedRelation(
                     oid: object.oid,
@@ -127,9 +130,9 @@ extension ServerCatalog {
         let schema = StoredScope.systemSchema
         if let fields = try? self.views.systemTable(schema + ".views", in: CatalogState())?.fields {
             let oid = ListedRelation.storedOIDs.upperBound - 1
-            relations.append(ListedRelation(oid: oid, schema: schema, name: "views", kind: .view, fields: fields))
+            listing.relations.append(ListedRelation(oid: oid, schema: schema, name: "views", kind: .view, fields: fields))
         }
-        return relations
+        return listing
     }
 
     /// Returns the text after the `AS` of a view's definition.

@@ -29,7 +29,6 @@ extension StatementRun {
         }
         self.scope = scope
         self.session.catalog.environment.schemas = state.schemas + [StoredScope.systemSchema]
-        self.session.catalog.session.storedRelations = { server.listing(of: state) }
         return scope
     }
 
@@ -38,6 +37,9 @@ extension StatementRun {
         func attempt() throws(QueryError) -> BoundStatement {
             var context = context
             context.catalog = self.session.catalog
+            if let server = self.session.server, let state = self.scope?.catalog {
+                context.listStored = { server.listing(of: state) }
+            }
             return try self.session.time.apply { () throws(QueryError) in try context.bind(statement) }
         }
         guard let server = self.session.server else { return try attempt() }

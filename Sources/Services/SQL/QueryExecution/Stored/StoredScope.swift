@@ -96,14 +96,7 @@ final class StoredScope: StoredObjects {
             }
             guard let object = self.catalog[key] else { continue }
             if self.expanding.isEmpty { self.used[key] = 0 }
-            if self.compiled[key.name] == nil, case .createFunction(_, let syntax) = try object.statement().kind {
-                let fields = syntax.parameters.map { Field($0.name.text, $0.type) }
-                let function = FunctionDefinition(
-                    name: key.name,
-                    parameters: fields,
-                    type: syntax.type,
-                    body: syntax.body
-                )
+            if self.compiled[key.name] == nil, let function = try object.function() {
                 self.compiled[key.name] = try UserFunction(compiling: function, at: nil)
             }
             functions[key.name] = self.compiled[key.name]
@@ -176,6 +169,12 @@ extension Definition {
 }
 
 extension StoredObject {
+    func function() throws(QueryError) -> FunctionDefinition? {
+        guard case .createFunction(_, let syntax) = try self.statement().kind else { return nil }
+        let fields = syntax.parameters.map { Field($0.name.text, $0.type) }
+        return FunctionDefinition(name: self.key.name, parameters: fields, type: syntax.type, body: syntax.body)
+    }
+
     func statement() throws(QueryError) -> Statement {
         if let statement = try? SQLParser.statements(Array(self.definition.text.utf8)).first { return statement }
         let message = "cannot read the definition of \(self.title): it is damaged, or a newer version of Weir wrote it"
