@@ -10,9 +10,6 @@ package struct SessionDescription: Sendable {
     /// The settings of a connection, by their displayed names, such as `DateStyle`.
     package var settings: [String: String] = [:]
 
-    /// A function that lists the stored relations, which is called at most once for each statement.
-    package var storedRelations: @Sendable () -> [ListedRelation] = { [] }
-
     package init() {}
 }
 

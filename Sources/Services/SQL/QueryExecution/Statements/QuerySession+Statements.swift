@@ -156,6 +156,6 @@ extension QuerySession {
         _ body: (StatementRun) throws(QueryError) -> Value
     ) throws(QueryError) -> Value {
         let run = StatementRun(self, text: text, results: .columns, cancellation: cancellation)
-        do { return try run.caller.run { () throws(QueryError) in try body(run) } } catch { throw text.masked(error) }
+        do { return try run.caller.run { () throws(QueryError) in try body(run) } } catch { throw text.masked(self.advising(error)) }
     }
 }
