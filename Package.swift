@@ -327,7 +327,7 @@ let services: [Target] = [
         "Services/Jobs/WorkerService",
         [
             "CoreTypes", "WireFormat", "JobPlan", "JobsCore", "Compression", "Engine", "ConnectorKit", "Environment",
-            "Platform", "Storage", "SecureChannels", "Telemetry", "Counters", "ObjectStorage",
+            "Platform", "Storage", "SecureChannels", "Telemetry", "Counters", "ObjectStorage", "TableKit",
         ] + nio
     ),
     target(
@@ -357,7 +357,7 @@ let services: [Target] = [
             "Columns", "ConnectorKit", "Engine", "Environment", "Expressions", "FluentSyntax", "JobPlan", "Platform",
             "QueryEngine", "QueryExecution", "QueryPlan", "RowState", "StreamFormats", "StreamOperators",
             "StreamPlanning", "StreamQuery", "WorkerService",
-            "CoreTypes", "ObjectStorage", "SQLBinder", "Storage", "TableFormats", "TableKit",
+            "CoreTypes", "ObjectStorage", "SQLBinder", "Storage", "TableFormats", "TableKit", "ViewSnapshots",
         ],
         isCold: true
     ),
@@ -669,7 +669,8 @@ let testTargets: [Target] = [
     tests(
         "SQLServerTests",
         [
-            "CatalogCore", "Columns", "CoreTypes", "Expressions", "JobsCore", "PostgresProtocol", "QueryPlan", "SeedKit",
+            "CatalogCore", "Columns", "CoreTypes", "Expressions", "JobsCore", "PostgresProtocol", "QueryPlan",
+            "SeedKit",
             "ViewService", "ViewSnapshots", "WireFormat",
         ]
     ),
@@ -797,6 +798,7 @@ let fuzzTargets: [Target] =
         fuzz("BucketRecords", ["FilesConnector"]),
         fuzz("SQL", ["Columns", "QueryPlan", "SQLBinder", "SQLSyntax"]),
         fuzz("ColumnBatch", ["Columns"]),
+        fuzz("ViewRuns", ["Columns", "JobsCore", "QueryExecution", "ViewSnapshots"]),
         fuzz("Nested", ["Columns"]),
         fuzz("Avro", ["Columns", "RecordCodecs"]),
         fuzz("Protobuf", ["Columns", "RecordCodecs"]),

@@ -104,7 +104,9 @@ struct DecodedLog: LogSource, ConvertingSource {
         func setPaused(_ split: Int, _ isPaused: Bool) throws(ConnectorError) {
             try self.base.setPaused(split, isPaused)
         }
-        func endPosition(of split: Int) -> Int64? { self.base.endPosition(of: split) }
+        func endPosition(of split: Int) -> Int64? {
+            self.base.endPosition(of: split).map { $0 + self.base.gap(of: split) - self.gap(of: split) }
+        }
         func confirmEnds() -> Int64? { self.base.confirmEnds() }
         func partition(of split: Int) -> (topic: String, number: Int) { self.base.partition(of: split) }
         func publish(_ positions: [StreamSplit]) { self.base.publish(positions) }

@@ -52,8 +52,12 @@ package final class ProgramSession: Sendable {
     private let link = Mutex<ProgramLink?>(nil)
     private let requested = RequestedWorkers()
     private let feed = StreamFeed()
+    private let catchUps = CatchUpRequests()
 
     private static let progressMilliseconds: Int64 = 250
+
+    /// The longer interval of a materialized view, because a node may run hundreds of them.
+    private static let viewProgressMilliseconds: Int64 = 1_000
 
     /// The timeout for messages from the job manager.
     ///
@@ -103,8 +107,11 @@ package final class ProgramSession: Sendable {
         self.requested.send.withLock { $0 = { link.send($0) } }
         self.feed.send.withLock { $0 = { link.send($0) } }
         link.connect()
-        link.every(milliseconds: Self.progressMilliseconds) { self.reportProgress() }
         let description = self.awaitDescription()
+        let isView = ViewJob(script: description.source) != nil
+        link.every(milliseconds: isView ? Self.viewProgressMilliseconds : Self.progressMilliseconds) {
+            self.reportProgress()
+        }
         let (state, failure) = self.run(description, security)
         let detail = self.report.text(failure: failure, limit: JobCatalog.detailBytesLimit)
         link.finish(with: .ended(state, detail: detail))
@@ -113,7 +120,8 @@ package final class ProgramSession: Sendable {
     private func awaitDescription() -> ProgramDescription {
         while true {
             if let description = self.state.withLock({ $0.description }) { return description }
-            self.wakeup.wait()
+            self.wakeup.wait(milliseconds: Self.progressMilliseconds)
+            if self.state.withLock({ $0.description == nil }) { self.reportProgress() }
         }
     }
 
@@ -162,6 +170,7 @@ package final class ProgramSession: Sendable {
         // On a node, the state directory is named after the job.
         options.clusterJob = self.stateDirectory.split(separator: "/").last.flatMap { JobName.number(of: String($0)) }
         options.streaming.resumes = true
+        options.streaming.catchUps = self.catchUps
         if !description.savepoint.isEmpty { options.streaming.beginning = description.savepoint }
         options.streaming.remote = SavepointAddress(description.savepoint).map { address in
             RemoteSavepoint(address) { url in
@@ -219,6 +228,7 @@ package final class ProgramSession: Sendable {
                 return state.program
             case .stream(let request): self.feed.add(request)
             case .alive: break
+            case .catchUp(let token): self.catchUps.add(token)
             case .workerEnded(let number, let how): self.requested.end(number, ProcessEnd(text: how))
             }
             return nil

@@ -26,6 +26,7 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
     let memory: MemoryShares
     let errors: QueryErrors
     let spill: any BatchSpillStore
+    var view: ViewStage?
 
     /// The conversions between a dataflow's records and rows, keyed by stage index.
     var inputs: [Int: RecordColumns] = [:]
@@ -37,7 +38,8 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
     private static let watchedMilliseconds: Int64 = 200
 
     var tickMilliseconds: Int64? {
-        self.outputs.contains { $0.destination == nil } ? Self.watchedMilliseconds : Self.flushMilliseconds
+        self.view == nil && self.outputs.contains { $0.destination == nil }
+            ? Self.watchedMilliseconds : Self.flushMilliseconds
     }
 
     var alignsTicks: Bool {
@@ -100,7 +102,7 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
             (context.withheld, context.skip) = (withheld, skipped?.add)
             return QueryStageOperator(
                 stage,
-                try StreamOperators.make(stage, context),
+                try self.makeOperation(of: stage, context),
                 ports: ports,
                 edges: try self.makeEdges(from: .stage(index), subtask, outputs.channels, withheld),
                 withheld: withheld,
@@ -111,6 +113,14 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
                 errors: self.errors
             )
         }
+    }
+
+    private func makeOperation(
+        of stage: StreamQuery.Stage,
+        _ context: StreamContext
+    ) throws(QueryError) -> any StreamOperator {
+        if let view, case .sink = stage.operation { return try ViewOperator(view, context) }
+        return try StreamOperators.make(stage, context)
     }
 
     private func makeSkippedRows(of stage: Int, _ outputs: ExternalOutputs) -> SkippedRows? {

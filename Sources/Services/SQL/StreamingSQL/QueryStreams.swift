@@ -26,6 +26,7 @@ struct PlannedStreamQuery: PlannedStream {
     private let draft: StreamDraft
     let lowered: LoweredQuery
     private let outputs: [QueryExtension.Output]
+    private let view: ViewStage?
 
     init(_ draft: StreamDraft) throws(QueryError) {
         self.draft = draft
@@ -35,7 +36,9 @@ struct PlannedStreamQuery: PlannedStream {
             }
             return QueryExtension.Output(destination: destination)
         }
-        let query = try Self.plan(draft, accepting: self.outputs.map { $0.destination?.accepts ?? .anything })
+        var query = try Self.plan(draft, accepting: self.outputs.map { $0.destination?.accepts ?? .anything })
+        self.view = try draft.view.map { job throws(QueryError) in try ViewStage(job, of: draft.outputs[0], in: &query)
+        }
         for stage in query.stages { try StreamOperators.check(stage) }
         self.lowered = try LoweredQuery(query)
         let names = { (edge: StreamQuery.Edge) in
@@ -98,7 +101,8 @@ struct PlannedStreamQuery: PlannedStream {
             resources: resources,
             memory: MemoryShares(self.lowered.query, resources, lookupBytes: lookups.byteCount),
             errors: QueryErrors(render: self.draft.render),
-            spill: resources.makeSpillStore()
+            spill: resources.makeSpillStore(),
+            view: self.view
         )
         let definition = StreamDefinition(
             external: self.lowered.graph,

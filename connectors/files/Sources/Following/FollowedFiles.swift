@@ -17,6 +17,9 @@ final class FollowedFiles: Sendable {
 
         /// The number of the last scan that found an empty file, or that had not found any file yet.
         var emptyScan: Int?
+
+        /// The monotonic time at which the scan started.
+        var startedAt: Int64?
     }
 
     struct Clock: Sendable {
@@ -44,6 +47,9 @@ final class FollowedFiles: Sendable {
 
         /// The number of files already reported as new splits.
         var announcedCount = 0
+
+        /// The number of splits that the readers of this process have received.
+        var assignedCount = 0
         var log: (@Sendable (String) -> Void)?
         var unloggedWarning: String?
     }
@@ -115,9 +121,12 @@ final class FollowedFiles: Sendable {
     func recall(_ splits: [StreamSplit], isRead: Bool) {
         self.shared.withLock { shared in
             shared.inputs.append(.recall(splits, isRead: isRead))
+            if isRead { shared.assignedCount += splits.count }
             if splits.contains(where: { shared.snapshot.indexByName[$0.name] == nil }) { shared.isScanRequested = true }
         }
     }
+
+    var assignedCount: Int { self.shared.withLock { $0.assignedCount } }
 
     func send(_ input: FileTracker.Input) { self.shared.withLock { $0.inputs.append(input) } }
 
@@ -195,7 +204,7 @@ final class FollowedFiles: Sendable {
             let number = shared.snapshot.number + 1
             let emptyScan = hasEmpty ? number : shared.snapshot.emptyScan
             shared.snapshot = Snapshot(files: files, indexByName: indexByName, held: held, number: number)
-            shared.snapshot.emptyScan = emptyScan
+            (shared.snapshot.emptyScan, shared.snapshot.startedAt) = (emptyScan, now)
             shared.failure = failure
         }
     }

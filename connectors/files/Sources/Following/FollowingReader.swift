@@ -4,7 +4,7 @@ internal import CoreTypes
 /// A reader for followed (tailed) files, which processes them one at a time, oldest first.
 ///
 /// Each file is read up to the length found by the last scan.
-final class FollowingReader: FileStreamReader {
+final class FollowingReader: FileStreamReader, ScanningReader {
     private struct OpenSplit {
         let index: Int
 
@@ -35,6 +35,7 @@ final class FollowingReader: FileStreamReader {
     /// The next split to read is last.
     private var queue: [Int] = []
     private var needsUpdate = false
+    private var completedScanAt: Int64?
 
     /// The reason why a file cannot currently be read.
     private var obstacle: (index: Int, message: String)?
@@ -100,11 +101,22 @@ final class FollowingReader: FileStreamReader {
                 try self.read(current, into: block)
                 continue
             }
+            if self.queue.isEmpty { self.noteEndOfScan() }
             guard openedCount < Self.openLimit, let next = self.queue.popLast() else { return }
             openedCount += 1
             try self.open(next)
         }
     }
+
+    private func noteEndOfScan() {
+        // A file that has not been assigned yet may be meant for this reader.
+        guard self.completedScanAt != self.snapshot.startedAt, self.files.assignedCount >= self.snapshot.files.count,
+            self.splits.allSatisfy(\.isCaughtUp)
+        else { return }
+        self.completedScanAt = self.snapshot.startedAt
+    }
+
+    var completedScanAge: Int64? { self.completedScanAt.map { self.files.clock.now() - $0 } }
 
     /// Applies the result of the last scan, and queues the files that have more to read.
     private func update() {

@@ -8,7 +8,7 @@ internal import Synchronization
 /// The data from which a checkpoint is written.
 struct CheckpointDraft: Sendable {
     /// The checkpoint's manifest, without the references to state blobs and their pieces.
-    let manifest: CheckpointManifest
+    var manifest: CheckpointManifest
     let states: [(owner: StateOwner, snapshot: StageSnapshot)]
 
     /// The read positions of each source, by source number.

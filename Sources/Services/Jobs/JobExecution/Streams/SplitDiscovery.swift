@@ -9,26 +9,40 @@ struct SplitDiscovery {
     private static let backgroundMilliseconds: Int64 = 1_000
 
     private var listedAt: [Int: Int64] = [:]
+
+    /// The start of each source's last completed listing.
+    private var completedAt: [Int: Int64] = [:]
     private var calls: [Int: BackgroundCall<[FoundSplit]>] = [:]
 
     /// The latest listing of each source, which is kept to detect a name that two sources use.
     private var listings: [Int: [FoundSplit]] = [:]
 
+    /// Returns whether every streaming source has completed a listing that started after the given time.
+    func hasListed(_ job: StreamJob, after time: Int64) -> Bool {
+        job.endpoints.sources.parts.enumerated().allSatisfy { index, part in
+            !(part.source is any StreamSource) || self.completedAt[index] ?? .min > time
+        }
+    }
+
     /// Starts the listings that are due, and returns the splits of those that have finished.
-    mutating func poll(_ job: StreamJob, now: Int64) throws(ConnectorError) -> [FoundSplit] {
+    ///
+    /// Listings that started no later than `staleAt` are repeated immediately.
+    mutating func poll(_ job: StreamJob, now: Int64, staleAt: Int64? = nil) throws(ConnectorError) -> [FoundSplit] {
         let sources = job.endpoints.sources
         var found: [Int: [FoundSplit]] = [:]
         for (index, part) in sources.parts.enumerated() {
             if let result = self.calls[index]?.result {
-                self.calls[index] = nil
+                (self.calls[index], self.completedAt[index]) = (nil, self.listedAt[index])
                 found[index] = try result.get()
             }
             guard self.calls[index] == nil, let interval = (part.source as? any StreamSource)?.discoveryMilliseconds,
                 now - self.listedAt[index, default: 0] >= interval
+                    || self.listedAt[index, default: 0] <= staleAt ?? .min
             else { continue }
             self.listedAt[index] = now
             if interval < Self.backgroundMilliseconds {
                 found[index] = try sources.findLaterSplits(of: index)
+                self.completedAt[index] = now
             } else {
                 self.calls[index] = BackgroundCall("weir-discover", wakeup: job.wakeup) { () throws(ConnectorError) in
                     try sources.findLaterSplits(of: index)

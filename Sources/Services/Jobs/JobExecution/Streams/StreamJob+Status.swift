@@ -115,6 +115,11 @@ extension StreamJob {
         status.checkpointInterval = self.options.checkpoints.interval
         status.checkpoint = state.checkpoint?.number
         status.checkpointAge = now - (state.checkpoint?.endedAt ?? 0)
+        if let schedule = state.viewSchedule {
+            // An idle view takes no checkpoints, because its last one stays current.
+            status.checkpointInterval = schedule.interval
+            status.checkpointAge = now - max(state.checkpoint?.endedAt ?? 0, schedule.confirmedAt)
+        }
         status.checkpointMilliseconds = state.checkpoint?.milliseconds
         status.checkpointBytes = state.checkpoint?.bytes
         status.delivering = state.deliveringSince.map { now - $0 }

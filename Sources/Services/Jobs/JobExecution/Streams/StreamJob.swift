@@ -55,6 +55,7 @@ package final class StreamJob: Sendable {
         var rejected = RejectedExamples()
         var metrics = StreamMetrics()
         var monitor = StreamMonitor()
+        var viewSchedule: ViewSchedule?
         var loads = SubtaskLoads()
         var spans = StreamSpans()
 

@@ -48,6 +48,9 @@ package struct StreamOptions: Sendable {
     /// A warning that was determined before the run started.
     package var note: String?
 
+    /// The settings of the materialized view that the stream maintains, if any.
+    package var view: ViewStreamOptions?
+
     package init() {}
 }
 

@@ -39,6 +39,7 @@ extension StreamRunner {
 
     private mutating func trigger(_ number: Int64, isLast: Bool) {
         self.startedAt[number] = self.job.now
+        self.view?.schedule.noteStarted()
         self.job.state.withLock { $0.spans.begin(checkpoint: number) }
         self.post(.checkpoint(number, isLast: isLast))
         Failpoint.checkpointTriggered.reach()
@@ -78,7 +79,9 @@ extension StreamRunner {
         Failpoint.partsCollected.reach()
         self.job.state.withLock { $0.spans.go("write state", checkpoint: number) }
         let outputs = self.ledger.outputs(of: number)
-        self.writer?.add(self.draft(parts, outputs, number))
+        var draft = self.draft(parts, outputs, number)
+        self.addViewInput(to: &draft.manifest)
+        self.writer?.add(draft)
     }
 
     /// Handles the success or failure of writing a checkpoint.
@@ -306,6 +309,7 @@ extension StreamRunner {
             self.startedAt[number] = nil
         }
         self.worker.settle(number, isStored: true)
+        self.view?.schedule.noteCommitted()
         let outputs = self.ledger.outputs(of: number)
         self.ledger.complete(number)
         self.job.state.withLock { $0.spans.go("commit output", checkpoint: number) }

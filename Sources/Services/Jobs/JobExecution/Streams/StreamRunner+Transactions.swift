@@ -11,6 +11,8 @@ extension StreamRunner {
     /// Returns the identity under which other systems retain their logs, or nil if the stream needs none.
     func logOwner() throws(ConnectorError) -> String? {
         guard !self.transactionalGroups.isEmpty, let store = self.job.options.store else { return nil }
+        // The name of a view's stream is unique, and identifies its slots when the view is dropped.
+        if self.job.options.view != nil { return self.job.stream.name }
         do {
             return "\(self.job.stream.name)-\(try store.lineage { String(SystemEntropy().next(), radix: 36) })"
         } catch {

@@ -46,6 +46,7 @@ struct StreamRunner {
     var endNumber: Int64?
     var deliveries: StreamDeliveries
     let transactionalGroups: [[Int]]
+    var view: (schedule: ViewSchedule, input: ViewInput)?
 
     /// The interval between ticks.
     static let tickMilliseconds: Int64 = 100
@@ -62,6 +63,8 @@ struct StreamRunner {
         // In-flight records are keyed by their stage's position in a linear chain, so a dataflow, which is a graph,
         // takes only aligned checkpoints.
         if job.stream.isDataflow { configuration.alignmentTimeout = .max }
+        // A view has its own schedule.
+        if job.options.view != nil { configuration.interval = nil }
         // An unaligned checkpoint would publish the results of a part of a source transaction.
         self.transactionalGroups = job.endpoints.sources.transactionalGroups
         if !self.transactionalGroups.isEmpty { configuration.alignmentTimeout = .max }
@@ -95,6 +98,7 @@ struct StreamRunner {
             Failpoint.sinksResumed.reach()
             let newest = try self.deliveries.open(from: self.recovery.manifest)
             self.coordinator.skipNumbers(through: newest)
+            self.prepareView(splits)
             try self.startThreads(tables, splits)
             self.job.state.withLock { $0.phase = .running }
             self.assign(splits)
@@ -212,7 +216,8 @@ struct StreamRunner {
             shares[(group ?? ordered ?? self.splitCount) % parallelism].append(split)
             self.splitCount += 1
         }
-        let isBounded = self.job.endpoints.sources.areBounded
+        // The stream of a view never ends, because its last checkpoint would have no state.
+        let isBounded = self.job.endpoints.sources.areBounded && self.view == nil
         for (subtask, share) in shares.enumerated() {
             // The first assignment is sent even if it is empty, because a subtask must know that it has nothing to
             // read.
@@ -229,13 +234,14 @@ struct StreamRunner {
         var tickedAt: Int64 = 0
         while self.job.state.withLock({ $0.ended < subtaskCount }) {
             self.takeEvents()
+            let interval = self.observeView()
             let now = self.job.now
-            if now - tickedAt >= Self.tickMilliseconds {
+            if now - tickedAt >= interval {
                 tickedAt = now
                 self.tick(now)
             }
             // An event, such as the end of a checkpoint, must not postpone the tick that starts the next checkpoint.
-            self.job.wakeup.wait(milliseconds: max(tickedAt + Self.tickMilliseconds - self.job.now, 1))
+            self.job.wakeup.wait(milliseconds: max(tickedAt + interval - self.job.now, 1))
         }
         self.takeEvents()
         // A checkpoint that is still being written must be completed.
@@ -244,8 +250,10 @@ struct StreamRunner {
     }
 
     private mutating func tick(_ now: Int64) {
+        // An idle view ticks rarely, so its readers must see the files that this tick finds.
+        if self.view != nil { self.discover(now) }
         self.post(.tick(now))
-        self.discover(now)
+        if self.view == nil { self.discover(now) }
         self.show(now)
         do throws(ConnectorError) {
             try self.deliveries.check()
@@ -258,6 +266,10 @@ struct StreamRunner {
         guard !isFailing, !self.deliveries.areBusy else { return }
         if !self.isStopRequested, self.isStopDue(now) { self.requestStop(now) }
         if self.job.options.store != nil { self.perform(self.coordinator.step(.tick(now: now))) }
+        guard self.coordinator.pendingNumber == nil, self.view?.schedule.startsCheckpoint(now: now) == true else {
+            return
+        }
+        self.perform(self.coordinator.step(.requested(now: now)))
     }
 
     /// Updates the stream's metrics and status file.
@@ -268,15 +280,18 @@ struct StreamRunner {
             state.deliveryProblem = hindrance
             if isBusy != (state.deliveringSince != nil) { state.deliveringSince = isBusy ? now : nil }
         }
-        guard now - self.statusAt >= Self.statusMilliseconds else { return }
+        guard now - self.statusAt >= Self.statusMilliseconds, self.view?.schedule.isIdle != true else { return }
         self.statusAt = now
         self.job.writeStatus()
     }
 
     private mutating func discover(_ now: Int64) {
-        guard !self.job.endpoints.sources.areBounded else { return }
+        let staleAt = self.view?.schedule.listingDueAt
+        guard !self.job.endpoints.sources.areBounded || staleAt != nil else { return }
         do throws(ConnectorError) {
-            self.assign(try self.discovery.poll(self.job, now: now).map { self.assigned($0) })
+            self.assign(try self.discovery.poll(self.job, now: now, staleAt: staleAt).map { self.assigned($0) })
+            guard let staleAt, self.discovery.hasListed(self.job, after: staleAt) else { return }
+            self.view?.schedule.noteListed(now: self.job.now)
         } catch {
             self.job.fail(JobFailure(error))
         }

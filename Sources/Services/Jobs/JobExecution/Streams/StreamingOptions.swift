@@ -49,6 +49,9 @@ package struct StreamingOptions: Sendable {
     /// Whether duplicate delivery of output is allowed.
     package var allowsDuplicates = false
 
+    /// The requests to the stream of a materialized view.
+    package var catchUps = CatchUpRequests()
+
     package init() {}
 }
 

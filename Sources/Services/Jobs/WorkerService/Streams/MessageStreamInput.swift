@@ -1,6 +1,7 @@
 internal import ConnectorKit
 internal import CoreTypes
 internal import Engine
+internal import TableKit
 
 /// The input of a subtask that reads the splits of a message stream.
 final class MessageStreamInput: StreamInput {
@@ -28,6 +29,10 @@ final class MessageStreamInput: StreamInput {
     private var numbers: [Int] = []
     private var bytes: Int64 = 0
     private var aligner: SplitAligner?
+    private var coveredAt: Int64?
+
+    /// The ends that a log had at some time, which a reader passes even if it never reaches the current ends.
+    private var target: (time: Int64, ends: [Int64])?
 
     /// The time of the last scan for idle splits.
     ///
@@ -59,6 +64,7 @@ final class MessageStreamInput: StreamInput {
             throw .connector(error)
         }
         self.lastScanAt = nil
+        if !assigned.isEmpty { self.target = nil }
         for item in assigned {
             let message = MessageOrigin(split: item.localName)
             let place = self.fileReader?.place(of: self.splits.count)
@@ -151,6 +157,34 @@ final class MessageStreamInput: StreamInput {
         if let reader = self.transactionalReader, !self.splits.isEmpty { self.splits[0].position = reader.position }
         guard let reader = self.remoteReader, self.block.count == 0 else { return }
         for index in self.splits.indices { self.splits[index].gap = reader.gap(of: index) }
+    }
+
+    func coveredTime(now: Int64) -> Int64? {
+        self.coveredAt = self.findCoveredTime(now) ?? self.coveredAt
+        return self.coveredAt
+    }
+
+    private func findCoveredTime(_ now: Int64) -> Int64? {
+        // The additional millisecond allows for the rounding of an age.
+        if let reader = self.reader as? any ScanningReader { return reader.completedScanAge.map { now - $0 - 1 } }
+        // A file may have been found for this reader but not assigned yet.
+        if self.reader.hasEnded || (self.splits.isEmpty && self.fileReader == nil) { return now }
+        guard let age = self.remoteReader.map({ $0.confirmEnds() }) ?? 0, !self.isInSnapshot else { return nil }
+        let time = now - age - 1
+        guard self.transactionalReader == nil else { return time }
+        self.updateGaps()
+        let ends = self.splits.indices.compactMap { index in
+            self.reader.endPosition(of: index).map { $0 + self.splits[index].gap }
+        }
+        guard ends.count == self.splits.count else { return nil }
+        let hasReached = { (ends: [Int64]) in zip(self.splits, ends).allSatisfy { $0.position + $0.gap >= $1 } }
+        if hasReached(ends) {
+            self.target = nil
+            return time
+        }
+        // The ends of other sources may be estimates.
+        guard self.reader is any LogReader, hasReached(self.target?.ends ?? []) else { return nil }
+        return exchange(&self.target, with: (time, ends))?.time
     }
 
     var expectsSplit: Bool { self.fileReader?.expectsSplit ?? false }

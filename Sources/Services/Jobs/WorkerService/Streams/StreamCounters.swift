@@ -18,6 +18,7 @@ package final class StreamCounters: Sendable {
     private let spillBytes = Atomic<Int64>(0)
     let perSubtask: Mutex<[PerSubtask]>
     package let ledger = RecordLedger()
+    package let coverage = InputCoverage()
 
     /// The subtasks that are blocked by a downstream subtask or a sink.
     let blocked = Mutex<Set<StreamSubtaskID>>([])

@@ -56,6 +56,11 @@ protocol StreamInput: AnyObject {
     /// Returns the position of each split, which may be in the middle of the stage's current block.
     func progress(_ stage: any SourceStage) -> [SplitProgress]
 
+    /// Returns the time up to which all records have been processed, if the input has evidence of one.
+    ///
+    /// It is called between blocks. `now` is a time of the monotonic clock that has already passed.
+    func coveredTime(now: Int64) -> Int64?
+
     /// Reports the positions of a completed checkpoint to the source, for external monitoring.
     func publish(_ progress: [SplitProgress])
 
@@ -418,6 +423,8 @@ final class FileStreamInput: StreamInput {
     }
 
     var lagRecords: Int64? { nil }
+
+    func coveredTime(now: Int64) -> Int64? { self.isFinished ? now : nil }
 
     /// The read progress of the splits.
     ///

@@ -99,6 +99,13 @@ final class StreamSourceSubtask: StreamSubtask {
     private var sources: [SourceProgress]
     private var outlets: SinkWriters
 
+    /// The receiver of the subtask's progress, if the stream maintains a view.
+    private let coverage: InputCoverage?
+
+    /// A time before which all messages have been read, and whether a tick has arrived since the last report.
+    private var mailReadAt: Int64 = 0
+    private var isCoverageDue = false
+
     init(
         index: Int,
         feeds: [SourceFeed],
@@ -115,6 +122,7 @@ final class StreamSourceSubtask: StreamSubtask {
         self.wakeup = wiring.wakeup
         self.report = wiring.report
         self.counters = wiring.counters
+        self.coverage = wiring.counters.coverage.isEnabled ? wiring.counters.coverage : nil
         self.unaligned = wiring.unaligned
         self.hold = wiring.hold
         self.earlyMilliseconds = wiring.earlyMilliseconds
@@ -152,11 +160,13 @@ final class StreamSourceSubtask: StreamSubtask {
     private var isInTransaction: Bool { self.feeds.contains { $0.input.isInTransaction } }
 
     private func readMail() throws(EngineError) {
+        if self.coverage != nil { self.mailReadAt = SystemMonotonicClock().milliseconds }
         for message in self.mailbox.take() {
             switch message {
             case .tick(let now):
                 for feed in self.feeds { feed.tick(now) }
                 self.openTicks += 1
+                self.isCoverageDue = true
                 self.findEarly(now)
                 try self.align()
                 self.publish()
@@ -224,6 +234,7 @@ final class StreamSourceSubtask: StreamSubtask {
                 return try self.stepBlock(of: feed)
             case .progressed:
                 try feed.checkOrder()
+                self.coverage?.noteBlock()
                 try self.advance(feed)
                 return .progressed
             case .fetching:
@@ -239,6 +250,7 @@ final class StreamSourceSubtask: StreamSubtask {
         }
         if isFinished, self.isComplete { return try self.finish() }
         if hasTicked { self.publish() }
+        self.reportCoverage()
         return hasTicked || self.feeds.contains { !$0.channels.isEmpty } ? .progressed : .waiting
     }
 
@@ -271,6 +283,8 @@ final class StreamSourceSubtask: StreamSubtask {
             try self.advance(feed)
             try self.align()
             self.publish()
+            self.coverage?.noteBlock()
+            self.reportCoverage()
         } else if self.openTicks > Self.openTicksLimit, !feed.isSequenced {
             // Advance the watermark within the block, so that slow functions do not delay windows until the block ends.
             self.openTicks = 0
@@ -279,6 +293,12 @@ final class StreamSourceSubtask: StreamSubtask {
             feed.collect()
         }
         return .progressed
+    }
+
+    private func reportCoverage() {
+        guard let coverage, !self.isInTransaction, exchange(&self.isCoverageDue, with: false) else { return }
+        let times = self.feeds.compactMap { $0.input.coveredTime(now: self.mailReadAt) }
+        if times.count == self.feeds.count, let time = times.min() { coverage.set(time, of: self.id.index) }
     }
 
     private var progress: [SplitProgress] { self.feeds.flatMap { $0.input.progress($0.stage) } }

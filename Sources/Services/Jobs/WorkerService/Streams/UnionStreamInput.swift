@@ -87,6 +87,11 @@ final class UnionStreamInput: StreamInput {
         for input in self.inputs { try input.align(stage, least: least, limit: limit) }
     }
 
+    func coveredTime(now: Int64) -> Int64? {
+        let times = self.inputs.compactMap { $0.coveredTime(now: now) }
+        return times.count == self.inputs.count ? times.min() : nil
+    }
+
     var heldCount: Int { self.inputs.reduce(0) { $0 + $1.heldCount } }
 
     var lagRecords: Int64? {

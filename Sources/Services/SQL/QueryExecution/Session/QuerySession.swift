@@ -131,6 +131,9 @@ package struct QueryFindings: Sendable {
     package internal(set) var inputs: [FilePatterns] = []
     package internal(set) var plans: [ExplainedJob] = []
     package internal(set) var streams: [ExplainedStream] = []
+
+    /// The columns of the materialized view that the statements maintain, if any.
+    var viewFields: [Field]?
     /// The warnings of the binder, and those about stream state that can grow without bound.
     package internal(set) var streamWarnings: [Diagnostic] = []
 }

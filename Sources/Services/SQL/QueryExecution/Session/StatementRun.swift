@@ -99,6 +99,7 @@ final class StatementRun {
             let writes = self.writesFiles(statement)
             var isDeferred = writes && (combinesWrites || self.deferred != nil)
             guard var bound = try self.bind(statement, isDeferred: isDeferred) else { return }
+            if statement.isQuery, let view = self.text.view { return try self.run(view, self.draft) }
             // A stream never ends, so it must start together with the statements that follow it.
             if !isDeferred, self.draft.isStream, writes || (combinesWrites && statement.isQuery) {
                 if self.deferred != nil { bound = try self.bind(statement, isDeferred: true) ?? bound }

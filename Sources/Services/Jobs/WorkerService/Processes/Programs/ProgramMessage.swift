@@ -62,10 +62,12 @@ package enum ProgramCommand: Hashable, Sendable {
     ///
     /// This is sent only if the job name in the program description is ``StreamRequest/jobName``.
     case stream(StreamRequest)
+    /// Commit a checkpoint of the materialized view that has all current input and records the token.
+    case catchUp(token: Int64)
 
     private enum Tag: UInt8 {
         case run = 1
-        case stored, stop, alive, workerEnded, trace, stream
+        case stored, stop, alive, workerEnded, trace, stream, catchUp
     }
 
     package var bytes: [UInt8] {
@@ -85,6 +87,9 @@ package enum ProgramCommand: Hashable, Sendable {
         case .stream(let request):
             writer.write(Tag.stream.rawValue)
             request.write(to: &writer)
+        case .catchUp(let token):
+            writer.write(Tag.catchUp.rawValue)
+            writer.write(token)
         case .stop: writer.write(Tag.stop.rawValue)
         case .alive: writer.write(Tag.alive.rawValue)
         case .workerEnded(let number, let how):
@@ -102,6 +107,7 @@ package enum ProgramCommand: Hashable, Sendable {
         case .run: self = .run(try ProgramDescription(from: &reader))
         case .stored: self = .stored(stream: try reader.readText(), number: try reader.read())
         case .stream: self = .stream(try StreamRequest(from: &reader))
+        case .catchUp: self = .catchUp(token: try reader.read())
         case .stop: self = .stop
         case .alive: self = .alive
         case .workerEnded: self = .workerEnded(try reader.read(), how: try reader.readText())

@@ -58,7 +58,7 @@ extension StatementRun {
             throw QueryError("unsupported", "a stream can print the result of only one query", help: help)
         }
         // A cluster worker's standard output goes to its node's log.
-        if self.options.isClusterWorker, let index = shown.first {
+        if self.options.isClusterWorker, self.text.view == nil, let index = shown.first {
             draft.members[index].target = WriteTarget(
                 reference: TableReference(connector: StandardConnector.output),
                 table: nil
@@ -78,7 +78,7 @@ extension StatementRun {
                 help: "submit the job again"
             )
         }
-        let query = draft.members.first { $0.target == nil }?.query
+        let query = draft.members.first { $0.target == nil && self.text.view == nil }?.query
         // An interactive query runs only for a short time, so the growth of its state does not matter.
         for warning in warnings where query == nil { self.session.observer.log(.warning, warning.message) }
         let result = try query.map { query throws(QueryError) in
@@ -110,9 +110,16 @@ extension StatementRun {
         let endpoints = planned.endpoints(result: result, overwrites: options.settings.overwritesOutput)
         let id = JobID(rawValue: "job-" + String(SystemEntropy().next() >> 32 | 1 << 31, radix: 16))
         let source = self.text.displayed
+        let view = self.text.view.map {
+            ViewStreamOptions(
+                freshness: $0.freshness,
+                expiresRows: $0.retain != nil,
+                requests: options.streaming.catchUps
+            )
+        }
         let make: @Sendable (Int) throws(ConnectorError) -> StreamJob = { incarnation throws(ConnectorError) in
             var run = try options.streaming.options(of: name, options.settings, incarnation: incarnation)
-            run.warn = warn
+            (run.warn, run.view) = (warn, view)
             var distribution = distribution
             distribution?.settings.incarnation = incarnation
             return StreamJob(

@@ -30,6 +30,9 @@ package struct StreamDraft {
     /// The job name, which is derived from the name of the SQL file.
     package let name: String
     package let outputs: [Output]
+
+    /// The materialized view that stores the rows of the only output, if any.
+    package let view: ViewJob?
     package let identifiers: PlanIdentifiers
     /// The streaming form of each batch table of files, which a backfill reads.
     package private(set) var backfills: [ObjectIdentifier: StreamInputTable] = [:]
@@ -72,6 +75,7 @@ package struct StreamDraft {
             )
         }
         self.name = text.streamName
+        self.view = draft.targets.isEmpty ? text.view : nil
         self.identifiers = draft.identifiers
         self.formats = formats
         self.connectors = connectors

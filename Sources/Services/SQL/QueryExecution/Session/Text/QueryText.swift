@@ -12,6 +12,9 @@ package struct QueryText: Sendable {
         self.parameters = parameters
     }
 
+    /// The materialized view that the statements maintain, if any.
+    var view: ViewJob? { ViewJob(script: self.source.bytes) }
+
     /// The text with its secrets masked, for rendering diagnostics.
     package var displayed: SourceFile {
         SourceFile(name: self.source.name, bytes: SQLSecrets(in: self.source.bytes).masked)

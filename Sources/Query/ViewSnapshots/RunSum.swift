@@ -1,0 +1,60 @@
+internal import Columns
+
+/// A merge of sorted runs, which adds up the weights of equal rows.
+struct RunSum {
+    private struct Cursor: BitwiseCopyable {
+        let rows: RowAccess
+        let sign: Int64
+        var position = 0
+    }
+
+    private let layout: ViewLayout
+    private let runs: [ViewRun]
+
+    /// The unfinished runs, in the order of their next rows.
+    private var cursors: [Cursor]
+
+    init(_ layout: ViewLayout, adding added: [ViewRun], subtracting subtracted: [ViewRun] = []) {
+        self.layout = layout
+        self.runs = added + subtracted
+        let cursors = added.map { Cursor(rows: $0.rows, sign: 1) } + subtracted.map { Cursor(rows: $0.rows, sign: -1) }
+        self.cursors = cursors.filter { $0.rows.count > 0 }.sorted { layout.compare($0.rows[0], $1.rows[0]) < 0 }
+    }
+
+    /// Fills a page with the next rows whose weights are in a range and not zero, and returns false if there are none.
+    mutating func fill(_ page: inout PageBuilder, weights: ClosedRange<Int64> = .min ... .max) -> Bool {
+        while !page.isFull, !self.cursors.isEmpty {
+            let row = self.row(of: 0)
+            var equalCount = 1
+            while equalCount < self.cursors.count, self.layout.compare(row, self.row(of: equalCount)) == 0 {
+                equalCount &+= 1
+            }
+            var weight: Int64 = 0
+            for index in (0..<equalCount).reversed() {
+                weight &+= self.cursors[index].sign &* self.row(of: index).weight
+                self.advance(index)
+            }
+            if weight != 0, weights.contains(weight) { page.append(row, weight: weight) }
+        }
+        return page.count > 0
+    }
+
+    @inline(__always) private func row(of cursor: Int) -> RowReference {
+        self.cursors[cursor].rows[self.cursors[cursor].position]
+    }
+
+    /// Moves a cursor by insertion, which needs about two comparisons because the sizes of the runs grow geometrically.
+    @inline(__always) private mutating func advance(_ cursor: Int) {
+        self.cursors[cursor].position &+= 1
+        guard self.cursors[cursor].position < self.cursors[cursor].rows.count else {
+            self.cursors.remove(at: cursor)
+            return
+        }
+        var next = cursor &+ 1
+        let row = self.row(of: cursor)
+        while next < self.cursors.count, self.layout.compare(row, self.row(of: next)) > 0 {
+            self.cursors.swapAt(next &- 1, next)
+            next &+= 1
+        }
+    }
+}

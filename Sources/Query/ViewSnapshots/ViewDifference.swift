@@ -1,0 +1,37 @@
+package import Columns
+
+/// The changes between two snapshots, which are computed while they are read.
+///
+/// Isolation: one thread at a time.
+package final class ViewDifference {
+    private var retractions: RunSum?
+    private var insertions: RunSum
+    private var page: PageBuilder
+
+    init(from old: ViewSnapshot?, to new: ViewSnapshot) {
+        precondition(old == nil || old?.layout.storages == new.layout.storages, "the snapshots must have equal columns")
+        var (added, removed) = (new.runs, [ViewRun]())
+        for run in old?.runs ?? [] {
+            if let index = added.firstIndex(where: { $0 === run }) {
+                added.remove(at: index)
+            } else if old?.layout == new.layout {
+                removed.append(run)
+            } else {
+                var rows = UnsortedRows(new.layout)
+                for page in run.pages { rows.append(page) }
+                removed.append(rows.sorted())
+            }
+        }
+        self.page = PageBuilder(new.layout.storages)
+        self.insertions = RunSum(new.layout, adding: added, subtracting: removed)
+        if old != nil { self.retractions = self.insertions }
+    }
+
+    /// Returns the next batch with its weights, or nil at the end; all retractions precede the insertions.
+    package func next() -> ChangeBatch? {
+        let hasRows =
+            self.retractions?.fill(&self.page, weights: .min ... -1) == true
+            || self.insertions.fill(&self.page, weights: 1 ... .max)
+        return hasRows ? self.page.take(omitsUnitWeights: false) : nil
+    }
+}

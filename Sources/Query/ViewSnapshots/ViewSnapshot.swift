@@ -1,0 +1,123 @@
+package import Columns
+
+/// The rows of a materialized view at one checkpoint, which are the sum of a few runs.
+///
+/// Each retraction is matched with the row of an older run when the snapshot is created. Scans and lookups can then
+/// read every run on its own.
+package final class ViewSnapshot: Sendable {
+    /// The number of copies of a row that a newer run retracts.
+    struct Deletion {
+        let position: Int
+        let count: Int64
+    }
+
+    /// The limits on the size of a view and on its runs, which keep all sums within 64 bits.
+    package static let byteLimit: Int64 = 1 << 40
+    package static let runLimit = 64
+
+    package let layout: ViewLayout
+
+    /// The runs, from the oldest to the newest.
+    package let runs: [ViewRun]
+
+    /// The stored identity of each run, if the snapshot was loaded from a checkpoint.
+    package let runIDs: [String]
+
+    package let rowCount: Int64
+
+    /// The size of the rows, including each duplicate.
+    package let byteCount: Int64
+
+    /// For each run, a list of deletions in ascending order from each newer run.
+    let deletions: [[[Deletion]]]
+
+    /// Creates a snapshot, and reuses the work for the oldest runs if `previous` has them too.
+    package init(
+        _ layout: ViewLayout,
+        runs: [ViewRun],
+        ids: [String] = [],
+        after previous: ViewSnapshot? = nil
+    ) throws(QueryError) {
+        let byteCount = runs.reduce(0) { $0 + $1.netBytes }
+        guard runs.count <= Self.runLimit, byteCount <= Self.byteLimit,
+            runs.allSatisfy({ $0.weights.lowerBound >= -Self.byteLimit && $0.weights.upperBound <= Self.byteLimit })
+        else { throw .damagedView("it has too many rows") }
+        let sharedCount = Array(zip(runs, previous?.runs ?? [])).prefix { $0.0 === $0.1 }.count
+        var deletions = (previous?.deletions ?? []).prefix(sharedCount).enumerated().map { index, lists in
+            Array(lists.prefix(sharedCount - 1 - index))
+        }
+        for run in runs[sharedCount...] {
+            for (index, list) in try Self.match(run, with: runs, deletions, layout).enumerated() {
+                deletions[index].append(list)
+            }
+            deletions.append([])
+        }
+        (self.layout, self.runs, self.runIDs, self.deletions) = (layout, runs, ids, deletions)
+        self.rowCount = Int64(runs.reduce(0) { $0 + $1.netCount })
+        self.byteCount = Int64(byteCount)
+    }
+
+    package var memoryBytes: Int {
+        let deletionCount = self.deletions.joined().reduce(0) { $0 + $1.count }
+        return self.runs.reduce(deletionCount * MemoryLayout<Deletion>.stride) { $0 + $1.memoryBytes }
+    }
+
+    /// Returns the changes since a snapshot with the same columns, or all rows if there is none.
+    package func changes(since old: ViewSnapshot?) -> ViewDifference { ViewDifference(from: old, to: self) }
+
+    /// Returns the rows that a run deletes from each of the older runs, whose earlier deletions are given.
+    private static func match(
+        _ run: ViewRun,
+        with runs: [ViewRun],
+        _ earlier: [[[Deletion]]],
+        _ layout: ViewLayout
+    ) throws(QueryError) -> [[Deletion]] {
+        var found = earlier.map { _ in [Deletion]() }
+        guard run.weights.lowerBound < 0 else { return found }
+        let (changes, older) = (run.rows, runs.map { $0.rows })
+        var starts = earlier.map { _ in 0 }
+        for change in 0..<changes.count where changes[change].weight < 0 {
+            let row = changes[change]
+            var missing = -row.weight
+            for index in earlier.indices where missing > 0 {
+                let rows = older[index]
+                let position = (starts[index]..<rows.count).nearPartitionPoint { layout.compare(rows[$0], row) < 0 }
+                starts[index] = position
+                guard position < rows.count, layout.compare(rows[position], row) == 0 else { continue }
+                let count = min(missing, rows[position].weight - self.deletedCount(at: position, earlier[index]))
+                guard count > 0 else { continue }
+                found[index].append(Deletion(position: position, count: count))
+                missing -= count
+            }
+            guard missing == 0 else { throw .damagedView("a row was retracted that had not been inserted") }
+        }
+        return found
+    }
+
+    static func deletedCount(at position: Int, _ lists: [[Deletion]]) -> Int64 {
+        var count: Int64 = 0
+        for list in lists {
+            let index = list.indices.partitionPoint { list[$0].position < position }
+            if index < list.count, list[index].position == position { count += list[index].count }
+        }
+        return count
+    }
+
+    /// Returns the positions in each run whose keys are between two prefixes, or nil if their types are wrong.
+    func ranges(from lower: [Scalar], through upper: [Scalar]) -> [Range<Int>]? {
+        let layout = self.layout
+        guard let from = layout.probe(lower), let through = lower == upper ? from : layout.probe(upper) else {
+            return nil
+        }
+        defer { extendLifetime((from, through)) }
+        let (first, last) = (from.rows[0], through.rows[0])
+        return self.runs.map { run in
+            let rows = run.rows
+            let start = (0..<rows.count).partitionPoint { layout.compare(rows[$0], first, keyCount: lower.count) < 0 }
+            let end = (start..<rows.count).nearPartitionPoint {
+                layout.compare(rows[$0], last, keyCount: upper.count) <= 0
+            }
+            return start..<end
+        }
+    }
+}

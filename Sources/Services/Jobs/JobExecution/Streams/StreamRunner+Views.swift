@@ -1,0 +1,104 @@
+internal import ConnectorKit
+internal import CoreTypes
+internal import Engine
+internal import JobsCore
+internal import Platform
+internal import Storage
+internal import Synchronization
+internal import WorkerService
+
+/// The requests to a materialized view's stream to commit all input that exists when they arrive.
+///
+/// Isolation: any thread.
+package final class CatchUpRequests: Sendable {
+    fileprivate let state = Mutex<(token: Int64, wakeup: Wakeup?)>((0, nil))
+
+    package init() {}
+
+    package func add(_ token: Int64) {
+        self.state.withLock { state in
+            state.token = max(state.token, token)
+            state.wakeup?.signal()
+        }
+    }
+}
+
+/// The settings of a stream that maintains a materialized view.
+package struct ViewStreamOptions: Sendable {
+    let freshness: Int64
+
+    /// Whether the watermark alone can remove rows.
+    let expiresRows: Bool
+    let requests: CatchUpRequests
+
+    package init(freshness: Int64, expiresRows: Bool, requests: CatchUpRequests) {
+        (self.freshness, self.expiresRows, self.requests) = (freshness, expiresRows, requests)
+    }
+}
+
+/// The support for materialized views, which record when they have caught up and do almost nothing while idle.
+extension StreamRunner {
+    /// The range of the interval between an idle view's ticks, whose minimum exceeds that between two scans of files.
+    private static let idleTickMilliseconds: ClosedRange<Int64> = 520...1_000
+
+    /// The interval between an idle view's checkpoints, which is shorter if they release the log of a database.
+    private static let idleCheckpointMilliseconds: (standard: Int64, releasing: Int64) = (600_000, 30_000)
+
+    mutating func prepareView(_ splits: [AssignedSplit]) {
+        guard let options = self.job.options.view else { return }
+        var input = ViewInput(entries: self.recovery.start.stageWatermarks)
+        for split in splits where self.recovery.start.state == nil && split.split == nil {
+            input.noteStart(of: self.job.endpoints.sources.title(ofSplit: split.name), at: split.position)
+        }
+        let intervals = Self.idleCheckpointMilliseconds
+        let schedule = ViewSchedule(
+            freshness: options.freshness,
+            idleInterval: self.transactionalGroups.isEmpty ? intervals.standard : intervals.releasing,
+            restored: input,
+            now: self.job.now
+        )
+        self.view = (schedule, input)
+        self.job.counters.coverage.enable(subtaskCount: self.job.stream.parallelism)
+        options.requests.state.withLock { [wakeup = self.job.wakeup] in $0.wakeup = wakeup }
+    }
+
+    /// Reads the progress of a view, and returns the interval between ticks, which is longer while it is idle.
+    mutating func observeView() -> Int64 {
+        guard let options = self.job.options.view, let wasIdle = self.view?.schedule.isIdle else {
+            return Self.tickMilliseconds
+        }
+        let (time, blockCount) = self.job.counters.coverage.read(waking: wasIdle ? self.job.wakeup : nil)
+        var activity = blockCount
+        // Event time can also advance without input, and the rows that it releases then reach another stage.
+        let stages = self.job.counters.operators.dropFirst()
+        if stages.contains(where: { $0.watermark != WatermarkTracker.none }) {
+            activity = stages.reduce(activity) { $0 &+ $1.records }
+            if options.expiresRows { activity &+= (stages.last?.watermark ?? 0) / options.freshness }
+        }
+        // The millisecond allows for the rounding of both clocks.
+        let coveredAt = time.map { $0 - self.job.started.milliseconds - 1 }
+        let token = options.requests.state.withLock { $0.token }
+        self.view?.schedule.observe(coveredAt: coveredAt, activity: activity, token: token, now: self.job.now)
+        let isRunning = self.job.state.withLock { [schedule = self.view?.schedule] state in
+            state.viewSchedule = schedule
+            return state.phase == .running && !state.isStopping
+        }
+        guard wasIdle, self.view?.schedule.isIdle == true, isRunning else { return Self.tickMilliseconds }
+        return min(max(options.freshness, Self.idleTickMilliseconds.lowerBound), Self.idleTickMilliseconds.upperBound)
+    }
+
+    /// Records in a manifest what the sources had processed before its barrier was requested.
+    mutating func addViewInput(to manifest: inout CheckpointManifest) {
+        guard var input = self.view?.input, let progress = self.view?.schedule.started else { return }
+        let wall = SystemWallClock().millisecondsSince1970
+        if let time = progress.coveredAt { input.coveredAt = wall - (self.job.now - time) }
+        input.token = progress.token
+        for part in self.job.endpoints.sources.parts where part.source is any StreamSource {
+            let prefix = part.name + ":"
+            let count = manifest.splits.count { $0.position > 0 && $0.name.hasPrefix(prefix) }
+            input.noteSplitCount(count, of: part.name, at: wall)
+        }
+        self.view?.input = input
+        manifest.stageWatermarks.merge(input.entries) { $1 }
+    }
+}

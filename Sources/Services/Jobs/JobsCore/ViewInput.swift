@@ -1,0 +1,67 @@
+/// What a checkpoint of a materialized view records about its input, as named numbers in its manifest.
+package struct ViewInput: Hashable, Sendable {
+    private static let prefix = "(view)"
+    private static let startPrefix = "(view)start:"
+    private static let countPrefix = "(view)splits:"
+
+    /// The number of earlier split counts that are kept for each source.
+    private static let historyLimit = 16
+
+    package private(set) var entries: [String: Int64]
+
+    package init(entries: [String: Int64]) { self.entries = entries.filter { $0.key.hasPrefix(Self.prefix) } }
+
+    /// The time in milliseconds since 1970 up to which all input is included, or nil until the job has caught up.
+    package var coveredAt: Int64? {
+        get { self.entries[Self.prefix + "covered"] }
+        set { self.entries[Self.prefix + "covered"] = newValue }
+    }
+
+    /// The newest request to catch up that is satisfied, or 0.
+    package var token: Int64 {
+        get { self.entries[Self.prefix + "token"] ?? 0 }
+        set { self.entries[Self.prefix + "token"] = newValue }
+    }
+
+    /// Records the position at which a new job starts to read a split, whose title starts with its source and a colon.
+    package mutating func noteStart(of title: String, at position: Int64) {
+        if position > 0 { self.entries[Self.startPrefix + title] = position }
+    }
+
+    /// Records how many splits of a source have had records by the given time.
+    package mutating func noteSplitCount(_ count: Int, of source: String, at time: Int64) {
+        let known = self.splitCounts.filter { $0.source == source }
+        guard count > known.last?.count ?? -1 else { return }
+        self.entries["\(Self.countPrefix)\(count):\(source)"] = time
+        for old in known.dropLast(Self.historyLimit) { self.entries["\(Self.countPrefix)\(old.count):\(source)"] = nil }
+    }
+
+    private var splitCounts: [(source: String, count: Int, time: Int64)] {
+        self.entries.compactMap { name, time -> (source: String, count: Int, time: Int64)? in
+            guard name.hasPrefix(Self.countPrefix) else { return nil }
+            let parts = name.dropFirst(Self.countPrefix.count).split(separator: ":", maxSplits: 1)
+            guard parts.count == 2, let count = Int(parts[0]) else { return nil }
+            return (String(parts[1]), count, time)
+        }
+        .sorted { ($0.source, $0.count) < ($1.source, $1.count) }
+    }
+
+    /// Describes the input of an older generation that this generation could not read, if there is any.
+    package func loss(since old: ViewInput) -> String? {
+        let (own, earlier) = (self.splitCounts, old.splitCounts.filter { $0.count > 0 })
+        for (name, start) in self.entries.sorted(by: { $0.key < $1.key }) {
+            let previous = old.entries[name] ?? 0
+            guard start > previous, earlier.contains(where: { name.hasPrefix("\(Self.startPrefix)\($0.source):") })
+            else { continue }
+            return
+                "the view has read '\(name.dropFirst(Self.startPrefix.count))' from position \(previous), but it now starts at \(start)"
+        }
+        // Files are counted, because rotation changes their names.
+        for (source, count, time) in earlier.reversed() where time <= self.coveredAt ?? .max {
+            guard let found = own.last(where: { $0.source == source })?.count, found < count else { continue }
+            return
+                "only \(found) of the \(count) files or partitions that the view has read from '\(source)' still exist"
+        }
+        return nil
+    }
+}

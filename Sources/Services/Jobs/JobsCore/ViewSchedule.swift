@@ -1,0 +1,93 @@
+/// A pure state machine that decides when the stream of a materialized view takes a checkpoint.
+///
+/// Times are milliseconds of a monotonic clock.
+package struct ViewSchedule: Sendable {
+    /// What the sources had processed before a barrier was requested.
+    package struct Progress: Hashable, Sendable {
+        /// A number that changes whenever the state may have changed.
+        package var activity: Int64 = -1
+
+        /// The time up to which all input has been processed, or nil until the sources have caught up.
+        package var coveredAt: Int64?
+
+        /// The newest request to catch up that is satisfied.
+        package var token: Int64 = 0
+    }
+
+    /// The interval until the view is ready, because no client reads those checkpoints.
+    private static let buildingInterval: Int64 = 5_000
+
+    private let freshness: Int64
+    private let idleInterval: Int64
+    private var isReady: Bool
+    private var committed = Progress()
+    private var startedAt: Int64
+    private var request: (token: Int64, receivedAt: Int64, listedAt: Int64?)?
+    private var current = Progress()
+
+    /// The last time at which the newest committed checkpoint was known to include all input.
+    package private(set) var confirmedAt: Int64 = 0
+
+    /// The progress that the last checkpoint to start includes.
+    package private(set) var started = Progress()
+
+    /// Creates the schedule of a run, which takes a checkpoint after `idleInterval` even if nothing has changed.
+    package init(freshness: Int64, idleInterval: Int64, restored: ViewInput, now: Int64) {
+        (self.freshness, self.idleInterval) = (freshness, max(idleInterval, freshness))
+        (self.isReady, self.startedAt) = (restored.coveredAt != nil, now)
+        (self.current.token, self.committed.token) = (restored.token, restored.token)
+    }
+
+    /// Records the progress of the sources, and the newest request to catch up.
+    package mutating func observe(coveredAt: Int64?, activity: Int64, token: Int64, now: Int64) {
+        self.current.activity = activity
+        self.current.coveredAt = coveredAt ?? self.current.coveredAt
+        if activity == self.committed.activity, let coveredAt { self.confirmedAt = coveredAt }
+        if let request, let listedAt = request.listedAt, coveredAt ?? .min > listedAt {
+            (self.current.token, self.request) = (request.token, nil)
+        }
+        // A newer request waits for the current one, which frequent requests would otherwise starve.
+        if self.request == nil, token > self.current.token { self.request = (token, now, nil) }
+    }
+
+    /// The time after which all sources must list their splits again, if a request is waiting for that.
+    package var listingDueAt: Int64? { self.request?.listedAt == nil ? self.request?.receivedAt : nil }
+
+    /// Records that the splits of those listings have been assigned.
+    package mutating func noteListed(now: Int64) { self.request?.listedAt = now }
+
+    /// Whether the newest committed checkpoint includes everything that has happened.
+    package var isIdle: Bool {
+        self.isReady && self.request == nil && self.current.token == self.committed.token
+            && self.current.activity == self.committed.activity
+    }
+
+    package var interval: Int64 {
+        self.isIdle ? self.idleInterval : self.isReady ? self.freshness : Self.buildingInterval
+    }
+
+    /// Returns whether a checkpoint must start, given that none is in progress.
+    package mutating func startsCheckpoint(now: Int64) -> Bool {
+        guard self.isDue(now) else { return false }
+        self.startedAt = now
+        return true
+    }
+
+    private func isDue(_ now: Int64) -> Bool {
+        if self.current.token > self.started.token { return true }
+        if !self.isReady, self.current.coveredAt != nil, self.started.coveredAt == nil { return true }
+        // A failed checkpoint for which a client is waiting is repeated soon, whatever the freshness.
+        let isAwaited = self.current.token > self.committed.token || !self.isReady
+        let isUnchanged = self.current.activity == self.committed.activity
+        let interval = isAwaited ? Self.buildingInterval : isUnchanged ? self.idleInterval : self.freshness
+        return now - self.startedAt >= interval
+    }
+
+    /// Records that a barrier is being requested, for whatever reason.
+    package mutating func noteStarted() { self.started = self.current }
+
+    package mutating func noteCommitted() {
+        self.committed = self.started
+        self.isReady = self.isReady || self.started.coveredAt != nil
+    }
+}

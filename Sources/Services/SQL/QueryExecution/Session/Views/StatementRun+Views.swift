@@ -1,0 +1,117 @@
+package import Columns
+internal import Expressions
+internal import FluentSyntax
+internal import JobExecution
+internal import JobsCore
+package import QueryPlan
+internal import SQLBinder
+internal import Storage
+internal import Synchronization
+internal import ViewSnapshots
+
+extension QuerySession {
+    /// Binds and plans the script of a materialized view without running it.
+    package func planView(
+        _ script: [UInt8],
+        cancellation: QueryCancellation
+    ) throws(QueryError) -> (fields: [Field], isStream: Bool) {
+        let text = QueryText(SourceFile(name: "view.sql", bytes: script), parameters: self.options.parameters)
+        let run = StatementRun(self, text: text, output: nil, cancellation: cancellation)
+        try DeepStack.run {
+            Result { () throws(QueryError) in try run.execute(try text.statements(), combinesWrites: true) }
+        }.get()
+        guard let fields = run.findings.viewFields else {
+            let message = "the plan of a materialized view must not depend on the data"
+            throw QueryError("unsupported", message, help: run.findings.warning?.help ?? "")
+        }
+        return (fields, !run.findings.streams.isEmpty)
+    }
+}
+
+extension StatementRun {
+    /// Runs the query of a materialized view, whose rows are stored in checkpoints.
+    func run(_ view: ViewJob, _ draft: JobDraft) throws(QueryError) {
+        self.findings.viewFields = draft.members[0].query.fields
+        guard draft.settings.stateTimeToLive == nil else {
+            throw QueryError(
+                "unsupported",
+                "a materialized view cannot use state_ttl, because expired state does not retract its rows",
+                help: "SET state_ttl = '0', and limit the rows with windows and the option retain"
+            )
+        }
+        let options = self.session.options
+        guard self.output == nil || (options.streaming.stateDirectory != nil && options.settings.workerCount ?? 1 == 1)
+        else {
+            let message = "the job of a materialized view needs checkpoints, and runs in one process"
+            throw QueryError("unsupported", message, help: "use CREATE MATERIALIZED VIEW on a node")
+        }
+        if draft.isStream { return try self.runStream(draft) }
+        guard view.retain == nil else { throw ViewJob.retentionError }
+        self.isValidating = false
+        do { try self.runBatch(view, draft) } catch {
+            throw error as? QueryError ?? QueryError("job-failed", "\(error)", cause: .permanent)
+        }
+    }
+
+    /// Runs the batch plan, and commits its rows as the only run of a checkpoint.
+    private func runBatch(_ view: ViewJob, _ draft: JobDraft) throws {
+        let (options, query, name) = (self.session.options, draft.members[0].query, self.text.streamName)
+        let store = try options.streaming.options(of: name, options.settings).store
+        let key = view.orderBy.isEmpty ? query.plan.groupingKey : view.orderBy
+        let layout = try ViewLayout(query.fields.map(\.type.storage), key: key)
+        let writer = Mutex(try ViewWriter(layout, limitBytes: view.maxBytes, error: view.sizeError))
+        // The previous worker may have been lost after its commit.
+        let existing = try store?.list()
+        guard existing?.numbers.isEmpty != false else { return }
+        let job = try self.run(draft) { rows throws(QueryError) in
+            try writer.withLock { writer throws(QueryError) in try writer.add(ChangeBatch(rows)) }
+        }
+        guard job != nil, let store, let existing else { return }
+        let (number, startedAt) = (existing.lastNumber + 1, draft.nowMicroseconds / 1_000)
+        let pieces = try writer.withLock { writer in
+            try writer.commit(mergesAll: true)
+            return writer.freeze(number)
+        }
+        let owner = StateOwner(operatorID: "result/sink", subtask: 0)
+        var manifest = CheckpointManifest(
+            number: number,
+            job: name,
+            parallelism: 1,
+            createdAt: startedAt,
+            watermark: .max
+        )
+        var input = ViewInput(entries: [:])
+        input.coveredAt = startedAt
+        manifest.stageWatermarks = input.entries
+        manifest.pieces = pieces.map {
+            .init(owner: owner, checkpoint: number, index: $0.index, name: $0.name, keyCount: Int64($0.rowCount))
+        }
+        let blob = try store.writeBlob(of: owner, checkpoint: number, isSavepoint: false) {
+            blob throws(CheckpointError) in
+            for piece in pieces {
+                try piece.encode { chunk throws(CheckpointError) in try blob.append(chunk, ofPiece: piece.index) }
+            }
+        }
+        manifest.blobs = [blob]
+        try store.commit(manifest)
+    }
+}
+
+extension LogicalPlan {
+    /// The positions of the result's columns that are keys of its outermost `GROUP BY`.
+    package var groupingKey: [Int] {
+        var (plan, ids) = (self, self.columns.map { Optional($0.id) })
+        while true {
+            switch plan.operation {
+            case .limit, .sort, .filter: break
+            case .project(let values), .extend(let values):
+                let defined = Dictionary(zip(plan.columns.suffix(values.count).map(\.id), values)) { $1 }
+                ids = ids.map { id in id.flatMap { defined[$0] }.map(\.columnID) ?? id }
+            case .aggregate(let keys, _):
+                return plan.columns.prefix(keys.count).compactMap { ids.firstIndex(of: $0.id) }.sorted()
+            default: return []
+            }
+            plan = plan.input
+        }
+    }
+}

@@ -1,0 +1,87 @@
+package import Columns
+internal import JobsCore
+package import Storage
+package import ViewSnapshots
+
+/// A committed checkpoint of a materialized view's job, as its readers see it.
+package struct ViewCheckpoint: Sendable {
+    package let manifest: CheckpointManifest
+    private let summary: ViewSummary
+    private let input: ViewInput
+
+    /// The blob and the index of each run, and its identity, which is derived from the blob's hash.
+    private var runs: [(id: String, blob: CheckpointManifest.Blob, index: Int)] = []
+
+    /// Returns nil unless the manifest belongs to a view.
+    package init?(_ manifest: CheckpointManifest) {
+        guard let first = manifest.pieces.first(where: { ViewSummary(name: $0.name) != nil }),
+            let summary = ViewSummary(name: first.name)
+        else { return nil }
+        (self.manifest, self.summary, self.input) = (manifest, summary, ViewInput(entries: manifest.stageWatermarks))
+        for piece in manifest.pieces where piece.owner == first.owner && piece != first {
+            guard self.runs.count < ViewSnapshot.runLimit,
+                let blob = manifest.blobs.first(where: { $0.owner == piece.owner && $0.checkpoint == piece.checkpoint })
+            else { return nil }
+            self.runs.append(("\(blob.file)/\(piece.index)", blob, piece.index))
+        }
+    }
+
+    package var order: [Int] { self.summary.key }
+    package var rowCount: Int64 { self.summary.rowCount }
+
+    /// The size that `max_size` limits.
+    package var byteCount: Int64 { self.summary.byteCount }
+
+    /// An estimate of the memory that the loaded snapshot needs.
+    package var memoryBytes: Int64 { self.missingBlobs(after: nil).reduce(0) { $0 &+ $1.byteCount } }
+
+    /// Whether the job has caught up with its input at least once.
+    package var isReady: Bool { self.coveredAt != nil }
+
+    /// The time in milliseconds since 1970 up to which all input is included.
+    package var coveredAt: Int64? { self.input.coveredAt }
+
+    /// The newest request to catch up that the checkpoint satisfies, or 0.
+    package var token: Int64 { self.input.token }
+
+    /// Describes the input of an older generation that this ready generation could not read, if there is any.
+    package func lostInput(since old: ViewCheckpoint) -> String? { self.input.loss(since: old.input) }
+
+    /// Returns the blobs that ``load(_:after:open:)`` reads.
+    package func missingBlobs(after previous: ViewSnapshot?) -> [CheckpointManifest.Blob] {
+        let known = self.runs(of: previous)
+        var seen: Set<String> = []
+        return self.runs.filter { known[$0.id] == nil && seen.insert($0.blob.file).inserted }.map(\.blob)
+    }
+
+    private func runs(of previous: ViewSnapshot?) -> [String: ViewRun] {
+        guard let previous, previous.layout.key == self.order else { return [:] }
+        return Dictionary(zip(previous.runIDs, previous.runs)) { first, _ in first }
+    }
+
+    /// Returns the view's rows, and reads only the runs that `previous` lacks.
+    package func load(
+        _ fields: [Field],
+        after previous: ViewSnapshot?,
+        open: (CheckpointManifest.Blob) throws(CheckpointError) -> StateBlobReader
+    ) throws(QueryError) -> ViewSnapshot {
+        let layout = try ViewLayout(fields.map(\.type.storage), key: self.order)
+        let previous = previous?.layout == layout ? previous : nil
+        var known = self.runs(of: previous)
+        for blob in self.missingBlobs(after: previous) {
+            let wanted = self.runs.filter { $0.blob.file == blob.file && known[$0.id] == nil }
+            var decoders = Dictionary(wanted.map { ($0.index, RunDecoder(layout)) }) { $1 }
+            do {
+                var reader = try open(blob)
+                while let (piece, chunk) = try reader.next() { try decoders[piece]?.append(chunk) }
+            } catch {
+                throw error as? QueryError ?? QueryError("input", "\(error)", cause: .transient)
+            }
+            for run in wanted { known[run.id] = try decoders[run.index]?.finish() }
+        }
+        let ids = self.runs.map(\.id)
+        let snapshot = try ViewSnapshot(layout, runs: ids.compactMap { known[$0] }, ids: ids, after: previous)
+        guard ViewSummary(snapshot) == self.summary else { throw .damagedView("its size differs from its manifest") }
+        return snapshot
+    }
+}

@@ -1,0 +1,107 @@
+package import Columns
+internal import FluentSyntax
+internal import Units
+internal import ViewSnapshots
+
+/// The settings of a job that maintains a materialized view, which the first line of its script records.
+package struct ViewJob: Hashable, Sendable {
+    private static let marker = "-- weir:view 1 "
+    private static let lineLimit = 32 << 10
+    private static let nameLimit = 256
+    private static let freshnessRange: ClosedRange<Int64> = 100...86_400_000
+    private static let retentionRange: ClosedRange<Int64> = 1...(1 << 48)
+    private static let sizeRange = 1...ViewSnapshot.byteLimit
+
+    package var name: String
+
+    /// Whether the query runs as a batch job even if it reads an unbounded table.
+    package var isBatch = false
+
+    /// The checkpoint interval in milliseconds.
+    package var freshness: Int64 = 1_000
+    package var maxBytes: Int64 = 1 << 30
+
+    /// The distance from the watermark in milliseconds at which rows are removed.
+    package var retain: Int64?
+
+    /// The positions of the sort columns, or an empty list for the query's key.
+    package var orderBy: [Int] = []
+
+    package init(name: String) { self.name = name }
+
+    /// Reads the settings from a script, or returns nil if it is not that of a view.
+    package init?(script: [UInt8]) {
+        guard script.starts(with: Self.marker.utf8) else { return nil }
+        let line = script.prefix(Self.lineLimit).dropFirst(Self.marker.utf8.count).prefix { $0 != UInt8(ascii: "\n") }
+        let fields = line.split(separator: UInt8(ascii: " "), maxSplits: 1, omittingEmptySubsequences: false)
+            .map { String(decoding: $0, as: UTF8.self) }
+        let numbers = fields[0].split(separator: ",").map { Int64($0) ?? -1 }
+        guard fields.count == 2, numbers.count >= 4, numbers.allSatisfy({ $0 >= 0 }) else { return nil }
+        (self.name, self.isBatch) = (fields[1], numbers[0] == 1)
+        self.freshness = min(max(numbers[1], Self.freshnessRange.lowerBound), Self.freshnessRange.upperBound)
+        self.maxBytes = min(numbers[2], Self.sizeRange.upperBound)
+        self.retain = numbers[3] == 0 ? nil : min(numbers[3], Self.retentionRange.upperBound)
+        self.orderBy = numbers[4...].map { Int($0) }
+    }
+
+    /// The text with which the script starts.
+    package var header: String {
+        let numbers: [Int64] = [self.isBatch ? 1 : 0, self.freshness, self.maxBytes, self.retain ?? 0]
+        let fields = numbers.map { String($0) } + self.orderBy.map { String($0) }
+        // A line break in the name would end the comment.
+        let name = String(
+            decoding: self.name.utf8.prefix(Self.nameLimit).map { max($0, UInt8(ascii: " ")) },
+            as: UTF8.self
+        )
+        return "\(Self.marker)\(fields.joined(separator: ",")) \(name)\n"
+            + (self.isBatch ? "SET mode = 'batch';\n" : "")
+    }
+
+    /// Sets an option of a view with the given columns, or returns false if the option does not concern its job.
+    package mutating func set(_ option: String, to value: String, columns: [String]) throws(QueryError) -> Bool {
+        func invalid(_ help: String) -> QueryError {
+            QueryError("option-value", "'\(value)' is not a valid value of \(option)", help: help)
+        }
+        func checked(_ number: Int64?, _ range: ClosedRange<Int64>, _ help: String) throws(QueryError) -> Int64 {
+            guard let number, range.contains(number) else { throw invalid(help) }
+            return number
+        }
+        let duration = DurationText.milliseconds(value)
+        switch option {
+        case "freshness":
+            self.freshness = try checked(duration, Self.freshnessRange, "write a duration from '100 ms' to '1 day'")
+        case "retain": self.retain = try checked(duration, Self.retentionRange, "write a duration, such as '7 days'")
+        case "max_size":
+            self.maxBytes = try checked(MemorySize.bytes(of: value), Self.sizeRange, "write a size of at most '1 TiB'")
+        case "order_by":
+            let positions = value.split(separator: ",", omittingEmptySubsequences: false).map { part in
+                let name = part.split { $0.isWhitespace || $0 == "\"" }.joined(separator: " ")
+                return columns.firstIndex(of: name) ?? columns.firstIndex { $0.lowercased() == name.lowercased() }
+            }
+            guard !positions.contains(nil), Set(positions).count == positions.count else {
+                throw invalid(
+                    "list different columns of the view, without ASC or DESC: \(columns.joined(separator: ", "))"
+                )
+            }
+            self.orderBy = positions.compactMap(\.self)
+        default: return false
+        }
+        return true
+    }
+
+    /// The error with which the job fails if the view exceeds `max_size`.
+    package var sizeError: QueryError {
+        QueryError(
+            "limit-exceeded",
+            "the materialized view \(self.name) is larger than its max_size of \(MemorySize.text(of: self.maxBytes))",
+            help: "raise the option max_size, or select fewer rows or columns"
+        )
+    }
+
+    /// The error for `retain` in a view whose rows cannot expire.
+    package static let retentionError = QueryError(
+        "unsupported",
+        "the option retain needs a streaming view that only appends rows and has an event-time column",
+        help: "select the column of a WATERMARK or window_end, or remove the option"
+    )
+}

@@ -1,0 +1,100 @@
+internal import Columns
+internal import QueryExecution
+internal import RowState
+internal import StreamOperators
+internal import StreamQuery
+internal import ViewSnapshots
+
+/// The last stage of a materialized view's stream.
+struct ViewStage: Sendable {
+    let job: ViewJob
+    let fields: [Field]
+    let layout: ViewLayout
+
+    /// The column by which rows expire, if the view has the option `retain`.
+    let time: EventTime?
+
+    /// Turns the sink of a query into the stage of a view, which receives all rows in one subtask.
+    init(_ job: ViewJob, of output: StreamDraft.Output, in query: inout StreamQuery) throws(QueryError) {
+        (self.job, self.fields) = (job, output.fields)
+        self.time = job.retain == nil ? nil : query.resultTimes[0]
+        guard job.retain == nil || self.time != nil else { throw ViewJob.retentionError }
+        var stage = query.stages.removeLast()
+        var key = job.orderBy
+        if key.isEmpty, case .sink(_, .changes(let proven?)) = stage.operation { key = proven }
+        if key.isEmpty { key = output.plan.groupingKey }
+        self.layout = try ViewLayout(output.fields.map(\.type.storage), key: key)
+        for index in stage.edges.indices { stage.edges[index].routing = .hash([]) }
+        stage.label = "store the view by " + self.layout.key.map { output.fields[$0].name }.joined(separator: ", ")
+        // The key is not part of the signature, because a restored view keeps the key of its checkpoint.
+        stage.shape += (stage.shape.isEmpty ? "" : "; ") + "view of \(self.layout.storages.map(\.rawValue))"
+        query.stages.append(stage)
+    }
+}
+
+/// The operator whose state is the rows of a materialized view.
+final class ViewOperator: StreamOperator {
+    private let stage: ViewStage
+
+    /// The rows, or nil in the subtasks that receive none.
+    private var writer: ViewWriter?
+    private(set) var watermark = Int64.min
+
+    init(_ stage: ViewStage, _ context: StreamContext) throws(QueryError) {
+        self.stage = stage
+        let hashes = RowHashes(of: [], count: 1)
+        defer { extendLifetime(hashes) }
+        guard KeyGroups.owner(of: hashes.values[0], parallelism: context.parallelism) == context.subtask else { return }
+        self.writer = try ViewWriter(stage.layout, limitBytes: stage.job.maxBytes, error: stage.job.sizeError)
+    }
+
+    func take(_ batch: ChangeBatch, input: Int) throws(QueryError) {
+        precondition(self.writer != nil, "all rows of a view must be sent to one subtask")
+        try self.writer?.add(batch)
+    }
+
+    func advance(to watermark: Int64) {
+        self.watermark = watermark
+        guard let retain = self.stage.job.retain, let time = self.stage.time, watermark != .max else { return }
+        let cutoff = (Int128(watermark) + 1 - Int128(retain)) * 1_000 - Int128(time.shift)
+        self.writer?.expiry = (self.stage.fields, time.column, Int64(clamping: cutoff))
+    }
+
+    func flush() throws(QueryError) { try self.writer?.commit() }
+
+    func expire(now: Int64) {}
+
+    func next() -> ChangeBatch? { nil }
+
+    func freeze(_ checkpoint: Int64) -> [RowStatePiece] {
+        (self.writer?.freeze(checkpoint) ?? []).map { piece in
+            RowStatePiece(
+                name: piece.name,
+                checkpoint: piece.checkpoint,
+                index: piece.index,
+                keyCount: piece.rowCount,
+                content: piece.checkpoint == checkpoint ? FrozenPiece(piece: piece) : nil
+            )
+        }
+    }
+
+    func settle(_ checkpoint: Int64, isStored: Bool) { self.writer?.settle(isStored: isStored) }
+
+    func restore(_ chunk: [UInt8], piece: String) throws(QueryError) { try self.writer?.restore(chunk, piece: piece) }
+
+    func finishRestoring(keeping pieces: [RowStatePiece]) throws(QueryError) {
+        try self.writer?.finishRestoring(keeping: pieces.map { ($0.name, $0.checkpoint, $0.index) })
+    }
+
+    var metrics: OperatorMetrics {
+        var metrics = OperatorMetrics()
+        metrics.memoryBytes = self.writer?.memoryBytes ?? 0
+        return metrics
+    }
+}
+
+private struct FrozenPiece: FrozenRowState {
+    let piece: ViewPiece
+
+    func encode(_ write: ([UInt8]) throws -> Void) throws { try self.piece.encode(write) }
+}
