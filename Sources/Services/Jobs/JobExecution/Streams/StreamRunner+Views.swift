@@ -78,7 +78,8 @@ extension StreamRunner {
         // The millisecond allows for the rounding of both clocks.
         let coveredAt = time.map { $0 - self.job.started.milliseconds - 1 }
         let token = options.requests.state.withLock { $0.token }
-        self.view?.schedule.observe(coveredAt: coveredAt, activity: activity, token: token, now: self.job.now)
+        let now = self.job.now
+        self.view?.schedule.observe(coveredAt: coveredAt, activity: activity, token: token, now: now)
         let isRunning = self.job.state.withLock { [schedule = self.view?.schedule] state in
             state.viewSchedule = schedule
             return state.phase == .running && !state.isStopping

@@ -291,7 +291,8 @@ struct StreamRunner {
         do throws(ConnectorError) {
             self.assign(try self.discovery.poll(self.job, now: now, staleAt: staleAt).map { self.assigned($0) })
             guard let staleAt, self.discovery.hasListed(self.job, after: staleAt) else { return }
-            self.view?.schedule.noteListed(now: self.job.now)
+            let assignedAt = self.job.now
+            self.view?.schedule.noteListed(now: assignedAt)
         } catch {
             self.job.fail(JobFailure(error))
         }
