@@ -327,7 +327,7 @@ let services: [Target] = [
         "Services/Jobs/WorkerService",
         [
             "CoreTypes", "WireFormat", "JobPlan", "JobsCore", "Compression", "Engine", "ConnectorKit", "Environment",
-            "Platform", "Storage", "SecureChannels", "Telemetry", "Counters", "ObjectStorage",
+            "Platform", "Storage", "SecureChannels", "Telemetry", "Counters", "ObjectStorage", "TableKit",
         ] + nio
     ),
     target(
@@ -357,7 +357,7 @@ let services: [Target] = [
             "Columns", "ConnectorKit", "Engine", "Environment", "Expressions", "FluentSyntax", "JobPlan", "Platform",
             "QueryEngine", "QueryExecution", "QueryPlan", "RowState", "StreamFormats", "StreamOperators",
             "StreamPlanning", "StreamQuery", "WorkerService",
-            "CoreTypes", "ObjectStorage", "SQLBinder", "Storage", "TableFormats", "TableKit",
+            "CoreTypes", "ObjectStorage", "SQLBinder", "Storage", "TableFormats", "TableKit", "ViewSnapshots",
         ],
         isCold: true
     ),
@@ -798,6 +798,7 @@ let fuzzTargets: [Target] =
         fuzz("BucketRecords", ["FilesConnector"]),
         fuzz("SQL", ["Columns", "QueryPlan", "SQLBinder", "SQLSyntax"]),
         fuzz("ColumnBatch", ["Columns"]),
+        fuzz("ViewRuns", ["Columns", "JobsCore", "QueryExecution", "ViewSnapshots"]),
         fuzz("Nested", ["Columns"]),
         fuzz("Avro", ["Columns", "RecordCodecs"]),
         fuzz("Protobuf", ["Columns", "RecordCodecs"]),
