@@ -361,10 +361,13 @@ let services: [Target] = [
         ],
         isCold: true
     ),
-    target("Services/SQL/PostgresProtocol", ["Calendars", "Columns", "CoreTypes", "Expressions"]),
+    target("Services/SQL/PostgresProtocol", ["Calendars", "Columns", "Expressions", "SQLBinder", "SQLSyntax"]),
     target(
         "Services/SQL/SQLServer",
-        ["Columns", "CoreTypes", "Credentials", "Platform", "PostgresProtocol", "QueryExecution", "SecureChannels"]
+        [
+            "Columns", "Credentials", "Environment", "Expressions", "JobExecution", "JobsCore", "Platform",
+            "PostgresProtocol", "QueryExecution", "SQLBinder", "SecureChannels",
+        ]
     ),
     target(
         "Services/SQL/ViewService",
@@ -669,7 +672,8 @@ let testTargets: [Target] = [
     tests(
         "SQLServerTests",
         [
-            "CatalogCore", "Columns", "CoreTypes", "Expressions", "JobsCore", "PostgresProtocol", "QueryPlan", "SeedKit",
+            "CatalogCore", "Columns", "CoreTypes", "Expressions", "JobsCore", "PostgresProtocol", "QueryPlan",
+            "SeedKit",
             "ViewService", "ViewSnapshots", "WireFormat",
         ]
     ),
@@ -811,6 +815,7 @@ let fuzzTargets: [Target] =
         fuzz("SQLJob", ["QueryExecution"]),
         fuzz("RowState", ["RowState"]),
         fuzz("PostgresText", ["Columns", "ConnectorKit", "PostgresConnector"]),
+        fuzz("PostgresProtocol", ["Columns", "Expressions", "PostgresProtocol", "SQLBinder"]),
         fuzz("S3", ["HTTPCore", "ObjectStorage", "RemoteStorage"]),
         fuzz("URL", ["HTTPCore"]),
         fuzz("RaftLog", ["RaftStorage", "RaftCore", "Simulation", "CoreTypes"]),

@@ -1,0 +1,101 @@
+internal import Columns
+
+/// A transaction, which is only the scope of cursors and of changes to settings.
+struct Transaction {
+    enum Status: Unicode.Scalar {
+        case idle = "I"
+        case active = "T"
+        case failed = "E"
+    }
+
+    var status = Status.idle
+
+    /// Whether the current message has several statements, which can share a cursor without `BEGIN`.
+    var isImplicitBlock = false
+
+    /// The number of statements whose effects a rollback cannot undo.
+    var writeCount = 0
+    var savepoints: [(name: String, settings: ConnectionSettings.Values, writeCount: Int)] = []
+
+    var isBlock: Bool { self.status != .idle || self.isImplicitBlock }
+
+    func admit(_ statement: SessionStatement) throws(QueryError) {
+        guard self.status == .failed, !statement.isAllowedAfterFailure else { return }
+        throw QueryError(state: .failedTransaction, "the current transaction is aborted", help: "end it with ROLLBACK")
+    }
+
+    static func required(by subject: String) -> QueryError {
+        QueryError(state: .noTransaction, "\(subject) can be used only in a transaction", help: "start one with BEGIN")
+    }
+
+    static func forbidden(for command: String) -> QueryError {
+        let help = "enable autocommit in the client, or run COMMIT first"
+        return QueryError(state: .activeTransaction, "\(command) cannot run inside a transaction", help: help)
+    }
+}
+
+extension ConnectionCore {
+    func begin(_ modes: [SessionStatement.Assignment]) throws(QueryError) {
+        if self.transaction.status != .idle { self.warn(.activeTransaction, "a transaction is already in progress") }
+        for (name, value) in modes { try self.settings.set(name, to: value, isLocal: true) }
+        self.transaction.status = .active
+    }
+
+    /// Runs `COMMIT` or `ROLLBACK`, and returns the one that took effect.
+    func end(commits: Bool, chains: Bool) throws(QueryError) -> String {
+        if self.transaction.status == .idle {
+            guard !chains else { throw Transaction.required(by: "AND CHAIN") }
+            self.warn(.noTransaction, "no transaction is in progress")
+        }
+        let commits = commits && self.transaction.status != .failed
+        let access = self.settings["transaction_read_only"]
+        self.endTransaction(commits: commits)
+        if chains { try self.begin([("transaction_read_only", access)]) }
+        return commits ? "COMMIT" : "ROLLBACK"
+    }
+
+    func endTransaction(commits: Bool) {
+        if !commits { self.warnOfWrites(after: 0) }
+        self.portals.removeAll { $0.portal.depth != nil && !(commits && $0.portal.isHeld) }
+        for entry in self.portals { entry.portal.depth = nil }
+        self.settings.endTransaction(commits: commits)
+        self.transaction = Transaction()
+    }
+
+    func addSavepoint(_ name: String) throws(QueryError) {
+        guard self.transaction.status != .idle else { throw Transaction.required(by: "a savepoint") }
+        guard self.transaction.savepoints.count < ProtocolLimits.savepoints else {
+            throw .tooMany("savepoints", ProtocolLimits.savepoints, help: "release some of them")
+        }
+        self.transaction.savepoints.append((name, self.settings.values, self.transaction.writeCount))
+    }
+
+    func releaseSavepoint(_ name: String) throws(QueryError) {
+        let index = try self.savepoint(name)
+        self.transaction.savepoints.removeSubrange(index...)
+        for entry in self.portals { entry.portal.depth = entry.portal.depth.map { min($0, index) } }
+    }
+
+    func rollBack(to name: String) throws(QueryError) {
+        let index = try self.savepoint(name)
+        self.transaction.savepoints.removeSubrange((index + 1)...)
+        self.warnOfWrites(after: self.transaction.savepoints[index].writeCount)
+        self.settings.restore(self.transaction.savepoints[index].settings)
+        self.portals.removeAll { ($0.portal.depth ?? 0) > index }
+        self.transaction.status = .active
+    }
+
+    private func savepoint(_ name: String) throws(QueryError) -> Int {
+        guard self.transaction.status != .idle else { throw Transaction.required(by: "a savepoint") }
+        if let index = self.transaction.savepoints.lastIndex(where: { $0.name == name }) { return index }
+        throw QueryError(state: .unknownSavepoint, "savepoint \"\(name)\" does not exist")
+    }
+
+    private func warnOfWrites(after count: Int) {
+        guard self.transaction.writeCount > count else { return }
+        self.warn(
+            .warning,
+            "the changes of earlier statements are not rolled back, because each took effect on its own"
+        )
+    }
+}
