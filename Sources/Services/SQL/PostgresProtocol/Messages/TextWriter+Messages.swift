@@ -40,6 +40,8 @@ extension TextWriter {
                 body.append(field: field)
             }
             if !error.help.isEmpty { body.append(field: "H" + error.help) }
+            // JDBC and asyncpg prepare a statement again if the error names this routine of PostgreSQL.
+            if error.code == "changed-columns" { body.append(field: "RRevalidateCachedQuery") }
             if let position { body.append(field: "P\(position)") }
             body.append(byte: 0)
         }

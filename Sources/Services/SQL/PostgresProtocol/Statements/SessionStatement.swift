@@ -285,6 +285,8 @@ extension SQLParser {
             throw self.unexpected("a value")
         }
         let text = sign + self.advance().text
-        return isName && text == "$user" ? "\"$user\"" : text
+        // A string with commas is a whole list, as in DuckDB.
+        let isPlain = text.contains(",") || text.allSatisfy { $0.isLowercase || $0.isNumber || $0 == "_" }
+        return isName && !isPlain ? "\"\(text)\"" : text
     }
 }

@@ -102,7 +102,7 @@ struct SettingDefinition: Sendable {
         case .encoding: return try Self.encoding(value)
         case .dateStyle:
             let words = value.uppercased().split { $0 == "," || $0 == " " }.filter { $0 != "ISO" }
-            guard words.allSatisfy(["MDY", "DMY", "YMD"].contains) else { throw self.unsupported(value, "use 'ISO'") }
+            guard Set(words).isSubset(of: ["MDY", "DMY", "YMD"]) else { throw self.unsupported(value, "use 'ISO'") }
             return "ISO, \(words.last ?? "MDY")"
         case .isolation:
             if text == "read committed" || text == "read uncommitted" { return self.standard }

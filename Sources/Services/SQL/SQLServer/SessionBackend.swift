@@ -1,0 +1,110 @@
+internal import Columns
+internal import Credentials
+internal import Expressions
+internal import PostgresProtocol
+internal import QueryExecution
+internal import SQLBinder
+
+/// The adapter between the protocol and a query session, which adds admission and cancellation.
+///
+/// Isolation: the connection's thread.
+final class SessionBackend: ConnectionBackend {
+    private let connection: ClientConnection
+    private let control: ConnectionControl
+    private let admission: QueryAdmission
+    private let session: QuerySession
+
+    init(_ connection: ClientConnection, user: String, role: TokenGrant.Role) {
+        (self.connection, self.control) = (connection, connection.control)
+        self.admission = connection.server.configuration.admission
+        self.session = connection.server.configuration.makeSession(user, role, connection.control)
+        self.session.description.user = user
+        self.session.description.isSuperuser = role == .admin
+        self.session.description.processID = connection.control.processID
+    }
+
+    var milliseconds: Int64 { ConnectionControl.now }
+    var time: TimeContext { self.session.time }
+
+    func send(_ bytes: Bytes) throws(QueryError) { try self.connection.send(bytes) }
+    func statementRanges(in text: [UInt8]) -> [Range<Int>] { QuerySession.statementRanges(in: text) }
+    func startTimer(milliseconds: Int) { self.control.startTimer(milliseconds: milliseconds) }
+    func set(_ name: String, to value: String) throws(QueryError) { try self.session.set(name, to: value) }
+    func publish(_ settings: [String: String]) { self.session.description.settings = settings }
+    func dropTemporaryObjects() { self.session.dropTemporaryObjects() }
+    func takeNotices() -> [(isWarning: Bool, message: String)] { self.control.takeNotices() }
+    func sqlState(of error: QueryError) -> String { error.reportedState }
+
+    func prepare(_ text: [UInt8], types: [SQLType?]) throws(QueryError) -> EngineStatement {
+        let cancellation = QueryCancellation()
+        let statement = try self.control.run(cancellation) { () throws(QueryError) in
+            try self.session.prepare(text, parameterTypes: types, cancellation: cancellation)
+        }
+        let columns = statement.fields.map { statement.columns($0, trimming: statement.trimmedColumns) }
+        return EngineStatement(
+            command: statement.command,
+            kind: statement.changesCatalog ? .catalogChange : statement.isSubscription ? .subscription : .ordinary,
+            parameters: zip(statement.parameters, statement.parameterPostgresTypes).map { field, type in
+                field.narrow == [.uuid] && field.type == .text ? .uuid : type
+            },
+            columns: columns
+        ) { parameters throws(QueryError) in try self.open(statement, parameters, described: columns ?? []) }
+    }
+
+    private func open(
+        _ statement: PreparedStatement,
+        _ parameters: [ParameterValue],
+        described: [ResultColumn]
+    ) throws(QueryError) -> RunningStatement {
+        let (cancellation, admission) = (QueryCancellation(), statement.needsAdmission ? self.admission : nil)
+        let result = try self.control.run(cancellation, outlivesClient: statement.changesCatalog) {
+            () throws(QueryError) in
+            try admission?.enter(cancellation)
+            return try self.session.open(statement, parameters: parameters, cancellation: cancellation) {
+                admission?.leave()
+            }
+        }
+        let isAsDescribed = result.fields == statement.fields && result.trimmedColumns == statement.trimmedColumns
+        let columns = isAsDescribed ? described : statement.columns(result.fields, trimming: result.trimmedColumns)
+        return RunningStatement(result, columns, cancellation, self.control)
+    }
+}
+
+private final class RunningStatement: EngineResult {
+    let columns: [ResultColumn]
+    private let result: StatementResult
+    private let cancellation: QueryCancellation
+    private let control: ConnectionControl
+
+    init(
+        _ result: StatementResult,
+        _ columns: [ResultColumn],
+        _ cancellation: QueryCancellation,
+        _ control: ConnectionControl
+    ) {
+        (self.result, self.columns, self.cancellation, self.control) = (result, columns, cancellation, control)
+    }
+
+    deinit { self.result.close() }
+
+    var changedSettings: [(name: String, value: String, isLocal: Bool)] { self.result.changedSettings }
+    var writtenRows: Int? { Int(self.result.writtenRows) }
+
+    func next(waitingMilliseconds: Int) throws(QueryError) -> ColumnBatch? {
+        try self.control.run(self.cancellation) { () throws(QueryError) -> ColumnBatch? in
+            switch try self.result.next(waitingMilliseconds: waitingMilliseconds) {
+            case .rows(let batch): batch
+            case .pending: ColumnBatch([], count: 0)
+            case .end: nil
+            }
+        }
+    }
+}
+
+extension PreparedStatement {
+    fileprivate func columns(_ fields: [Field], trimming: [Int]) -> [ResultColumn] {
+        fields.enumerated().map {
+            ResultColumn($1.name, $1.type, announced: self.postgresTypes[$0], isTrimmed: trimming.contains($0))
+        }
+    }
+}
