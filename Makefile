@@ -122,6 +122,13 @@ check-sql: build sql-tools ## Compare SQL results with DuckDB's and PostgreSQL's
 	$(SQL_PYTHON) scripts/check-sql $(WEIR) --suites $(SUITES) --switches $(if $(SQL_SEEDS),--seeds $(SQL_SEEDS))
 	$(if $(wildcard $(SUITES)/parquet),$(SQL_PYTHON) scripts/check-parquet $(WEIR) $(SUITES)/parquet)
 
+.PHONY: check-sql-clients
+check-sql-clients: build ## Run psql, JDBC and the Python drivers in SUITES against a table and a view (FILTER=jdbc selects scenarios)
+ifneq ($(wildcard $(SUITES)/pg_clients.py),)
+	@scripts/setup --sql-clients
+	.build/sql-clients/bin/python scripts/check-sql-clients $(WEIR) --suites $(SUITES) --only $(FILTER)
+endif
+
 check-sql-memory: build ## Check the peak memory and the results of queries whose data is far larger than --memory
 	scripts/check-sql-memory $(WEIR)
 
@@ -191,7 +198,7 @@ layers:          ## Check that imports respect the layers
 NIGHT_FUZZ := Backups History Messages
 
 # The commit selects the part that `make verify` runs, so successive commits cover all parts and a rerun repeats one.
-PARTS := simulation cluster actors data streams savepoints jobs dashboard soak store sql sql-streams connectors postgres \
+PARTS := simulation cluster actors data streams savepoints jobs dashboard soak store sql sql-server sql-streams connectors postgres \
 	s3-input s3-output iceberg backups kubernetes
 COMMIT_NUMBER := 0x$(shell git rev-parse --short=7 HEAD 2>/dev/null || echo 0)
 PART ?= $(word $(shell echo $$(($(COMMIT_NUMBER) % $(words $(PARTS)) + 1))),$(PARTS))
@@ -209,7 +216,7 @@ verify:          ## Run the CI checks: all tests, 20 s of simulation, and one pa
 	@echo 'verify: passed, with the part $(PART) of the long checks'
 
 verify-full: DEPTH = 3
-verify-full: lint layers test test-custom verify-binary test-jobs check-sql check-avro check-sql-memory chaos-sql $(PARTS:%=verify-part-%) ## Run all tests and all long checks on the release build
+verify-full: lint layers test test-custom verify-binary test-jobs check-sql check-sql-clients check-avro check-sql-memory chaos-sql $(PARTS:%=verify-part-%) ## Run all tests and all long checks on the release build
 	scripts/simulate $(SIMULATE) --first $$(date +%s%N) --seconds $(FRESH_SECONDS) --seeds 1000000
 	scripts/test-replacement $(WEIR)
 	scripts/bench-postgres-changes $(WEIR) --filter memory
@@ -287,6 +294,9 @@ verify-part-iceberg: check-iceberg
 
 verify-part-sql: sql-tools
 	$(SQL_PYTHON) scripts/check-sql $(WEIR) --suites $(SUITES) --only generated
+
+verify-part-sql-server:
+	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k SQLConnections
 
 verify-part-sql-streams: sql-tools
 	$(SQL_PYTHON) scripts/bench-nexmark $(WEIR) --only check --events 50000

@@ -1,0 +1,268 @@
+"""Tests the logins, limits and cancellation of SQL connections. WEIR_CONTRACT=full adds the tests that are slow or large."""
+import contextlib
+import os
+import re
+import select
+import ssl
+import struct
+import subprocess
+import unittest
+
+import harness
+import nodes
+import pgwire
+import postgres_server
+from pgwire import SYNC, bind, execute, message, parse
+
+slow = unittest.skipUnless(os.environ.get("WEIR_CONTRACT") == "full", "WEIR_CONTRACT is not full")
+ENDLESS = "SELECT sum(n % 7) FROM generate_series(1, 1000000000000) t(n)"
+
+
+class WithConnections(harness.WithDirectory):
+    @classmethod
+    def start(cls, name, *options):
+        node = nodes.Node(harness.WEIR, cls.directory / name, options=[*nodes.SQL, *options]).start()
+        cls.addClassCleanup(node.stop)
+        return node
+
+    def connect(self, *arguments, **options):
+        return self.enterContext(pgwire.Connection(self.node.sql_port, *arguments, **options))
+
+    def fails(self, state, action, *arguments, **options):
+        with self.assertRaises(pgwire.Error) as caught:
+            action(*arguments, **options)
+        self.assertEqual(caught.exception.sqlstate, state, caught.exception)
+        return caught.exception
+
+    def assert_ends(self, connection, state):
+        self.assertEqual(self.fails(state, connection.results).severity, "FATAL")
+        self.assertRaises(ConnectionError, connection.receive)
+
+
+class SQLConnections(WithConnections):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.node = cls.start("node")
+
+    def await_metric(self, name, value):
+        pattern = re.compile(rf"^weir_sql_{name}\S* {value}$", re.MULTILINE)
+        nodes.wait_until(lambda: pattern.search(self.node.request("GET", "/metrics")[1].decode()), f"{name} is {value}", 120)
+
+    def occupy(self, count):
+        connections = [self.connect() for _ in range(count)]
+        for connection in connections:
+            connection.start(ENDLESS)
+        for connection in connections:
+            connection.expect("T")
+        return connections
+
+    def test_bad_framing_ends_only_that_connection(self):
+        other = self.connect()
+        for data in [b"Q\1\0\0\1", b"Q\0\0\0\3", b"Q\xff\xff\xff\xff", message("?"), message("Q", b"unterminated"), message("p", "late"),
+                     message("B", "", "", b"\0\0\0\1\x7f\0\0\0"), message("D", "X"), message("S", "extra")]:
+            connection = self.connect()
+            connection.send(data)
+            self.assert_ends(connection, "08P01")
+        self.assertEqual(other.value("SELECT 1"), "1")
+
+    def test_invalid_startup_messages_are_refused(self):
+        for state, data in [("08P01", struct.pack("!i", 10001)), ("08P01", b"GET / HTTP/1.1\r\n"), ("28000", pgwire.startup({})),
+                            ("0A000", pgwire.startup({"user": "a"}, 2 << 16))]:
+            connection = self.connect(None)
+            connection.send(data)
+            self.assert_ends(connection, state)
+        for state, name, value in [("3D000", "database", "other"), ("42704", "missing", "1"), ("0A000", "client_encoding", "LATIN1"),
+                                   ("22023", "TimeZone", "Nowhere"), ("42601", "options", "-x"), ("0A000", "replication", "database")]:
+            self.fails(state, self.connect, **{name: value})
+
+    def test_unsupported_statements_name_an_alternative(self):
+        connection = self.connect()
+        for text in ["BEGIN ISOLATION LEVEL REPEATABLE READ", "SET default_transaction_isolation = serializable", "UPDATE t SET a = 1",
+                     "COPY t FROM STDIN", "LISTEN a", "DECLARE c SCROLL CURSOR FOR SELECT 1", "SET standard_conforming_strings = off"]:
+            self.assertTrue(self.fails("0A000", connection.run, text).hint)
+        self.assertIn("autocommit", self.fails("25001", connection.run, "BEGIN; CREATE VIEW refused AS SELECT 1 AS a").hint)
+
+    def test_a_rollback_warns_of_the_writes_that_it_keeps(self):
+        connection = self.connect()
+        connection.run("BEGIN; CREATE TEMP TABLE t (a int); ROLLBACK")
+        self.assertIn("not rolled back", connection.notices[0].message)
+
+    def test_the_settings_of_the_engine_can_be_reset(self):
+        connection = self.connect()
+        recursion = "WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r WHERE n < 5) SELECT max(n) FROM r"
+        connection.run("SET dialect = weir; SET recursion_limit = 2; SET mode = batch; SET state_ttl = '1 h'; SET search_path = ''")
+        self.assertIn("recursion_limit", str(connection.error(recursion)))
+        connection.run("RESET ALL")
+        result = connection.run(recursion)
+        self.assertEqual((result.names, result.rows), (["max"], [("5",)]))
+
+    def test_changed_columns_make_drivers_prepare_again(self):
+        connection = self.connect()
+        connection.run("CREATE TEMP VIEW v AS SELECT 1 AS a; PREPARE p AS TABLE v; CREATE OR REPLACE TEMP VIEW v AS SELECT 'x' AS a")
+        self.assertEqual(self.fails("0A000", connection.run, "EXECUTE p").fields["R"], "RevalidateCachedQuery")
+
+    def test_statements_portals_and_columns_are_limited(self):
+        connection = self.connect()
+        for limit, create in [(1000, lambda name: parse("", name)), (16, lambda name: bind([], "0", name))]:
+            connection.send(*(create(str(number)) for number in range(limit + 1)), SYNC)
+            self.assertNotIn("E", [connection.receive()[0] for _ in range(limit)])
+            self.fails("54000", connection.results)
+        connection.run("DEALLOCATE ALL", binary=True)
+        connection.run("PREPARE p AS SELECT 1")
+        self.fails("54000", connection.run, "SELECT 1" + ", 1" * 1664)
+        self.fails("54000", connection.run, f"SET application_name = '{'a' * 1025}'")
+        self.fails("54000", connection.run, "".join(f"SET a.b{number} = 1;" for number in range(101)))
+
+    def test_retained_parameters_are_limited(self):
+        connection = self.connect()
+        connection.send(parse("SELECT $1::bytea"), *(bind([bytes(13 << 20)], portal=name) for name in "abcde"), SYNC)
+        self.assertEqual("".join(connection.receive()[0] for _ in range(5)), "12222")
+        self.fails("54000", connection.results)
+
+    def test_connections_are_limited_but_can_still_be_cancelled(self):
+        self.await_metric("connections", 0)
+        connections = [self.connect() for _ in range(256)]
+        self.fails("53300", self.connect)
+        connections[0].start(ENDLESS)
+        connections[0].expect("T")
+        connections[0].cancel()
+        self.fails("57014", connections[0].results)
+        self.doCleanups()
+        self.await_metric("connections", 0)
+
+    def test_queued_and_running_queries_can_be_stopped(self):
+        running, waiting = self.occupy(4), self.connect()
+        self.assertEqual(waiting.value("SELECT 1"), "1")
+        self.assertIn("timeout", self.fails("57014", waiting.run, f"SET statement_timeout = 50; {ENDLESS}").message)
+        self.await_metric("queued_queries", 0)
+        waiting.start(ENDLESS)
+        self.await_metric("queued_queries", 1)
+        waiting.cancel()
+        self.assertIn("user request", self.fails("57014", waiting.results).message)
+        waiting.start("SELECT count(*) FROM generate_series(1, 3)")
+        for connection in running:
+            connection.close()
+        self.assertEqual(waiting.results()[0].rows, [("3",)])
+        self.await_metric("running_queries", 0)
+
+    def test_a_cancel_request_needs_the_secret_and_a_running_statement(self):
+        connection = self.connect()
+        connection.cancel()
+        connection.key = connection.key[:7] + bytes([connection.key[7] ^ 1])
+        connection.start(f"SET statement_timeout = 400; {ENDLESS}")
+        connection.expect("C")
+        connection.cancel()
+        self.assertIn("timeout", self.fails("57014", connection.results).message)
+
+    def test_stalled_clients_and_suspended_portals_release_their_admission(self):
+        stalled, other = self.connect(), self.connect()
+        stalled.start("SELECT n, repeat('x', 4000) FROM generate_series(1, 8000) t(n)")
+        stalled.expect("T")
+        other.send(parse("SELECT * FROM generate_series(1, 5000)"), *(bind(portal=name) + execute(name, 1) for name in "abcdef"), SYNC)
+        self.assertEqual(len(other.results()), 6)
+        self.await_metric("running_queries", 0)
+        self.assertEqual(sorted(int(row[0]) for row in stalled.results()[0].values), list(range(1, 8001)))
+
+    def test_idle_connections_can_time_out(self):
+        self.assert_ends(self.connect(idle_session_timeout="1"), "57P05")
+        connection = self.connect(idle_in_transaction_session_timeout="1")
+        connection.run("BEGIN")
+        self.assert_ends(connection, "25P03")
+
+    def test_subscriptions_are_read_through_copy_cursors_and_portals(self):
+        connection = self.connect()
+        path = self.write("one.csv", "a\n7\n")
+        connection.run(f"CREATE MATERIALIZED VIEW one AS SELECT a FROM '{path}'")
+        self.fails("0A000", connection.run, "SUBSCRIBE one")
+        lines = connection.copy("COPY (SUBSCRIBE one) TO STDOUT CSV")
+        self.assertEqual([next(lines).split(b",", 1)[1] for _ in range(2)], [b"1,7\n", b"0,\n"])
+        connection.cancel()
+        self.fails("57014", list, lines)
+        connection.send(parse("SUBSCRIBE one"), bind(), execute(limit=100), SYNC)
+        self.assertEqual([(result.tag, result.rows[0][2]) for result in connection.results()], [("", "7")])
+        rows = connection.query("BEGIN; DECLARE c CURSOR FOR SUBSCRIBE one")
+        nodes.wait_until(lambda: rows.extend(connection.query("FETCH ALL c")) or len(rows) == 2, "the snapshot arrives")
+        self.assertEqual(connection.run("FETCH ALL c").tag, "FETCH 0")
+
+    @slow
+    def test_a_login_times_out_even_if_bytes_arrive(self):
+        connection = self.connect(None)
+        connection.send(struct.pack("!i", 100))
+        with contextlib.suppress(ConnectionError):
+            while not select.select([connection.socket], [], [], 1)[0]:
+                connection.send(b"x")
+        self.assertIn("10 s", self.fails("08P01", connection.results).message)
+
+    @slow
+    def test_a_query_leaves_the_queue_after_30_seconds(self):
+        self.occupy(4)
+        self.fails("53000", self.connect().run, ENDLESS)
+
+    @slow
+    def test_savepoints_and_spilled_results_are_limited(self):
+        self.fails("54000", self.connect().run, "BEGIN" + "; SAVEPOINT a" * 4097)
+        connection = self.connect()
+        connection.run("BEGIN; DECLARE c CURSOR FOR SELECT repeat('x', 4000) FROM generate_series(1, 1000000000000)")
+        self.await_metric("running_queries", 0)
+        self.fails("54000", connection.run, "MOVE ALL c")
+
+
+class SQLLogins(WithConnections):
+    TOKENS = "old-password-of-ann # ann\nnew-password-of-ann role=read # ann\nan-unnamed-password\n" \
+             "a-program-password program=a.fl # app\nthe-password-of-zoë # zoe\n"
+
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.chain, key = cls.directory / "chain.pem", cls.directory / "key.pem"
+        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=test",
+                        "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", cls.chain], check=True, capture_output=True)
+        cls.tls = ssl.create_default_context(cafile=cls.chain)
+        cls.tokens = cls.write("tokens", cls.TOKENS + "the-password-of-bob # bob\nthe-password-of-eve # eve\n")
+        cls.node = cls.start("node", "--http-certificate", cls.chain, "--http-key", key, "--http-tokens", cls.tokens)
+
+    def log_in(self, user, password=""):
+        return self.connect(user, password, tls=self.tls)
+
+    def challenge(self, user, header=b"n"):
+        connection = self.log_in(None)
+        connection.send(pgwire.startup({"user": user}), message("p", "SCRAM-SHA-256", struct.pack("!i", 9), header + b",,n=,r=a"))
+        connection.expect("R")
+        return connection.expect("R").split(b",")[1:]
+
+    def test_tokens_with_one_name_keep_their_own_roles(self):
+        for password, is_admin in [("old-password-of-ann", "on"), ("new-password-of-ann", "off")]:
+            self.assertEqual(self.log_in("ann", password).query("SELECT current_user, current_setting('is_superuser')"), [("ann", is_admin)])
+
+    def test_all_invalid_logins_fail_alike(self):
+        for user, password in [("ann", "the-password-of-bob"), ("ann", ""), ("absent", "old-password-of-ann"), ("line 3", "an-unnamed-password"),
+                               ("app", "a-program-password"), ("zoe", "the-password-of-zoë")]:
+            self.assertEqual(self.fails("28P01", self.log_in, user, password).message, f'password authentication failed for user "{user}"')
+        self.assertEqual(self.challenge("absent"), self.challenge("absent"))
+        self.assertNotEqual(self.challenge("absent"), self.challenge("other"))
+
+    def test_tls_and_the_password_are_mandatory(self):
+        self.fails("28000", self.connect, "ann", "old-password-of-ann")
+        start = pgwire.startup({"user": "ann"})
+        for connection, data in [(self.connect(None), message("", struct.pack("!i", pgwire.TLS_REQUEST)) + start),
+                                 (self.log_in(None), start + message("Q", "SELECT 1"))]:
+            connection.send(data)
+            self.assert_ends(connection, "08P01")
+
+    def test_libpq_binds_its_login_to_the_certificate(self):
+        options = f"sslmode=verify-full&sslrootcert={self.chain}&channel_binding=require"
+        url = f"postgresql://ann:old-password-of-ann@{self.node.sql}/weir?{options}"
+        done = subprocess.run([postgres_server.PROGRAMS / "psql", "-XAtc", "SELECT 1", url], env=postgres_server.ENVIRONMENT, capture_output=True)
+        self.assertEqual(done.stdout, b"1\n", done.stderr)
+        self.fails("08P01", self.challenge, "ann", b"y")
+
+    def test_revoking_or_changing_a_token_ends_its_connections(self):
+        kept, idle = self.log_in("ann", "old-password-of-ann"), self.log_in("bob", "the-password-of-bob")
+        busy = self.log_in("eve", "the-password-of-eve")
+        busy.start(ENDLESS)
+        self.write("tokens.new", self.TOKENS + "the-password-of-eve role=read # eve\n").rename(self.tokens)
+        self.assert_ends(idle, "28000")
+        self.assert_ends(busy, "28000")
+        self.fails("28P01", self.log_in, "bob", "the-password-of-bob")
+        self.assertEqual(kept.value("SELECT 1"), "1")
