@@ -7,7 +7,7 @@ import SQLBinder
 private final class EchoResult: EngineResult {
     let columns: [ResultColumn]
     let changedSettings: [(name: String, value: String, isLocal: Bool)] = []
-    let writtenRows: Int? = nil
+    let writtenRows = 0
     private var batch: ColumnBatch?
 
     init(_ values: [ParameterValue]) {

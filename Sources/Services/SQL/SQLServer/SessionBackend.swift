@@ -88,7 +88,7 @@ private final class RunningStatement: EngineResult {
     deinit { self.result.close() }
 
     var changedSettings: [(name: String, value: String, isLocal: Bool)] { self.result.changedSettings }
-    var writtenRows: Int? { Int(self.result.writtenRows) }
+    var writtenRows: Int { Int(self.result.writtenRows) }
 
     func next(waitingMilliseconds: Int) throws(QueryError) -> ColumnBatch? {
         try self.control.run(self.cancellation) { () throws(QueryError) -> ColumnBatch? in

@@ -53,8 +53,8 @@ package protocol EngineResult: AnyObject {
     /// The calls of `set_config`.
     var changedSettings: [(name: String, value: String, isLocal: Bool)] { get }
 
-    /// The number of rows that the statement has written, if it writes any.
-    var writtenRows: Int? { get }
+    /// The number of rows that the statement has written.
+    var writtenRows: Int { get }
 
     /// Returns nil at the end, and an empty batch if no rows have arrived in time.
     func next(waitingMilliseconds: Int) throws(QueryError) -> ColumnBatch?

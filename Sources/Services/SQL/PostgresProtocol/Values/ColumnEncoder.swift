@@ -52,10 +52,7 @@ struct ColumnEncoder {
             return try Self.map(values) { $1.append(byte: UInt8(ascii: flags[$0] == 0 ? "f" : "t")) }
         case .double:
             let doubles = values.doubles
-            return try Self.map(values) { row, text in
-                text.append(double: doubles[row])
-                if text.bytes[text.count - 2..<text.count].equals(Bytes(".0")) { text.count -= 2 }
-            }
+            return try Self.map(values) { $1.append(float: doubles[$0]) }
         case .decimal where column.isTrimmed: return values.trimmedText(column.type)
         case .timestamptz where self.time.zone != nil && values.count > 0:
             return try self.time.format(values, isJSON: false)
@@ -171,6 +168,21 @@ extension TextWriter {
             self.append(byte: text[index])
         }
         self.append(byte: quote)
+    }
+
+    fileprivate mutating func append(float value: Double) {
+        guard self.reserve(32) else { return }
+        let first = self.count + (value < 0 ? 1 : 0)
+        self.append(double: value)
+        // PostgreSQL switches to an exponent one digit earlier than Swift.
+        guard self.count > first + 16, self.cells[first + 16] == UInt8(ascii: ".") else {
+            if self.bytes[self.count - 2..<self.count].equals(Bytes(".0")) { self.count -= 2 }
+            return
+        }
+        for index in (first + 1..<first + 16).reversed() { self.cells[index + 1] = self.cells[index] }
+        self.cells[first + 1] = UInt8(ascii: ".")
+        while self.cells[self.count - 1] <= UInt8(ascii: "0") { self.count -= 1 }
+        self.append("e+15")
     }
 
     /// Converts the text of a decimal to digits in base 10,000, which are aligned at the decimal point.
