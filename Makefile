@@ -171,6 +171,10 @@ bench-postgres-changes: build test-broker ## Compare reading PostgreSQL's change
 chaos-postgres: build test-broker ## Kill nodes and PostgreSQL KILLS=200 times under a join of two tables and an Avro topic
 	scripts/chaos-postgres $(WEIR) --kills $(KILLS)
 
+.PHONY: chaos-views
+chaos-views: build test-broker ## Kill nodes and replace a materialized view KILLS=200 times while clients read it
+	scripts/chaos-views $(WEIR) --kills $(KILLS)
+
 demo-postgres: build ## Start PostgreSQL, pgbench and a job, and show the job's table of totals changing
 	@scripts/setup --postgres
 	@scripts/demo-postgres $(WEIR)
@@ -192,7 +196,7 @@ NIGHT_FUZZ := Backups History Messages
 
 # The commit selects the part that `make verify` runs, so successive commits cover all parts and a rerun repeats one.
 PARTS := simulation cluster actors data streams savepoints jobs dashboard soak store sql sql-streams connectors postgres \
-	s3-input s3-output iceberg backups kubernetes
+	s3-input s3-output iceberg backups kubernetes views
 COMMIT_NUMBER := 0x$(shell git rev-parse --short=7 HEAD 2>/dev/null || echo 0)
 PART ?= $(word $(shell echo $$(($(COMMIT_NUMBER) % $(words $(PARTS)) + 1))),$(PARTS))
 
@@ -277,6 +281,10 @@ verify-part-soak:
 
 verify-part-store:
 	scripts/chaos-store $(WEIR)
+
+verify-part-views:
+	scripts/chaos-views $(WEIR) --seed 1
+	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k LongViews
 
 verify-part-postgres:
 	scripts/chaos-postgres $(WEIR) --seed 1

@@ -368,7 +368,11 @@ let services: [Target] = [
     ),
     target(
         "Services/SQL/ViewService",
-        ["CatalogCore", "Columns", "JobManagement", "JobsCore", "QueryExecution", "ViewSnapshots"],
+        [
+            "CatalogCore", "ClusterService", "Columns", "ConnectorKit", "CoreTypes", "DataCore", "DataService",
+            "Environment", "JobManagement", "JobsCore", "Platform", "QueryExecution", "QueryPlan", "Storage",
+            "StreamQuery", "ViewSnapshots", "WireFormat",
+        ],
         isCold: true
     ),
     target(
@@ -393,7 +397,7 @@ let runtime: [Target] = [
             "WorkerService", "JobExecution", "Telemetry", "PathCalls", "ActorsCore", "ActorService", "ActorSimulation",
             "DataCore", "DataService", "ServingCore", "ServingService", "HTTPCore", "HTTPCalls", "EventualService",
             "QueryExecution", "StreamingSQL", "Calendars", "TableKit",
-            "ObjectStorage",
+            "ObjectStorage", "JobManagement", "ViewService",
         ]
     ),
     target(
@@ -669,7 +673,8 @@ let testTargets: [Target] = [
     tests(
         "SQLServerTests",
         [
-            "CatalogCore", "Columns", "CoreTypes", "Expressions", "JobsCore", "PostgresProtocol", "QueryPlan", "SeedKit",
+            "CatalogCore", "Columns", "CoreTypes", "Expressions", "JobsCore", "PostgresProtocol", "QueryPlan",
+            "SeedKit",
             "ViewService", "ViewSnapshots", "WireFormat",
         ]
     ),

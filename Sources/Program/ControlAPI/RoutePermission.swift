@@ -30,6 +30,7 @@ struct RoutePermission: Equatable {
             switch parts.first {
             case "maps", "queues", "raft", "transactions": (isRead ? .read : .write, .cluster)
             case "actors", "dead-letters": (isRead ? .read : .write, .program)
+            case "jobs" where parts.contains("blobs"): (.admin, .cluster)
             case "jobs", "eval": (isRead ? .read : .admin, parts.count > 1 ? .job : .program)
             case "nodes", "load", "openapi.json": isRead ? (.read, .any) : (.admin, .cluster)
             case "data", "backups", "snapshot", "services", "traces", "metrics": (isRead ? .read : .admin, .cluster)

@@ -70,6 +70,15 @@ package struct StreamFormats: Sendable {
         return schema
     }
 
+    /// Returns a table's source if it reserves resources in its system.
+    package func reservingSource(of reference: TableReference) throws -> (any ReservingSource)? {
+        guard let connector = self.formats.connector(of: reference).typed, try self.isStreamOnly(reference) else {
+            return nil
+        }
+        return try connector.makeSource(try self.options(of: reference).checkedCall(as: .batchSource))
+            as? any ReservingSource
+    }
+
     /// Opens a table for streaming.
     ///
     /// `open` opens the same input as a batch table, and is called only if the table supports batch reads.

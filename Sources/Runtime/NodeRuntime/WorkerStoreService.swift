@@ -16,7 +16,7 @@ final class WorkerStoreService: NodeService {
     private static let retryInterval = Duration.seconds(5)
 
     init(node: ClusterNode, data: ClusterDataLog) throws {
-        self.relay = try StoreRelay(data)
+        self.relay = try StoreRelay(data, node: node)
         self.directory = node.configuration.directory
         self.publish()
         node.post { $0.attach(self, observing: nil, receiving: nil) }

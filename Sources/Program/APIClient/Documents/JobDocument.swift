@@ -69,6 +69,9 @@ package struct JobDocument: Codable, Sendable {
     /// Whether a SQL job runs a stream, or nil if the job is not written in SQL.
     package let isStreamingSQL: Bool?
 
+    /// The materialized view whose rows the job holds, if any.
+    package let view: String?
+
     /// Warnings about the program and about inputs that some nodes cannot access, each a single sentence.
     ///
     /// They appear only in the response to a submission. The value is nil if there are no warnings.
@@ -204,6 +207,7 @@ package struct JobDocument: Codable, Sendable {
         self.state = State(job.state)
         self.runs = job.runCount
         self.isStreamingSQL = job.program.isSQL ? job.program.isStreamingSQL : nil
+        self.view = job.isCancelRequested ? nil : job.program.viewName
         self.manager = job.state.isTerminal ? nil : job.manager?.node
         self.workers = job.state.isTerminal || job.workers.isEmpty ? nil : job.workers.map(\.node)
         // A finished job has no checkpoints to resume from.
@@ -238,5 +242,12 @@ extension JobDocument.Progress {
         self.diagnoses = streams.map { stream in
             StreamDiagnosis(stream, now: now).verdicts.map { JobDocument.Diagnosis($0) }
         }
+    }
+}
+
+extension [JobDocument] {
+    /// Returns the job of a view's current generation, which is older than that of a pending one.
+    package func job(ofView name: String) -> JobDocument? {
+        self.first { job in job.view.map { [$0, "public." + $0].contains(name.lowercased()) } ?? false }
     }
 }

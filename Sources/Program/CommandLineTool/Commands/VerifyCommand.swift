@@ -18,13 +18,17 @@ struct VerifyCommand: ToolCommand {
 
               weir verify shop.sql --state state
               weir verify job-12
+              weir verify revenue
 
             Exits with 0 if all sinks match the query results, 1 if a sink differs, 2 if the command line, the \
             statements or the checkpoint are invalid, and 3 if the result is undecided.
             """
     )
 
-    @Argument(help: "The stream's SQL file, or the ID of a cluster job.", completion: .file(extensions: ["sql"]))
+    @Argument(
+        help: "The stream's SQL file, the ID of a cluster job, or a materialized view.",
+        completion: .file(extensions: ["sql"])
+    )
     var file: String
 
     @Option(
@@ -55,9 +59,14 @@ struct VerifyCommand: ToolCommand {
         let secrets: [String]
     }
 
+    private var isView: Bool {
+        self.state == nil && !ServerOptions.isJob(self.file) && !QueryFile.isSQL(self.file)
+            && !self.file.hasSuffix(".fl") && !self.file.contains("/")
+    }
+
     func validate() throws {
         try ParameterDefinition.checkUnique(self.parameters)
-        guard !ServerOptions.isJob(self.file) else {
+        guard !ServerOptions.isJob(self.file), !self.isView else {
             if self.state != nil { throw ValidationError("--state applies only to a file, not to a job") }
             return
         }
@@ -83,7 +92,12 @@ struct VerifyCommand: ToolCommand {
     private func verifier(_ options: QueryOptions) -> StreamVerifier {
         let (place, server) = (self.state ?? self.file, ServerOptions(self.address))
         guard ServerOptions.isJob(place) else { return StreamVerifier(directory: place, options: options) }
-        return StreamVerifier(options: options) { name in
+        let blob: @Sendable (String, Int) throws -> [UInt8] = { file, byteCount in
+            try stride(from: 0, to: byteCount, by: BlobDocument.bytesLimit).flatMap {
+                try server.reply(.get, "/v1/jobs/\(place)/blobs/\(file)?offset=\($0)", as: BlobDocument.self).0.bytes
+            }
+        }
+        return StreamVerifier(options: options, fetchBlob: blob) { name in
             let reply = try server.reply(.get, "/v1/jobs/\(place)/checkpoints", as: CheckpointsDocument.self).0
             guard let stored = reply.checkpoints.first(where: { $0.stream == name }) else {
                 let reason = "the job has not taken one yet, has finished, or runs a file with a different name"
@@ -94,6 +108,21 @@ struct VerifyCommand: ToolCommand {
     }
 
     func perform(_ console: Console) -> CommandStatus {
+        guard self.isView else { return self.verify(console) }
+        var command = self
+        do {
+            let jobs = try ServerOptions(self.address).reply(.get, "/v1/jobs", as: [JobDocument].self).0
+            command.file = jobs.job(ofView: self.file)?.id ?? ""
+        } catch {
+            console.note("error: \(error.message)")
+            return error.isPassing ? .undecided : .refused
+        }
+        guard command.file.isEmpty else { return command.verify(console) }
+        console.note("error: '\(self.file)' is neither a .sql file, a job nor a materialized view")
+        return .refused
+    }
+
+    private func verify(_ console: Console) -> CommandStatus {
         var options = QueryOptions(mode: self.query.mode)
         options.parameters = ParameterDefinition.values(self.parameters)
         options.settings.parallelism = self.resources.parallelism
@@ -126,13 +155,16 @@ struct VerifyCommand: ToolCommand {
             console.note("error: cannot verify '\(self.file)': its statements must form exactly one stream")
             return .refused
         }
-        for verdict in report.verdicts { Self.show(verdict, checkpoint: report.checkpoint, on: console) }
+        let view = ViewJob(script: source.bytes)?.name
+        for verdict in report.verdicts {
+            Self.show(verdict, of: view ?? verdict.sink, checkpoint: report.checkpoint, on: console)
+        }
         let outcomes = report.verdicts.map(\.outcome)
         return outcomes.contains(.different) ? .failed : outcomes.contains(.undecided) ? .undecided : .done
     }
 
-    private static func show(_ verdict: SinkVerdict, checkpoint: Int64, on console: Console) {
-        var line = "\(verdict.sink): \(verdict.outcome.rawValue) at checkpoint \(checkpoint)"
+    private static func show(_ verdict: SinkVerdict, of name: String, checkpoint: Int64, on console: Console) {
+        var line = "\(name): \(verdict.outcome.rawValue) at checkpoint \(checkpoint)"
         if verdict.outcome == .equal || !verdict.rows.isEmpty {
             let counts = [verdict.expectedCount, verdict.missingCount, verdict.unexpectedCount].map {
                 Quantity.exact($0)

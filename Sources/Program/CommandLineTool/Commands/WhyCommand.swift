@@ -32,7 +32,8 @@ struct WhyCommand: ToolCommand {
     )
 
     @Argument(
-        help: "The directory given to --state, the subdirectory of one stream, a job ID, a program, or a service.",
+        help:
+            "The directory given to --state, the subdirectory of one stream, a job ID, a program, a view or a service.",
         completion: JobCompletion.kindOrDirectory
     )
     var place: String
@@ -76,6 +77,7 @@ struct WhyCommand: ToolCommand {
         guard let name = self.place.split(separator: "/").last,
             let (jobs, _) = try? self.options.reply(.get, "/v1/jobs", as: [JobDocument].self)
         else { return nil }
+        if let job = jobs.job(ofView: self.place) { return job.id }
         let named = jobs.filter { [name, name + ".sql", name + ".fl"].contains($0.program.split(separator: "/").last) }
         return (named.last { !$0.hasEnded } ?? named.last)?.id
     }

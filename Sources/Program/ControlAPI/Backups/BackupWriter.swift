@@ -135,6 +135,8 @@ struct BackupWriter {
                 continue
             }
             let wanted = all.filter { job in
+                // A view is rebuilt from its definition in the store.
+                if job.program.isView { return false }
                 guard job.state == .failed, !job.checkpoints.isEmpty else { return !job.state.isTerminal }
                 return !all.contains {
                     $0.id > job.id && !$0.checkpoints.isEmpty

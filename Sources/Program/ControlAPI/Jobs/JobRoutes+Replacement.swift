@@ -38,6 +38,9 @@ extension JobRoutes {
             try await self.checkIsUpgraded(to: "run streams together with actors or data")
         }
         let namesakes = jobs.filter { $0.program.programName == program.programName && !$0.program.showsValues }
+        if program.replacesRunning, let view = namesakes.last(where: \.program.holdsView) {
+            try Self.checkIsNoView(view, to: "replace")
+        }
         let named = jobs.first { $0.id == program.predecessor }
         let warnings = try await self.checkCanResume(named, with: program)
         guard program.replacesRunning else {
@@ -148,6 +151,16 @@ extension JobRoutes {
             $0.program.predecessor == last.id && $0.state.isTerminal && !$0.checkpoints.isEmpty
         }
         return isOutdated ? nil : last
+    }
+
+    /// Throws if the job belongs to a materialized view, which only SQL statements may change.
+    static func checkIsNoView(_ job: JobCatalog.Job, to action: String) throws {
+        guard job.program.isView else { return }
+        throw Problem(
+            .conflict,
+            "cannot \(action) \(JobName.text(of: job.id)): it belongs to a materialized view; use DROP MATERIALIZED "
+                + "VIEW or CREATE OR REPLACE MATERIALIZED VIEW"
+        )
     }
 
     /// Throws if the job is replacing another job or is being replaced.

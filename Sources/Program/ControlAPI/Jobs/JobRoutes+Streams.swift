@@ -1,6 +1,7 @@
 import APIClient
 import ClusterCore
 import ClusterService
+import CoreTypes
 import FoundationEssentials
 import HTTPTypes
 import Hummingbird
@@ -34,6 +35,7 @@ extension JobRoutes {
         else { throw Problem(.badRequest, #"cannot read the body: it must be an object like {"parallelism": 4}"#) }
         let id = try Self.id(context)
         var job = try await self.job(id)
+        try Self.checkIsNoView(job, to: "rescale")
         guard try await self.reviews.check(job.program).definesStream else {
             throw Problem(.conflict, "cannot rescale \(JobName.text(of: id)): it has no stream to resume")
         }
@@ -67,7 +69,7 @@ extension JobRoutes {
         let (id, jobs) = (try Self.id(context), self.jobs)
         for _ in 0..<Self.readAttemptLimit {
             let job = try await self.job(id)
-            let wanted = job.state == .finished ? [] : job.checkpoints
+            let wanted = job.state == .finished && !job.program.isView ? [] : job.checkpoints
             let found = try await self.reviews.onThread { wanted.compactMap(jobs.read) }
             if found.count == wanted.count { return try .json(CheckpointsDocument(checkpoints: found)) }
         }
@@ -75,6 +77,23 @@ extension JobRoutes {
             .serviceUnavailable,
             "cannot read the checkpoints of \(JobName.text(of: id)): the nodes that store them did not reply; try again"
         )
+    }
+
+    func blob(_ request: Request, _ context: ControlContext) async throws -> Response {
+        let (job, name) = (try await self.job(try Self.id(context)), try context.parameters.require("file"))
+        guard let offset = Int(request.uri.queryParameters.get("offset") ?? "0"), (0..<1 << 50).contains(offset) else {
+            throw Problem(.badRequest, "invalid offset: it must be a number of bytes")
+        }
+        let (link, range) = (JobsLink(self.node), offset..<offset + BlobDocument.bytesLimit)
+        for checkpoint in job.checkpoints where job.program.isView {
+            for node in await self.node.workerNodes.map(\.id) where checkpoint.holders.contains(node) {
+                let bytes = try await self.reviews.onThread {
+                    try? JobsLink.readBlob(name, of: checkpoint, range, on: link.disk(of: node))
+                }
+                if let bytes { return try .json(BlobDocument(bytes)) }
+            }
+        }
+        throw Problem(.notFound, "cannot find the file in the newest checkpoint of a materialized view")
     }
 
     /// Copies the newest checkpoint of each stream from the nodes that store it, and responds when the copies are

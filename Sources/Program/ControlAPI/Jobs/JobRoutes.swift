@@ -27,6 +27,7 @@ import Telemetry
 /// | `POST /v1/jobs/ID/rescale` with `{"parallelism": 4}` | stops its streams and resumes them as a new job with that parallelism: 202 |
 /// | `POST /v1/jobs/ID/savepoint` with `{"directory": "/backups"}` | copies the state of its streams to a directory on this node |
 /// | `GET /v1/jobs/ID/checkpoints` | returns the manifest of the newest checkpoint of each of its streams |
+/// | `GET /v1/jobs/ID/blobs/FILE?offset=0` | returns a part of a file with the rows of a materialized view |
 /// | `GET /v1/jobs/ID/logs` | returns the recent output of its worker processes, by node |
 /// | `GET /v1/jobs/ID/trace` | returns the spans of its trace that the nodes still have |
 /// | `GET /v1/traces/ID` | returns the spans of any trace |
@@ -79,6 +80,7 @@ struct JobRoutes {
         }
         router.post("/v1/jobs/:id/savepoint") { request, context in try await self.savepoint(request, context) }
         router.get("/v1/jobs/:id/checkpoints") { _, context in try await self.checkpoints(context) }
+        router.get("/v1/jobs/:id/blobs/:file") { request, context in try await self.blob(request, context) }
         router.get("/v1/jobs/:id/logs") { _, context in
             let job = try await self.job(try Self.id(context), waiting: 0)
             let logs = await self.jobs.logs(of: job.id)
@@ -110,7 +112,7 @@ struct JobRoutes {
         router.get("/v1/jobs/:id/results") { request, context in try await self.results(request, context) }
         router.delete("/v1/jobs/:id") { _, context in
             let id = try Self.id(context)
-            _ = try await self.job(id, waiting: 0)
+            try Self.checkIsNoView(try await self.job(id, waiting: 0), to: "cancel")
             try await self.jobs.cancel(id)
             return Self.response(try Self.text(try await self.job(id, waiting: 0)))
         }
@@ -242,6 +244,7 @@ struct JobRoutes {
         }
         let job = try await self.job(number)
         try context.checkAccess(to: job.program.programName)
+        try Self.checkIsNoView(job, to: "resume from")
         program.takeParameters(of: job.program)
         let review = try await self.reviews.check(job.program)
         // Actors are identified by the program's name, so keep it even if the new file has another name.

@@ -66,7 +66,7 @@ extension JobCatalog {
     mutating func replace(with program: JobSubmission, newest: UInt64, at index: UInt64) -> JobOutcome {
         if let known = self.job(withKey: program.key) { return .done(known.id) }
         guard !self.jobs.contains(where: { $0.id > newest && $0.program.programName == program.programName }),
-            self[program.predecessor]?.state != .finished
+            self[program.predecessor]?.state != .finished, self[program.predecessor]?.program.isView != true
         else { return .refused }
         guard let old = self[program.predecessor], !old.state.isTerminal else { return self.submit(program, at: index) }
         guard old.handover == nil, self.successor(of: old.id) == nil, self.makeCapacity() else { return .refused }

@@ -30,7 +30,7 @@ extension JobSubmission {
 extension ServiceKind {
     package static let jobs = ServiceKind(
         name: "jobs",
-        version: JobCatalog.streamingSQLVersion,
+        version: JobCatalog.viewsVersion,
         machine: JobCatalog.self,
         ownGroup: JobCatalog.group
     )

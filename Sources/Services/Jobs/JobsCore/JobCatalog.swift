@@ -58,12 +58,12 @@ package struct JobCatalog: StateMachine {
 
     /// The jobs whose on-disk state may still be needed.
     ///
-    /// These are the unfinished jobs and the jobs whose checkpoints they resume from.
+    /// These are the unfinished jobs, the jobs whose checkpoints they resume from, and the jobs of views.
     package var jobsWithState: [UInt64] {
         // The shuffle data of a batch job that has ended is no longer needed.
         let own = self.jobs.filter { $0.state != .finished && !($0.state.isTerminal && $0.checkpoints.isEmpty) }
         let homes = own.filter { !$0.state.isTerminal }.flatMap { $0.checkpoints.map(\.job) }
-        return Set(own.map(\.id) + homes).sorted()
+        return Set((own + self.jobs.filter(\.program.holdsView)).map(\.id) + homes).sorted()
     }
 
     // MARK: Commands
@@ -128,11 +128,12 @@ package struct JobCatalog: StateMachine {
             self.jobs[place].add(restart)
             return .done(id)
         case .cancel(let id): return self.cancel(id, at: index)
+        case .view(let id, let change): return self.change(view: id, change, at: index)
         }
     }
 
     private mutating func cancel(_ id: UInt64, at index: UInt64) -> JobOutcome {
-        guard let place = self.place(id) else { return .refused }
+        guard let place = self.place(id), !self.jobs[place].program.isView else { return .refused }
         guard !self.jobs[place].state.isTerminal else { return .done(id) }
         self.jobs[place].isCancelRequested = true
         // If the job has an active run, that run reports the job's end once it has stopped.
@@ -165,12 +166,14 @@ package struct JobCatalog: StateMachine {
 
     func job(withKey key: IdempotencyKey?) -> Job? { key.flatMap { key in self.jobs.first { $0.program.key == key } } }
 
-    /// Evicts the oldest ended job if the catalog is full.
+    /// Evicts the oldest ended job if the catalog is full, except for the jobs that hold the rows of views.
     ///
     /// Returns false if it is full and no job has ended.
     mutating func makeCapacity() -> Bool {
         guard self.jobs.count >= Self.jobsLimit else { return true }
-        guard let oldest = self.jobs.firstIndex(where: \.state.isTerminal) else { return false }
+        guard let oldest = self.jobs.firstIndex(where: { $0.state.isTerminal && !$0.program.holdsView }) else {
+            return false
+        }
         self.jobs.remove(at: oldest)
         return true
     }
@@ -180,7 +183,7 @@ package struct JobCatalog: StateMachine {
         var checkpoints: [StreamCheckpoint] = []
         if program.predecessor != 0 {
             guard let predecessor = self[program.predecessor], predecessor.state.isTerminal,
-                self.successor(of: predecessor.id) == nil
+                self.successor(of: predecessor.id) == nil, !predecessor.program.isView
             else { return .refused }
             checkpoints = predecessor.checkpoints
         }
@@ -197,6 +200,7 @@ package struct JobCatalog: StateMachine {
     ///
     /// An empty query returns all jobs, without their program source.
     package func reply(_ query: [UInt8]) -> [UInt8] {
+        if query == Self.generationsQuery { return self.generationsReply }
         var reader = ByteReader(query[...])
         var writer = ByteWriter()
         if let id = reader.read(UInt64.self) {

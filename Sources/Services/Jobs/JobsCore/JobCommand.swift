@@ -174,6 +174,7 @@ package enum JobCommand: Hashable, Sendable {
     case replace(JobSubmission, newest: UInt64)
     /// Reports that the streams of a replacement are running, which ends its predecessor.
     case confirm(UInt64, epoch: UInt64)
+    case view(UInt64, ViewJobChange)
 
     /// The maximum number of workers in one command.
     ///
@@ -195,10 +196,11 @@ package enum JobCommand: Hashable, Sendable {
         static let restart: UInt8 = 9
         static let replace: UInt8 = 10
         static let confirm: UInt8 = 11
+        static let view: UInt8 = 12
     }
 
     /// The highest command tag that this version supports.
-    static let newestKind = Tag.confirm
+    static let newestKind = Tag.view
 
     package var encoded: [UInt8] {
         var writer = ByteWriter()
@@ -212,6 +214,9 @@ package enum JobCommand: Hashable, Sendable {
         case .begin(let id): Self.append(Tag.begin, id, to: &writer)
         case .cancel(let id): Self.append(Tag.cancel, id, to: &writer)
         case .confirm(let id, let epoch): Self.append(Tag.confirm, id, epoch, to: &writer)
+        case .view(let id, let change):
+            Self.append(Tag.view, id, to: &writer)
+            change.append(to: &writer)
         case .end(let id, let epoch, let state, let detail):
             Self.append(Tag.end, id, epoch, to: &writer)
             writer.append(state.rawValue)
@@ -282,6 +287,7 @@ package enum JobCommand: Hashable, Sendable {
         case Tag.cancel: return .cancel(id)
         case Tag.replace: return JobSubmission(&reader).map { .replace($0, newest: id) }
         case Tag.confirm: return reader.read(UInt64.self).map { .confirm(id, epoch: $0) }
+        case Tag.view: return ViewJobChange.read(from: &reader).map { .view(id, $0) }
         case Tag.commit:
             guard let epoch = reader.read(UInt64.self), let count = reader.read(UInt32.self),
                 count <= Self.outputsLimit

@@ -45,7 +45,11 @@ extension SlotQueue {
         contents: [UInt64: Content],
         nodes: [Node]
     ) -> Verdict {
+        // Views were admitted before they were submitted. The last view of each full slot accounts for that slot.
+        let views = (running + jobs).filter(\.program.isView).map(\.id)
+        let charged = Set(stride(from: Self.viewsPerSlot - 1, to: views.count, by: Self.viewsPerSlot).map { views[$0] })
         let demand: (JobCatalog.Job) -> Demand = { job in
+            if job.program.isView { return Demand(charged.contains(job.id) ? 1 : 0, isStream: true, waits: false) }
             let nodeCount = max(1, nodes.count { $0.labels.contains(job.program.labels) })
             var demand = Demand(of: job, contents[job.id] ?? .batchJobs, nodeCount: nodeCount)
             let most = Self.workerCount(wanted: demand.slots, labels: job.program.labels, nodes: nodes)

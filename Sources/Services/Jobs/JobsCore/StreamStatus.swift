@@ -228,6 +228,7 @@ package struct StreamStatus: Hashable, Sendable {
     package init?(parsing text: String) {
         let lines = text.split(separator: "\n")
         guard lines.first == "weir-stream-status 1" else { return nil }
+        let (texts, numbers) = (Self.texts, Self.numbers)
         for line in lines.dropFirst() {
             let parts = line.split(separator: " ", maxSplits: 1)
             guard let name = parts.first else { continue }
@@ -240,8 +241,8 @@ package struct StreamStatus: Hashable, Sendable {
             case "vertex":
                 if let vertex = StreamVertex(parsing: value, at: self.graph.count) { self.graph.append(vertex) }
             default:
-                if let (_, path) = Self.texts.first(where: { $0.name == name }) { self[keyPath: path] = value }
-                if let (_, path) = Self.numbers.first(where: { $0.name == name }) { self[keyPath: path] = Int64(value) }
+                if let (_, path) = texts.first(where: { $0.name == name }) { self[keyPath: path] = value }
+                if let (_, path) = numbers.first(where: { $0.name == name }) { self[keyPath: path] = Int64(value) }
             }
         }
     }

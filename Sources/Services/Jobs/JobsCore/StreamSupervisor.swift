@@ -317,7 +317,7 @@ package struct StreamSupervisor: Sendable {
     }
 
     /// A checkpoint whose replicas are all on nodes that are down, if there is one.
-    private var missing: StreamCheckpoint? {
+    package var missing: StreamCheckpoint? {
         self.committed.values.sorted { $0.stream < $1.stream }.first { checkpoint in
             !checkpoint.holders.contains { self.nodes.contains($0) }
         }

@@ -6,7 +6,7 @@ internal import Synchronization
 internal import TableKit
 
 /// The snapshot and the later changes of one table.
-struct ChangeSource: FingerprintedSource, WarningSource {
+struct ChangeSource: FingerprintedSource, ReservingSource, WarningSource {
     let server: PostgresServer
     let table: String
     let slot: String?
@@ -142,6 +142,23 @@ struct ChangeSource: FingerprintedSource, WarningSource {
     private static func slotName(of owner: String, number: Int) -> String {
         let valid = owner.lowercased().suffix(48).map { $0.isASCII && ($0.isLetter || $0.isNumber) ? $0 : "_" }
         return "\(TableBookmark.Slot.prefix)job_\(String(valid))" + (number == 0 ? "" : "_\(number)")
+    }
+
+    func release(owner: String) throws(ConnectorError) {
+        let pattern = Quoted.literal("^\(TableBookmark.Slot.prefix)job_.*\(owner)(_[0-9]+)?$")
+        do throws(PostgresError) {
+            let connection = try PostgresConnection.forCatalog(of: self.server)
+            try connection.execute(
+                "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots "
+                    + "WHERE database = current_database() AND slot_name ~ \(pattern)"
+            )
+            let publications = "SELECT pubname FROM pg_publication WHERE pubname ~ \(pattern)"
+            for row in try connection.rows(publications, width: 1) { try connection.dropUnusedPublications(of: row[0]) }
+            // A worker that is still reading its snapshot keeps the publication, and may yet create the slot.
+            if let name = try connection.value(publications) { throw PostgresError("\(name) is still in use") }
+        } catch {
+            throw error.connectorError("drop a replication slot in the PostgreSQL database \(self.server)")
+        }
     }
 
     static func temporarySlotName() -> String {

@@ -1,8 +1,10 @@
+package import ClusterService
 internal import ConnectorKit
 package import DataService
 internal import Engine
 internal import Environment
 internal import FluentSyntax
+internal import JobManagement
 internal import Platform
 internal import Synchronization
 internal import WorkerService
@@ -90,9 +92,10 @@ package final class StoreRelay: Sendable {
 
     var address: ParentAddress { self.listener.address }
 
-    package init(_ log: any DataLog) throws {
+    package init(_ log: any DataLog, node: ClusterNode? = nil) throws {
         let entropy = SystemEntropy()
         self.listener = try ParentListener(token: JobToken(high: entropy.next(), low: entropy.next())) {
+            if let node, JobsLink.isRequest($0) { return JobsLink.serve($0, on: node, respond: $1) }
             RelayedDataLog.serve($0, from: log, respond: $1)
         }
     }
@@ -109,8 +112,12 @@ package final class StoreRelay: Sendable {
     /// The connection is opened on the first request. A worker that belongs to a node ignores `parameters`, because the
     /// job's submitter controls them.
     static func parentStore(nodeDirectory: String?, parameters: [String: String]) -> any DataLog {
+        RelayedDataLog(send: self.sender(nodeDirectory: nodeDirectory, parameters: parameters))
+    }
+
+    static func sender(nodeDirectory: String?, parameters: [String: String] = [:]) -> RelayedDataLog.Send {
         let known = Mutex<ParentLink?>(nil)
-        return RelayedDataLog { request, receive in
+        return { request, receive in
             let link = known.withLock { link in
                 link = link ?? Self.address(nodeDirectory, parameters).map { ParentLink($0) }
                 return link

@@ -34,6 +34,11 @@ package struct JobsClient: Sendable {
         get async throws(ClusterError) { try await self.supports(JobCatalog.streamingSQLVersion) }
     }
 
+    /// Whether all nodes support the SQL catalog and materialized views.
+    package var supportsViews: Bool {
+        get async throws(ClusterError) { try await self.supports(JobCatalog.viewsVersion) }
+    }
+
     private func supports(_ version: Int) async throws(ClusterError) -> Bool {
         try await self.node.confirmedVersion(of: .jobs) >= version
     }

@@ -5,11 +5,11 @@ internal import JobsCore
 
 /// Read-only access to the stream state on another node's disk.
 struct PeerDisk: ReadOnlyDisk {
-    let node: ClusterNode
     let peer: ReplicaID
 
     /// Returns whether a reply is still needed.
-    var isWanted: @Sendable () -> Bool = { true }
+    let isWanted: @Sendable () -> Bool
+    let send: @Sendable (_ requests: [[UInt8]], _ milliseconds: Int64) -> [Result<[UInt8], ClusterError>]
 
     /// The timeout of a request in milliseconds.
     private static let timeout: Int64 = 5_000
@@ -28,7 +28,7 @@ struct PeerDisk: ReadOnlyDisk {
             guard self.isWanted() else { throw self.failure(attempt, .other(code: 0), "this node is stopping") }
             let open = queries.indices.filter { replies[$0] == nil }
             let requests = open.map { queries[$0].bytes }
-            let responses = self.node.askAndWait(requests, of: self.peer, .jobs, milliseconds: Self.timeout)
+            let responses = self.send(requests, Self.timeout)
             for (index, reply) in zip(open, responses) {
                 do {
                     replies[index] = try self.checked(try NodeReply(reply.get()), attempt)
@@ -72,6 +72,12 @@ struct PeerDisk: ReadOnlyDisk {
 
     func refusal(_ attempt: String) -> EnvironmentError {
         self.failure(attempt, .notPermitted, "files on other nodes are read-only")
+    }
+}
+
+extension PeerDisk {
+    init(node: ClusterNode, peer: ReplicaID, isWanted: @escaping @Sendable () -> Bool = { true }) {
+        self.init(peer: peer, isWanted: isWanted) { node.askAndWait($0, of: peer, .jobs, milliseconds: $1) }
     }
 }
 

@@ -57,7 +57,7 @@ package struct CatalogClient {
         else { return nil }
         // If this command is lost, the next leader restarts the job.
         _ = self.command(.manage(job.id, epoch: epoch, manager), whileWanted: isWanted)
-        if job.runCount > 0 {
+        if job.runCount > 0, job.state != .submitted {
             self.note(.move, because: Self.reason(ofTakingOver: known.manager, by: manager), on: manager, epoch)
         }
         return epoch

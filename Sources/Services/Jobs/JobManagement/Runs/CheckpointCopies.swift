@@ -35,6 +35,8 @@ final class CheckpointCopies: Sendable {
         self.job = job
     }
 
+    var isEmpty: Bool { self.copies.withLock { $0.isEmpty } }
+
     func add(_ order: StreamSupervisor.CopyCommand) {
         self.copies.withLock { $0[order.number] = OpenCopy(order: order, respondedAt: self.clock.now) }
     }

@@ -1,7 +1,7 @@
 package import ClusterService
 package import CoreTypes
 internal import Environment
-internal import JobsCore
+package import JobsCore
 internal import Platform
 internal import Synchronization
 package import Telemetry
@@ -47,6 +47,7 @@ package final class JobManager: NodeService {
     private let histories = MetricHistories()
     private let state = Mutex(State())
     private let wakeup = Wakeup()
+    private let observer = Mutex<(@Sendable () -> Void)?>(nil)
     private let clock = SystemMonotonicClock()
     private let thread = Mutex<PinnedThreads?>(nil)
 
@@ -128,6 +129,29 @@ package final class JobManager: NodeService {
         left.wait(milliseconds: Self.repeatMilliseconds)
     }
 
+    // MARK: Materialized views
+
+    /// Calls `changed` on the event loop whenever the catalog or its leader changes.
+    package func observe(_ changed: @escaping @Sendable () -> Void) { self.observer.withLock { $0 = changed } }
+
+    /// The catalog if this node is its leader.
+    package var ledCatalog: JobCatalog? { self.state.withLock { $0.scheduler.ledCatalog } }
+
+    /// The number of slots that streams other than views leave free, or nil until all nodes have reported theirs.
+    package var slotsForViews: Int? {
+        guard self.workers.knowsAllSlots, !self.workers.nodes.isEmpty else { return nil }
+        let streams = self.state.withLock { $0.scheduler.streams }.filter { $0.state == .running && !$0.program.isView }
+        let taken = streams.reduce(0) { $0 + ($1.program.settings.workerCount ?? 1) }
+        return max(0, self.workers.slots.compactMap(\.slots).reduce(0, +) - taken)
+    }
+
+    private func passRefreshes() {
+        let (streams, runs) = self.state.withLock { ($0.scheduler.streams, $0.runs) }
+        for job in streams where job.program.isView {
+            (runs[job.id] as? StreamProgramRun)?.refresh(job.program.refreshToken)
+        }
+    }
+
     // MARK: Deciding
 
     /// The interval at which unacknowledged commands are resent.
@@ -175,6 +199,7 @@ package final class JobManager: NodeService {
         for job in decision.abandoned { runs[job]?.abandon() }
         for job in decision.beginning { self.begin(job) }
         self.broadcastRetainedJobs()
+        self.passRefreshes()
         return !isOver
     }
 
@@ -271,14 +296,19 @@ package final class JobManager: NodeService {
         self.state.withLock { $0.scheduler.follow(catalog, ownership) }
         self.openJobsChanged(Set(catalog.jobs.lazy.filter { !$0.state.isTerminal }.map(\.id)))
         self.wakeup.signal()
+        self.observer.withLock { $0 }?()
     }
 
     package func lostLeader(of group: String) {
         self.state.withLock { $0.scheduler.loseLeader() }
+        self.observer.withLock { $0 }?()
         self.wakeup.signal()
     }
 
-    package func changed(_ members: [ClusterMember]) { self.workers.present(members.workers) }
+    package func changed(_ members: [ClusterMember]) {
+        self.workers.present(members.workers)
+        for case let run as StreamProgramRun in self.state.withLock({ $0.runs }).values { run.nodesChanged() }
+    }
 
     package func received(_ message: [UInt8], from node: ReplicaID) {
         switch WorkerMessage(message) {

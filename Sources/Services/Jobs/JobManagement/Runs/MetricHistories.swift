@@ -7,11 +7,13 @@ internal import Synchronization
 final class MetricHistories: Sendable {
     private struct State {
         var notedAt: Duration?
+        var sampleCount = 0
         var jobs: [UInt64: [MetricSeries]] = [:]
     }
 
     private let state = Mutex(State())
     private static let interval = Duration.seconds(2)
+    private static let viewPeriod = 5
 
     /// The maximum number of series per job.
     ///
@@ -23,10 +25,13 @@ final class MetricHistories: Sendable {
         let isDue = self.state.withLock { state in
             guard state.notedAt.map({ now - $0 >= Self.interval }) ?? true else { return false }
             state.notedAt = now
+            state.sampleCount += 1
             return true
         }
         guard isDue else { return }
-        let reports = runs.mapValues(\.progress)
+        // There may be many views, so they are sampled less often.
+        let includesViews = self.state.withLock { $0.sampleCount % Self.viewPeriod == 0 }
+        let reports = runs.mapValues { includesViews || ($0 as? StreamProgramRun)?.isView != true ? $0.progress : nil }
         self.state.withLock { state in
             state.jobs = state.jobs.filter { reports[$0.key] != nil }
             for case (let job, let report?) in reports {

@@ -21,6 +21,7 @@ final class StreamProgramRun: ManagedRun {
         var epoch: UInt64?
         var situation = "is starting"
         var workerCount: Int?
+        var refreshToken: Int64 = 0
         var streams: [String] = []
 
         /// Whether the current worker has reported the status of any stream.
@@ -100,6 +101,15 @@ final class StreamProgramRun: ManagedRun {
         self.wakeup.signal()
     }
 
+    /// Passes on the token of a view's latest refresh.
+    func refresh(_ token: Int64) {
+        if self.state.withLock({ exchange(&$0.refreshToken, with: token) }) != token { self.wakeup.signal() }
+    }
+
+    var isView: Bool { self.program.isView }
+
+    func nodesChanged() { self.wakeup.signal() }
+
     var progress: JobProgressReport? {
         let (situation, streams, hasReported) = self.state.withLock {
             ($0.situation, $0.streams, $0.hasReportedStreams)
@@ -152,6 +162,7 @@ final class StreamProgramRun: ManagedRun {
         /// `sent` lists the requests that were sent to the worker, and is nil until the worker has connected.
         var workerNumber = 0
         var sent: [StreamRequest]?
+        var sentToken: Int64 = 0
     }
 
     /// The environment variable that overrides the minimum time that a stream stays on a node before it may be moved.
@@ -210,7 +221,10 @@ final class StreamProgramRun: ManagedRun {
                 runState.listener?.send(.alive)
             }
             self.state.withLock { $0.situation = runState.supervisor.situation }
-            if !runState.isOver { self.wakeup.wait(milliseconds: Self.tickMilliseconds) }
+            // A running view has only long timeouts, and its worker's reports wake this thread anyway.
+            let isSteady = self.program.isView && runState.supervisor.place != nil && self.copies.isEmpty
+            let pause = isSteady ? 2 * Self.aliveMilliseconds : Self.tickMilliseconds
+            if !runState.isOver { self.wakeup.wait(milliseconds: pause) }
         }
         if let ending = runState.ending { end(ending) }
         self.workers.placements.forget(self.id)
@@ -242,6 +256,12 @@ final class StreamProgramRun: ManagedRun {
         runState.nodes = ids
         runState.places = places
         self.step(.present(ids, lacking: Set(ids).subtracting(places)), &runState)
+        // A view's checkpoint may have gained copies since it was committed, which the next run finds in the log.
+        if self.program.isView, let missing = runState.supervisor.missing,
+            self.catalog.read()?.checkpoints.contains(missing) == false
+        {
+            runState.isOver = true
+        }
     }
 
     private func step(_ input: StreamSupervisor.Input, _ runState: inout RunState) {
@@ -337,6 +357,10 @@ final class StreamProgramRun: ManagedRun {
     // MARK: Workers
 
     private func sendRequests(_ runState: inout RunState) {
+        if runState.sent != nil, case let token = self.state.withLock({ $0.refreshToken }), token > runState.sentToken {
+            runState.listener?.send(.catchUp(token: token))
+            runState.sentToken = token
+        }
         guard let sent = runState.sent, let open = self.delegated?.open else { return }
         for request in open where !sent.contains(request) { runState.listener?.send(.stream(request)) }
         runState.sent = open
@@ -350,7 +374,7 @@ final class StreamProgramRun: ManagedRun {
             (state.streams, state.unreadReport, state.hasReportedStreams) = ([], nil, false)
             state.home = node
         }
-        (runState.workerNumber, runState.sent) = (number, nil)
+        (runState.workerNumber, runState.sent, runState.sentToken) = (number, nil, 0)
         if runState.trial != nil { runState.trial = ReplacementTrial() }
         let entropy = SystemEntropy()
         let token = JobToken(high: entropy.next(), low: entropy.next())

@@ -120,6 +120,7 @@ final class StateKeeper: Sendable {
         isFree: @escaping @Sendable () -> Bool,
         _ give: @escaping @Sendable (NodeReply) -> Void
     ) {
+        guard !order.isRepair else { return self.copier(of: job).post { give(self.repair(order, job: job)) } }
         let key = CopyKey(job: job, epoch: epoch, order: order.number)
         let known = self.state.withLock { state -> NodeReply? in
             if let known = state.copies[key] { return known }
@@ -136,6 +137,18 @@ final class StateKeeper: Sendable {
             let reply = isNewest ? self.carryOut(order, job: job, isFree: isFree) : Self.overtaken
             self.state.withLock { $0.copies.end(key, with: reply) }
             give(reply)
+        }
+    }
+
+    private func repair(_ order: StreamSupervisor.CopyCommand, job: UInt64) -> NodeReply {
+        do {
+            for checkpoint in order.checkpoints {
+                let directory = try self.path("\(Self.folder(of: job))/\(checkpoint.stream)")
+                try self.fetch(checkpoint, into: DiskCheckpointStore(disk: self.disk, directory: directory), of: job)
+            }
+            return .done
+        } catch {
+            return .problem("\(error)")
         }
     }
 
@@ -180,6 +193,14 @@ final class StateKeeper: Sendable {
         let store = DiskCheckpointStore(disk: self.disk, directory: directory)
         let kept = (spared + [checkpoint]).filter { $0.stream == checkpoint.stream && $0.job == job }
         try store.removeAll(but: Dictionary(kept.map { ($0.number, $0.digest) }) { $1 })
+        try self.fetch(checkpoint, into: store, of: job)
+    }
+
+    private func fetch(
+        _ checkpoint: StreamCheckpoint,
+        into store: DiskCheckpointStore,
+        of job: UInt64
+    ) throws(CheckpointError) {
         guard !store.holds(checkpoint.number, digest: checkpoint.digest) else { return }
         var problem = CheckpointError.state(
             "no node has checkpoint \(checkpoint.number) of \(checkpoint.stream) any more"

@@ -27,7 +27,7 @@ extension [WorkerNode] {
 
 extension [ClusterMember] {
     /// The members that run workers and are up and reachable, in ascending order.
-    var workers: [WorkerNode] {
+    package var workers: [WorkerNode] {
         // If no node has the worker role, the voters run the workers.
         let role: NodeRoles = self.contains { $0.roles.contains(.worker) } ? .worker : .voter
         return self.filter { $0.isPresent && $0.roles.contains(role) }.map { member in

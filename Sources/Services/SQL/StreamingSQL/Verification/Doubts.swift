@@ -44,6 +44,7 @@ struct Doubts {
             self.note("the job has dropped rows as late")
         }
         if run.checkpoint.origin == .savepoint { self.note("the job may have written more rows since the savepoint") }
+        if run.draft.view?.retain != nil { self.note("the option retain has removed old rows") }
         guard let destination = run.destination(of: output) else { return }
         let sink = destination.sinkSettings
         let readsFiles = run.lowered.tables.contains(where: \.isOfFiles)

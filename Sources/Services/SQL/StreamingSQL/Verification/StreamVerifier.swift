@@ -57,21 +57,25 @@ package final class StreamVerifier: StreamBackend {
     private static let pauseMilliseconds: Int64 = 200
 
     /// A function that returns the newest checkpoint of the named stream.
-    private let newestCheckpoint: @Sendable (String) throws(QueryError) -> VerifiedCheckpoint
-    private let options: QueryOptions
-    private let results = Mutex<[Report]>([])
+    let newestCheckpoint: @Sendable (String) throws(QueryError) -> VerifiedCheckpoint
+    let fetchBlob: (@Sendable (_ file: String, _ byteCount: Int) throws -> [UInt8])?
+    let options: QueryOptions
+    let results = Mutex<[Report]>([])
 
     /// Creates a verifier for the checkpoints in a state directory or a savepoint.
     package init(directory: String, options: QueryOptions) {
         self.newestCheckpoint = { name throws(QueryError) in try Self.checkpoint(of: name, in: directory) }
+        self.fetchBlob = nil
         self.options = options
     }
 
     /// Creates a verifier for a job on a cluster, using `fetch` to retrieve a stream's newest checkpoint.
     package init(
         options: QueryOptions,
+        fetchBlob: (@Sendable (_ file: String, _ byteCount: Int) throws -> [UInt8])? = nil,
         fetch: @escaping @Sendable (String) throws -> (manifest: String, delivered: [String: Int64])
     ) {
+        self.fetchBlob = fetchBlob
         self.newestCheckpoint = { name throws(QueryError) in
             do {
                 let (text, delivered) = try fetch(name)
@@ -89,6 +93,10 @@ package final class StreamVerifier: StreamBackend {
 
     package func plan(_ draft: StreamDraft) throws(QueryError) -> any PlannedStream {
         let planned = try PlannedStreamQuery(draft)
+        guard draft.view == nil else {
+            try self.verify(view: draft, planned.lowered)
+            return planned
+        }
         var attempt = 1
         while true {
             let checkpoint = try self.newestCheckpoint(draft.name)

@@ -35,14 +35,19 @@ struct Verification {
     let lowered: LoweredQuery
     let checkpoint: VerifiedCheckpoint
     private let options: QueryOptions
-    private let budget: RowBudget
+    let budget: RowBudget
 
     init(_ draft: StreamDraft, _ lowered: LoweredQuery, _ checkpoint: VerifiedCheckpoint, options: QueryOptions) {
         (self.draft, self.lowered, self.checkpoint) = (draft, lowered, checkpoint)
+        self.options = Self.halvingMemory(options)
+        self.budget = RowBudget(limitBytes: Int(self.options.memoryBytes ?? 0))
+    }
+
+    /// Leaves half of the memory to the queries, and half to the rows that are compared.
+    static func halvingMemory(_ options: QueryOptions) -> QueryOptions {
         var options = options
         options.memoryBytes = (options.memoryBytes ?? max(AvailableMemory.bytes() ?? 2 << 30, 128 << 20) / 2) / 2
-        self.options = options
-        self.budget = RowBudget(limitBytes: Int(options.memoryBytes ?? 0))
+        return options
     }
 
     private var manifest: CheckpointManifest { self.checkpoint.manifest }
@@ -263,18 +268,22 @@ struct Verification {
             excess[row] = nil
             verdict.expectedCount -= count
         }
+        Self.describe(excess, output.fields, in: &verdict)
+        verdict.reasons = doubts.aboutAnyResult + (excess.isEmpty ? [] : doubts.aboutDifferences)
+        verdict.outcome = !verdict.reasons.isEmpty ? .undecided : excess.isEmpty ? .equal : .different
+        return verdict
+    }
+
+    static func describe(_ excess: [NetRows.Row: Int64], _ fields: [Field], in verdict: inout SinkVerdict) {
         verdict.missingCount = excess.values.reduce(0) { $0 + max($1, 0) }
         verdict.unexpectedCount = excess.values.reduce(0) { $0 + max(-$1, 0) }
         for (label, sign) in [("missing", Int64(1)), ("unexpected", -1)] {
             let rows = excess.lazy.filter { $0.value.signum() == sign }.prefix(Self.shownRowLimit).map { row, count in
-                let cells = zip(row, output.fields).map { "\($1.name) = \(Self.text($0, $1.type))" }
+                let cells = zip(row, fields).map { "\($1.name) = \(Self.text($0, $1.type))" }
                 return label + (abs(count) == 1 ? ": " : " \(abs(count)) times: ") + cells.joined(separator: ", ")
             }
             verdict.rows += rows.sorted()
         }
-        verdict.reasons = doubts.aboutAnyResult + (excess.isEmpty ? [] : doubts.aboutDifferences)
-        verdict.outcome = !verdict.reasons.isEmpty ? .undecided : excess.isEmpty ? .equal : .different
-        return verdict
     }
 
     private static func text(_ cell: Scalar, _ type: SQLType) -> String {

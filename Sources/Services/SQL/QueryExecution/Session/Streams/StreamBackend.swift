@@ -9,6 +9,11 @@ package protocol StreamBackend: Sendable {
     func plan(_ draft: StreamDraft) throws(QueryError) -> any PlannedStream
 }
 
+/// A backend that compares the rows of a batch view with a recomputation, instead of letting its job run.
+package protocol ViewVerifier: StreamBackend {
+    func verify(batchView draft: StreamDraft) throws(QueryError)
+}
+
 /// A streaming query that is ready to be compiled.
 package protocol PlannedStream {
     var explained: ExplainedStream { get }

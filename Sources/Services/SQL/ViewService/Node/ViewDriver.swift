@@ -1,0 +1,249 @@
+internal import CatalogCore
+internal import ClusterService
+internal import Columns
+internal import ConnectorKit
+internal import CoreTypes
+internal import Environment
+internal import JobManagement
+internal import JobsCore
+internal import Platform
+internal import QueryExecution
+internal import Storage
+internal import Synchronization
+
+/// The shell of ``ViewReconciler``, which gathers its inputs and performs its steps.
+///
+/// Isolation: one thread, which may block.
+final class ViewDriver {
+    private let link: JobsLink
+    private let store: any CatalogStore
+    private let manager: JobManager
+    private let connectors: @Sendable ([String: String]) -> any ConnectorResolver
+    private let log: @Sendable (String) -> Void
+    private let manifests: ViewManifests
+    private let clock = SystemMonotonicClock()
+    private let releases = BackgroundSteps()
+    private let copies = BackgroundSteps()
+
+    private var known: (version: UInt64, catalog: CatalogState)?
+    private var hasGroup = false
+
+    /// The secrets of each generation, which may be dropped together with its view, but are needed to drop its slots.
+    private var secrets: [String: [String: String]] = [:]
+
+    /// The time since which each copy has been due.
+    private var copiesDue: [ViewReconciler.Step: Duration] = [:]
+    private var sampledAt = Duration.zero
+    private(set) var samples: [ViewSample] = []
+
+    private static let idleMilliseconds: Int64 = 1_000
+    private static let retryMilliseconds: Int64 = 100
+    private static let sampleInterval = Duration.seconds(5)
+
+    /// The time that a copy waits, because a new checkpoint or a returning node usually makes it unnecessary.
+    private static let copyDelay = Duration.seconds(3)
+
+    /// The number of identical failures after which a pending generation is not restarted again.
+    private static let failureLimit: UInt32 = 4
+
+    /// The number of attempts to drop a job's replication slots, which span about a day.
+    private static let releaseAttemptLimit = 3_000
+
+    init(
+        _ link: JobsLink,
+        store: any CatalogStore,
+        manager: JobManager,
+        connectors: @escaping @Sendable ([String: String]) -> any ConnectorResolver,
+        log: @escaping @Sendable (String) -> Void
+    ) {
+        (self.link, self.store, self.manager, self.connectors, self.log) = (link, store, manager, connectors, log)
+        self.manifests = ViewManifests(link)
+    }
+
+    /// Performs the steps that are due, and returns the milliseconds until the next round, or nil to wait for a change.
+    func round(catalogVersion version: UInt64, members: [ClusterMember]) -> Int64? {
+        let ledger = self.manager.ledCatalog
+        guard version != 0 || ledger?.generationJobs.isEmpty == false else { return nil }
+        do {
+            // A cluster that has never run a job has no leader that could reconcile.
+            if !self.hasGroup { try self.link.makeGroup() }
+            self.hasGroup = true
+            let isChanged = self.known?.version != version
+            let catalog = try self.known.flatMap { isChanged ? nil : $0.catalog } ?? self.readCatalog(version)
+            guard let ledger else {
+                self.samples = []
+                return nil
+            }
+            return try self.reconcile(catalog, ledger, members, isChanged: isChanged)
+        } catch {
+            // A group has no leader, and the next round finds out which steps have taken effect.
+            self.known = nil
+            return Self.retryMilliseconds
+        }
+    }
+
+    private func readCatalog(_ version: UInt64) throws -> CatalogState {
+        let catalog = try self.store.latest()
+        if catalog.version != self.known?.catalog.version {
+            // Any node may have become the leader by the time that a generation is retired.
+            if self.secrets.count > 2 * JobCatalog.jobsLimit { self.secrets = [:] }
+            for generation in catalog.materializedViews.flatMap(\.liveGenerations) where generation.isStreaming {
+                self.secrets[generation.id] = catalog.secretParameters(for: Array(generation.script.utf8))
+            }
+        }
+        self.known = (version, catalog)
+        return catalog
+    }
+
+    private func reconcile(
+        _ catalog: CatalogState,
+        _ ledger: JobCatalog,
+        _ members: [ClusterMember],
+        isChanged: Bool
+    ) throws -> Int64? {
+        var reconciler = ViewReconciler(catalog: catalog, jobs: ledger)
+        let views = catalog.materializedViews
+        reconciler.slotCount = self.manager.slotsForViews
+        (reconciler.present, reconciler.members) = (members.workers.map(\.id), members.map(\.id))
+        let jobs = Dictionary(reconciler.jobs.filter { !$0.isRetired }.map { ($0.generation, $0) }) { $1 }
+        for view in views {
+            guard let pending = view.pending, let job = jobs[pending.id].flatMap({ ledger[$0.id] }) else { continue }
+            let old = view.current.flatMap { $0.isStreaming && !pending.options.allowsPartial ? jobs[$0.id] : nil }
+            reconciler.verdicts[pending.id] = self.verdict(on: job, replacing: old, reconciler.present)
+        }
+        let now = SystemWallClock().millisecondsSince1970
+        var steps = reconciler.steps(at: now)
+        if !steps.isEmpty, !isChanged {
+            reconciler.catalog = try self.readCatalog(self.known?.version ?? 0)
+            steps = reconciler.steps(at: now)
+        }
+        self.copiesDue = self.copiesDue.filter { steps.contains($0.key) }
+        for step in steps { try self.perform(step, reconciler.catalog, ledger) }
+        if isChanged || self.clock.now - self.sampledAt >= Self.sampleInterval {
+            self.sampledAt = self.clock.now
+            self.samples = views.map { self.manifests.sample(of: $0, jobs, reconciler.present) }
+            self.manifests.keepOnly(jobs.values)
+        }
+        guard !views.isEmpty || !reconciler.jobs.isEmpty else { return nil }
+        guard reconciler.slotCount != nil else { return Self.retryMilliseconds }
+        let waits = views.compactMap { $0.current?.refreshDueAt }.map { $0 - now }.filter { $0 > 0 }
+        return (waits + [Self.idleMilliseconds]).min()
+    }
+
+    private func verdict(
+        on job: JobCatalog.Job,
+        replacing old: GenerationJob?,
+        _ present: [ReplicaID]
+    ) -> ViewReconciler.Verdict? {
+        if let failure = job.failure { return .failed(failure) }
+        guard let checkpoint = job.checkpoints.first, let new = try? self.manifests.read(checkpoint, present),
+            new.isReady
+        else {
+            let repeated = job.restarts.reasons.last { $0.cause == .failure && $0.count >= Self.failureLimit }
+            return repeated.map { .failed($0.reason) }
+        }
+        let ready = ViewReconciler.Verdict.ready(ViewInput(entries: new.manifest.stageWatermarks))
+        guard let last = old?.checkpoint else { return ready }
+        guard let before = try? self.manifests.read(last, present) else { return nil }
+        return new.lostInput(since: before).map {
+            .failed("the new rows would be incomplete, because \($0); to accept that, set allow_partial = true")
+        } ?? ready
+    }
+
+    private func perform(_ step: ViewReconciler.Step, _ catalog: CatalogState, _ ledger: JobCatalog) throws {
+        let now = SystemWallClock().millisecondsSince1970
+        switch step {
+        case .submit(var program, let key, let generation):
+            // A restore can bring views into a cluster that still has older nodes.
+            guard try self.link.supportsViews() else { return }
+            program.submittedAt = now
+            let hasCapacity = ledger.jobs.count { !$0.state.isTerminal || $0.program.holdsView } < JobCatalog.jobsLimit
+            if program.isAcceptable, hasCapacity {
+                try self.link.perform(.submit(program))
+                return
+            }
+            let message =
+                hasCapacity
+                ? "its definition and those that it uses exceed \(JobSubmission.sourceBytesLimit >> 20) MiB"
+                : "the cluster has reached its limit of \(JobCatalog.jobsLimit) views and unfinished jobs"
+            try self.perform(.change(key, .fail(generation, code: "limit-exceeded", message: message)), catalog, ledger)
+        case .change(let key, let change):
+            let id = Generation.randomID()
+            try self.store.update { $0.apply(change, to: key, newID: id, at: now) }
+        case .retire(let job): try self.link.perform(.view(job, .retire))
+        case .release(let id):
+            guard let job = ledger.generationJobs.first(where: { $0.id == id }), let program = ledger[id]?.program
+            else { return }
+            self.release(job, program, catalog)
+        case .copy(let checkpoint, let node):
+            let since = self.copiesDue[step] ?? self.clock.now
+            self.copiesDue[step] = since
+            guard self.clock.now - since >= Self.copyDelay else { return }
+            self.copies.start(checkpoint.job) { [link] _ in try link.copy(checkpoint, to: node) }
+        }
+    }
+
+    private func release(_ job: GenerationJob, _ program: JobSubmission, _ catalog: CatalogState) {
+        let parameters = catalog.secretParameters(for: program.source).merging(self.secrets[job.generation] ?? [:]) {
+            current,
+            _ in current
+        }
+        self.releases.start(job.id) { [link, log, connectors] attempt in
+            do {
+                // Only a batch job finishes, and it reserves nothing.
+                if job.state != .finished {
+                    try QuerySession.releaseSources(
+                        of: program.source,
+                        owner: job.generation,
+                        parameters: parameters,
+                        connectors: connectors(parameters)
+                    )
+                }
+            } catch {
+                // The first attempts may find that the worker has not exited yet.
+                if attempt % 100 == 5 || attempt == Self.releaseAttemptLimit {
+                    log("warning: cannot clean up after \(program.name): \(error); see weir postgres slots")
+                }
+                if attempt < Self.releaseAttemptLimit { throw error }
+            }
+            try link.perform(.view(job.id, .release))
+        }
+    }
+}
+
+/// The steps that wait for other systems, which run on threads of their own and back off after failures.
+private final class BackgroundSteps: Sendable {
+    /// The number of attempts of each job's step, and the time of the next one, which is nil while one is running.
+    private let attempts = Mutex<[UInt64: (count: Int, nextAt: Duration?)]>([:])
+    private static let threadLimit = 4
+    private static let pauseLimit = Duration.seconds(30)
+
+    /// Runs `body` with the number of the attempt, unless it must wait for a later round.
+    func start(_ job: UInt64, _ body: @escaping @Sendable (_ attempt: Int) throws -> Void) {
+        let now = SystemMonotonicClock().now
+        let attempt = self.attempts.withLock { attempts -> Int? in
+            // A step that is long overdue is no longer wanted.
+            attempts = attempts.filter { $0.value.nextAt.map { now - $0 < Self.pauseLimit * 10 } ?? true }
+            let last = attempts[job] ?? (0, now)
+            guard let due = last.nextAt, due <= now,
+                attempts.values.count(where: { $0.nextAt == nil }) < Self.threadLimit
+            else { return nil }
+            attempts[job] = (last.count + 1, nil)
+            return last.count + 1
+        }
+        guard let attempt else { return }
+        let finish: @Sendable (Bool) -> Void = { isDone in
+            let next = SystemMonotonicClock().now + min(.milliseconds(100 << min(attempt, 10)), Self.pauseLimit)
+            self.attempts.withLock { $0[job] = isDone ? nil : (attempt, next) }
+        }
+        do { try DetachedThread.start(name: "weir-views") { finish((try? body(attempt)) != nil) } } catch {
+            finish(false)
+        }
+    }
+}
+
+extension Generation {
+    static func randomID() -> String {
+        (0..<2).map { _ in SystemEntropy().next().hexadecimal(digitCount: 16) }.joined()
+    }
+}

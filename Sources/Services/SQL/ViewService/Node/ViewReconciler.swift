@@ -1,0 +1,210 @@
+package import CatalogCore
+package import CoreTypes
+package import JobsCore
+
+/// A pure function that derives, from the stored views and their jobs, the steps that make them agree.
+///
+/// It remembers nothing, so a new leader continues the work of its predecessor. Every step can be repeated, delayed or
+/// lost.
+package struct ViewReconciler {
+    /// What the checkpoints and restarts of a pending generation show.
+    package enum Verdict: Hashable, Sendable {
+        case ready(ViewInput)
+        case failed(String)
+    }
+
+    package enum Step: Hashable, Sendable {
+        case submit(JobSubmission, of: ObjectKey, generation: String)
+        case change(ObjectKey, Change)
+        case retire(job: UInt64)
+        /// Drops a retired job's replication slots, and then releases the job.
+        case release(job: UInt64)
+        case copy(StreamCheckpoint, to: ReplicaID)
+    }
+
+    /// A change to a stored view, which does nothing unless the named generation is still in the expected place.
+    package enum Change: Hashable, Sendable {
+        case promote(String, ViewInput)
+        case fail(String, code: String, message: String)
+        case discard(String)
+        case refresh(String, attemptedAt: Int64)
+    }
+
+    /// The catalog, which must have been read after ``jobs``, or a new job would appear to belong to no view.
+    package var catalog: CatalogState
+    package var jobs: [GenerationJob]
+
+    /// Returns the name of the view for which a job was submitted.
+    private let viewNames: (UInt64) -> String
+    package var verdicts: [String: Verdict] = [:]
+
+    /// The number of slots that views may occupy, or nil while it is unknown.
+    package var slotCount: Int?
+
+    /// The reachable nodes that store checkpoints.
+    package var present: [ReplicaID] = []
+
+    /// All members of the cluster, including those that are down.
+    package var members: [ReplicaID] = []
+
+    /// The time for which a view that could not be created remains, so that its creator can read the error.
+    static let failureMilliseconds: Int64 = 5_000
+    private static let copyCount = 3
+
+    package init(catalog: CatalogState, jobs: JobCatalog) {
+        (self.catalog, self.jobs) = (catalog, jobs.generationJobs)
+        self.viewNames = { jobs[$0]?.program.viewName ?? "" }
+    }
+
+    /// Returns the steps that are due at the given time, in milliseconds since 1970.
+    package func steps(at now: Int64) -> [Step] {
+        let views = self.catalog.materializedViews.sorted { $0.oid < $1.oid }
+        let jobs = Dictionary(self.jobs.map { ($0.generation, $0) }) { $1 }
+        let wanted = Set(views.flatMap(\.liveGenerations).map(\.id))
+        var steps = self.jobs.compactMap { self.step(for: $0, isWanted: wanted.contains($0.generation)) }
+        let isRunning = { (generation: Generation) in jobs[generation.id]?.state.isTerminal == false }
+        var free = self.slotCount.map {
+            $0 * SlotQueue.viewsPerSlot - views.count { $0.liveGenerations.contains(where: isRunning) }
+        }
+        for view in views {
+            for generation in view.liveGenerations where jobs[generation.id] == nil && self.canStart(generation) {
+                // A replacement, a refresh or a restored view is always admitted.
+                if view.current == nil {
+                    guard let count = free else { continue }
+                    free = count - 1
+                    guard count > 0 else {
+                        let change = Change.fail(generation.id, code: "insufficient-resources", message: Self.noSlot)
+                        steps.append(.change(view.key, change))
+                        continue
+                    }
+                }
+                let script = Array(generation.script.utf8)
+                var program = JobSubmission(view: view.key.name, generation: generation.id, script: script)
+                program.settings.parallelism = generation.options.parallelism
+                steps.append(.submit(program, of: view.key, generation: generation.id))
+            }
+            if let change = self.change(ofPending: view.pending, at: now) { steps.append(.change(view.key, change)) }
+        }
+        return steps + self.refreshes(of: views, jobs, at: now)
+    }
+
+    private static let noSlot =
+        "no slot is free, and \(SlotQueue.viewsPerSlot) running views share each one; drop a view, cancel a stream, or "
+        + "start the nodes with more --slots"
+
+    private func step(for job: GenerationJob, isWanted: Bool) -> Step? {
+        if job.isRetired { return .release(job: job.id) }
+        // An object that a newer release has written may own the job.
+        guard isWanted else {
+            return self.catalog[.relation(self.viewNames(job.id))]?.kind == .unreadable ? nil : .retire(job: job.id)
+        }
+        guard var checkpoint = job.checkpoint, !self.members.isEmpty else { return nil }
+        // A view whose copies were all on removed nodes is rebuilt by a new job.
+        guard checkpoint.holders.contains(where: self.members.contains) else { return .retire(job: job.id) }
+        checkpoint.holders.removeAll { !self.present.contains($0) }
+        let others = self.present.filter { !checkpoint.holders.contains($0) }
+        guard (1..<Self.copyCount).contains(checkpoint.holders.count), !others.isEmpty else { return nil }
+        return .copy(checkpoint, to: others[Int(job.id % UInt64(others.count))])
+    }
+
+    /// Returns whether a generation's secrets exist, which is not so after a restore.
+    private func canStart(_ generation: Generation) -> Bool {
+        self.catalog.missingSecrets(of: generation).isEmpty
+    }
+
+    private func change(ofPending pending: Generation?, at now: Int64) -> Change? {
+        guard let pending else { return nil }
+        if let failedAt = pending.failedAt {
+            return abs(now - failedAt) >= Self.failureMilliseconds ? .discard(pending.id) : nil
+        }
+        return switch self.verdicts[pending.id] {
+        case .ready(let input): .promote(pending.id, input)
+        case .failed(let message): .fail(pending.id, code: "not-ready", message: message)
+        case nil: nil
+        }
+    }
+
+    /// Starts the most overdue refreshes, but no more than one for each slot.
+    private func refreshes(of views: [StoredObject], _ jobs: [String: GenerationJob], at now: Int64) -> [Step] {
+        let due = views.compactMap { view -> (at: Int64, step: Step)? in
+            guard view.pending == nil, let current = view.current, let dueAt = current.refreshDueAt, dueAt <= now,
+                jobs[current.id]?.state.isTerminal == true
+            else { return nil }
+            return (dueAt, .change(view.key, .refresh(current.id, attemptedAt: current.attemptedAt)))
+        }
+        let limit = max(1, self.slotCount ?? 1) - views.count { $0.pending?.isStreaming == false }
+        return due.sorted { $0.at < $1.at }.prefix(max(0, limit)).map(\.step)
+    }
+}
+
+/// The names of the notes that the reconciler stores with a generation.
+private enum Note {
+    static let bytesLimit = 64 << 10
+    static let input = "input"
+    static let failedAt = "failed-at"
+    static let code = "failure-code"
+    static let message = "failure"
+    static let attemptedAt = "refreshed-at"
+    static let failedRefresh = "failed-refresh"
+}
+
+extension CatalogState {
+    /// Applies a change, in which a new generation would have the ID `newID`.
+    package mutating func apply(_ change: ViewReconciler.Change, to key: ObjectKey, newID: String, at now: Int64) {
+        guard let view = self[key] else { return }
+        switch change {
+        case .promote(let id, let input):
+            guard view.pending?.failedAt == nil, self.promote(id, of: key) else { return }
+            let text = input.entries.map { "\($1) \($0)" }.sorted().joined(separator: "\n")
+            if text.utf8.count <= Note.bytesLimit { self.annotate(id, of: key, Note.input, text) }
+        case .discard(let id): _ = self.discard(id, of: key, failure: nil)
+        case .refresh(let id, let attemptedAt):
+            guard view.current?.id == id, view.current?.attemptedAt == attemptedAt,
+                self.beginRefresh(of: key, id: newID, at: now)
+            else { return }
+            _ = self.annotate(id, of: key, Note.attemptedAt, "\(now)")
+        case .fail(let id, let code, let message):
+            guard let pending = view.pending, pending.id == id, pending.failedAt == nil else { return }
+            guard let current = view.current else {
+                for (name, value) in [(Note.failedAt, "\(now)"), (Note.code, code), (Note.message, message)] {
+                    _ = self.annotate(id, of: key, name, value)
+                }
+                return
+            }
+            if pending.definition == current.definition {
+                _ = self.annotate(current.id, of: key, Note.failedRefresh, message)
+            }
+            _ = self.discard(id, of: key, failure: message)
+        }
+    }
+}
+
+extension Generation {
+    fileprivate var failedAt: Int64? { self.notes[Note.failedAt].flatMap { Int64($0) } }
+
+    /// The error of a view's first generation, which is about to be discarded together with the view.
+    var creationFailure: (code: String, message: String)? {
+        self.notes[Note.message].map { (self.notes[Note.code] ?? "not-ready", $0) }
+    }
+
+    /// The error of the latest refresh that should have replaced this generation.
+    var refreshFailure: String? { self.notes[Note.failedRefresh] }
+
+    /// The input that the generation had when it became current, with which a rebuilt one is compared.
+    var originalInput: ViewInput {
+        let lines = (self.notes[Note.input] ?? "").split(separator: "\n").map { $0.split(separator: " ", maxSplits: 1) }
+        return ViewInput(
+            entries: Dictionary(lines.filter { $0.count == 2 }.map { (String($0[1]), Int64($0[0]) ?? 0) }) { $1 }
+        )
+    }
+
+    /// The start of this generation, or of the latest attempt to refresh it.
+    var attemptedAt: Int64 { max(self.createdAt, self.notes[Note.attemptedAt].flatMap { Int64($0) } ?? 0) }
+
+    var refreshDueAt: Int64? { self.options.refreshMilliseconds.map { self.attemptedAt + min($0, .max / 2) } }
+}
+
+extension StoredObject {
+    /// The generations that need a job.
+    var liveGenerations: [Generation] { [self.current, self.pending].compactMap(\.self).filter { $0.failedAt == nil } }
+}

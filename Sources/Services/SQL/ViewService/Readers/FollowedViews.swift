@@ -1,0 +1,168 @@
+internal import CatalogCore
+internal import Columns
+internal import Environment
+internal import JobManagement
+internal import JobsCore
+internal import Platform
+internal import Synchronization
+internal import ViewSnapshots
+
+/// The reference to a view's newest snapshot that cached plans use, which takes no lock that other views share.
+final class SnapshotGate: Sendable {
+    struct State {
+        /// The snapshot, or nil if a read may need to wait, warn or fail.
+        var open: ServedSnapshot?
+        var validUntil = Duration.zero
+        var usedAt = Duration.zero
+    }
+
+    let state = Mutex(State())
+
+    func current(of generation: String) -> ServedSnapshot? {
+        let now = SystemMonotonicClock().now
+        return self.state.withLock { state in
+            state.usedAt = now
+            guard let open = state.open, now < state.validUntil, open.generation == generation else { return nil }
+            return open
+        }
+    }
+}
+
+/// What a process knows about one view that it has read.
+struct FollowedView {
+    let key: ObjectKey
+    let gate = SnapshotGate()
+
+    /// The number of subscriptions and waiting statements, during which the view is not evicted.
+    var userCount = 0
+
+    /// The first round that started after the view's first use.
+    let firstRound: UInt64
+    var object: StoredObject?
+    var job: GenerationJob?
+    var served: ServedSnapshot?
+
+    /// The number of the round that found ``job``'s checkpoint, and of the round whose checkpoint was last loaded.
+    var wantedRound: UInt64 = 0
+    var loadedRound: UInt64 = 0
+    var isLoading = false
+    var retryAt = Duration.zero
+    let blobs = FetchedBlobs()
+
+    /// The reason why the newest checkpoint is not served, and the time from which reads fail because of it.
+    var problem: (error: QueryError, from: Duration)?
+
+    var isBehind: Bool { self.loadedRound < self.wantedRound }
+
+    mutating func note(_ error: QueryError, from time: Duration) {
+        self.problem = (error, min(time, self.problem?.from ?? time))
+    }
+}
+
+/// The views that a process follows, with the memory of their snapshots.
+struct FollowedViews {
+    private struct Held { weak var holder: (any SnapshotHolder)? }
+
+    /// The time for which a node serves its snapshots without knowing that they are the newest.
+    static let silenceLimit = Duration.seconds(10)
+
+    /// The views by OID.
+    var views: [Int: FollowedView] = [:]
+    var catalog: CatalogState?
+    var generations = JobsLink.Generations()
+
+    /// The numbers of the last rounds that have started and succeeded in reading the catalog and the jobs.
+    var startedRound: UInt64 = 0
+    var finishedRound: UInt64 = 0
+    var contactAt = Duration.zero
+
+    /// The time since which there have been views, and therefore regular rounds.
+    var followsSince = Duration.zero
+
+    /// The memory that loads in progress will need, by OID.
+    var reserved: [Int: Int] = [:]
+    private var held: [Held] = []
+    private(set) var evictionCount = 0
+
+    /// Records the result of a round.
+    mutating func update(_ catalog: CatalogState, _ generations: JobsLink.Generations, round: UInt64, at now: Duration)
+    {
+        let isChanged = catalog.version != self.catalog?.version
+        (self.catalog, self.generations, self.finishedRound, self.contactAt) = (catalog, generations, round, now)
+        for (oid, var view) in self.views where view.firstRound <= round {
+            if isChanged || view.object == nil { view.object = catalog[view.key].flatMap { $0.oid == oid ? $0 : nil } }
+            let job = view.object?.current.flatMap { generations.jobs[$0.id] }
+            if job?.checkpoint?.digest != view.job?.checkpoint?.digest {
+                (view.wantedRound, view.retryAt) = (round, now)
+            }
+            view.job = job
+            if job?.checkpoint == nil { view.note(.building, from: view.served == nil ? now : now + Self.silenceLimit) }
+            self.store(view, oid)
+            if view.object == nil, view.userCount == 0 { self.remove(oid) }
+        }
+    }
+
+    /// Stores a view, and opens or closes its gate.
+    mutating func store(_ view: FollowedView, _ oid: Int) {
+        self.views[oid] = view
+        let isPlain =
+            view.job != nil && view.job?.state != .failed && view.object?.current?.refreshFailure == nil
+            && view.served?.loss == nil
+        let end = self.contactAt + Self.silenceLimit
+        view.gate.state.withLock { gate in
+            (gate.open, gate.validUntil) = (isPlain ? view.served : nil, min(end, view.problem?.from ?? end))
+        }
+    }
+
+    mutating func remove(_ oid: Int) { self.views.removeValue(forKey: oid)?.gate.state.withLock { $0.open = nil } }
+
+    // MARK: Memory
+
+    mutating func register(_ holder: any SnapshotHolder) {
+        self.held.removeAll { $0.holder == nil }
+        self.held.append(Held(holder: holder))
+    }
+
+    var subscriptionCount: Int { self.held.count { $0.holder is ViewSubscription.Position } }
+
+    /// Returns the memory of all runs that are not part of the given snapshots.
+    func usedBytes(besides snapshots: [ViewSnapshot] = []) -> Int {
+        var seen = Set(snapshots.flatMap(\.runs).map { ObjectIdentifier($0) })
+        let runs = self.held.flatMap { $0.holder?.snapshots ?? [] }.flatMap(\.runs)
+        return runs.reduce(0) { seen.insert(ObjectIdentifier($1)).inserted ? $0 + $1.memoryBytes : $0 }
+    }
+
+    /// Reserves memory for a view's next snapshot, which takes the place of its current one.
+    ///
+    /// It evicts views that were used less recently, and then ends the readers of the oldest outdated snapshots.
+    mutating func reserve(_ byteCount: Int, for oid: Int, limit: Int) -> Bool {
+        guard byteCount <= limit, let own = self.views[oid] else { return false }
+        let usedAt = { (view: FollowedView) in view.gate.state.withLock { $0.usedAt } }
+        while true {
+            // Each reservation covers the snapshot that it replaces.
+            let replaced = ([oid] + self.reserved.keys).flatMap { self.views[$0]?.served?.snapshots ?? [] }
+            if self.usedBytes(besides: replaced) + self.reserved.values.reduce(byteCount, +) <= limit { break }
+            let unused = self.views.filter { id, view in
+                id != oid && view.userCount == 0 && (own.userCount > 0 || usedAt(view) < usedAt(own))
+            }.min { usedAt($0.value) < usedAt($1.value) }?.key
+            if let unused {
+                self.remove(unused)
+                self.reserved[unused] = nil
+            } else {
+                let current = self.views.values.flatMap { $0.served?.snapshots ?? [] }
+                let outdated = self.held.compactMap(\.holder).filter { holder in
+                    holder.snapshots.contains { snapshot in !current.contains { $0 === snapshot } }
+                }
+                guard let oldest = outdated.min(by: { $0.loadedAt < $1.loadedAt }) else { return false }
+                oldest.revoke()
+            }
+            self.evictionCount += 1
+        }
+        self.reserved[oid] = byteCount
+        return true
+    }
+}
+
+extension QueryError {
+    static let building = QueryError("not-ready", "it is still being built")
+}

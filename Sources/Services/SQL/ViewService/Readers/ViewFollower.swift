@@ -1,0 +1,233 @@
+internal import CatalogCore
+internal import Columns
+internal import CoreTypes
+internal import Environment
+internal import JobManagement
+internal import JobsCore
+internal import Platform
+internal import QueryExecution
+internal import QueryPlan
+internal import Storage
+internal import Synchronization
+internal import ViewSnapshots
+
+/// The threads that follow the committed checkpoints of views and load them.
+///
+/// The node's notification only starts a *round*, which reads the jobs and the catalog linearizably. Rounds run one at a
+/// time, so no view goes backwards, even while this node's replica is catching up.
+///
+/// Isolation: any thread.
+final class ViewFollower: Sendable {
+    let link: JobsLink
+    let manifests: ViewManifests
+    let state = Mutex(FollowedViews())
+    let clock = SystemMonotonicClock()
+
+    private let store: any CatalogStore
+    private let memoryBytes: Int
+
+    /// The channel for notifications and metrics, or nil in a worker, which reads each view once.
+    private let toNode: JobsLink.Send?
+
+    /// The node's count of changes, which is nil while a request for it is outstanding.
+    private let changeCount = Mutex<[UInt8]?>([])
+    private let waiters = Mutex<[ObjectIdentifier: Wakeup]>([:])
+    private let wakeup = Wakeup()
+    private let loaders = (0..<4).map { _ in Wakeup() }
+
+    private static let heartbeatMilliseconds: Int64 = 1_000
+
+    /// The interval between rounds on a node that has no replica, and between attempts after a failure.
+    static let pollMilliseconds: Int64 = 100
+    private static let spacingMilliseconds: Int64 = 5
+
+    /// The number of times that a round starts again because the catalog has changed during it.
+    private static let rereadLimit = 8
+
+    init(store: any CatalogStore, toNode: @escaping JobsLink.Send, isNotified: Bool, memoryBytes: Int) throws {
+        (self.store, self.memoryBytes, self.toNode) = (store, memoryBytes, isNotified ? toNode : nil)
+        self.link = JobsLink(send: toNode)
+        self.manifests = ViewManifests(self.link)
+        try DetachedThread.start(name: "weir-views") { self.follow() }
+        for wakeup in self.loaders {
+            try DetachedThread.start(name: "weir-loader") { while true { if !self.loadNext() { wakeup.wait() } } }
+        }
+    }
+
+    // MARK: Waiting
+
+    /// Calls `check` after every change, and at least every ``pollMilliseconds``, until it returns a value.
+    func wait<Value>(
+        _ cancellation: QueryCancellation,
+        pause: Int64 = ViewFollower.pollMilliseconds,
+        until check: () throws(QueryError) -> Value?
+    ) throws(QueryError) -> Value {
+        let wakeup = Wakeup()
+        self.waiters.withLock { $0[ObjectIdentifier(wakeup)] = wakeup }
+        defer { self.waiters.withLock { $0[ObjectIdentifier(wakeup)] = nil } }
+        while true {
+            if let value = try check() { return value }
+            if cancellation.isCancelled { throw .cancelled }
+            wakeup.wait(milliseconds: pause)
+        }
+    }
+
+    /// Starts a round, and returns its number.
+    func requestRound() -> UInt64 {
+        defer { self.wakeup.signal() }
+        return self.state.withLock { $0.startedRound + 1 }
+    }
+
+    /// Waits until everything that was committed before the call is known.
+    func synchronize(_ cancellation: QueryCancellation) throws(QueryError) {
+        let (deadline, first) = (
+            self.clock.now + FollowedViews.silenceLimit, self.state.withLock { $0.startedRound + 1 }
+        )
+        try self.wait(cancellation) { () throws(QueryError) -> Void? in
+            let (started, finished) = self.state.withLock { ($0.startedRound, $0.finishedRound) }
+            if finished >= first { return () }
+            if started < first { self.wakeup.signal() }
+            guard self.clock.now < deadline else { throw .noLeader }
+            return nil
+        }
+    }
+
+    private func notifyWaiters() { for wakeup in self.waiters.withLock({ $0 }).values { wakeup.signal() } }
+
+    // MARK: Rounds
+
+    private func follow() {
+        let spacing = Wakeup()
+        var reportedAt = Duration.zero
+        self.wakeup.wait()
+        while true {
+            let isNotified = (try? self.round()) == true && self.toNode != nil
+            let isIdle = self.state.withLock { $0.views.isEmpty } && self.waiters.withLock { $0.isEmpty }
+            self.notifyWaiters()
+            if isIdle || self.clock.now - reportedAt >= .milliseconds(Self.heartbeatMilliseconds) {
+                reportedAt = self.clock.now
+                let values = self.state.withLock { "\($0.usedBytes()) \($0.subscriptionCount) \($0.evictionCount)" }
+                self.toNode?([ViewNodeService.Request.report.rawValue] + values.utf8) { _ in }
+                self.manifests.keepOnly(self.state.withLock { $0.generations.jobs }.values)
+            }
+            guard !isIdle else {
+                self.wakeup.wait()
+                continue
+            }
+            if let seen = self.changeCount.withLock({ $0.take() }) {
+                self.toNode?([ViewNodeService.Request.watch.rawValue] + seen) { count in
+                    self.changeCount.withLock { $0 = count ?? [] }
+                    if count != nil { self.wakeup.signal() }
+                }
+            }
+            spacing.wait(milliseconds: Self.spacingMilliseconds + Int64(self.state.withLock { $0.views.count }) / 4)
+            self.wakeup.wait(milliseconds: isNotified ? Self.heartbeatMilliseconds : Self.pollMilliseconds)
+        }
+    }
+
+    /// Runs a round, and returns whether this node has a replica of the jobs.
+    private func round() throws -> Bool {
+        var (number, version) = self.state.withLock { state in
+            state.startedRound += 1
+            return (state.startedRound, state.catalog?.version)
+        }
+        for attempt in 0...Self.rereadLimit {
+            let now = self.clock.now
+            let (generations, catalog) = (try self.link.generations(), try self.store.latest())
+            // If the catalog is the same before and after the jobs were read, both describe the same moment.
+            guard exchange(&version, with: catalog.version) == catalog.version || attempt == Self.rereadLimit else {
+                continue
+            }
+            let dueCount = self.state.withLock { [number] state in
+                state.update(catalog, generations, round: number, at: now)
+                return state.views.values.count(where: \.isBehind)
+            }
+            if dueCount > 0 { for loader in self.loaders { loader.signal() } }
+            return generations.hasReplica
+        }
+        return false
+    }
+
+    // MARK: Loading
+
+    /// Loads the view that has waited longest, or returns false if none is due.
+    private func loadNext() -> Bool {
+        let next = self.state.withLock { state -> (Int, FollowedView, [ReplicaID])? in
+            let now = self.clock.now
+            let due = state.views.filter { $1.isBehind && !$1.isLoading && $1.retryAt <= now }
+            guard let (oid, view) = due.min(by: { $0.value.loadedRound < $1.value.loadedRound }) else { return nil }
+            state.views[oid]?.isLoading = true
+            return (oid, view, state.generations.present)
+        }
+        guard let (oid, before, present) = next else { return false }
+        let result = Result { () throws(QueryError) in try self.load(before, oid, present) }
+        self.state.withLock { state in
+            state.reserved[oid] = nil
+            guard var view = state.views[oid], view.gate === before.gate else { return }
+            let now = self.clock.now
+            view.isLoading = false
+            switch result {
+            case .success(let served?):
+                state.register(served)
+                (view.served, view.problem, view.loadedRound) = (served, nil, before.wantedRound)
+            case .success(nil):
+                view.loadedRound = before.wantedRound
+                view.note(.building, from: view.served == nil ? now : now + FollowedViews.silenceLimit)
+            case .failure(let error):
+                let isFinal = error.code == "out-of-memory"
+                if isFinal, view.userCount == 0 { return state.remove(oid) }
+                if isFinal { view.served = nil }
+                view.note(error, from: isFinal ? now : now + FollowedViews.silenceLimit)
+                if view.wantedRound == before.wantedRound { view.retryAt = now + .milliseconds(Self.pollMilliseconds) }
+            }
+            state.store(view, oid)
+        }
+        self.notifyWaiters()
+        return true
+    }
+
+    /// Returns the snapshot of a view's newest known checkpoint, or nil if the view has not caught up yet.
+    private func load(_ view: FollowedView, _ oid: Int, _ present: [ReplicaID]) throws(QueryError) -> ServedSnapshot? {
+        guard let object = view.object, let generation = object.current, let committed = view.job?.checkpoint,
+            case let checkpoint = try self.manifests.read(committed, present), checkpoint.isReady
+        else { return nil }
+        guard self.state.withLock({ $0.reserve(Int(checkpoint.memoryBytes), for: oid, limit: self.memoryBytes) }) else {
+            throw QueryError(
+                "out-of-memory",
+                "it needs \(Quantity.memory(checkpoint.memoryBytes)), and all views in use on this node must fit in "
+                    + Quantity.memory(Int64(self.memoryBytes)),
+                help: "start the node with more --sql-memory, half of which holds views"
+            )
+        }
+        let fields = generation.definition.fields
+        let snapshot = try self.manifests.withHolder(of: committed, present) { disk in
+            try view.blobs.load(checkpoint, fields, after: view.served?.snapshots.first) { file, byteCount in
+                try JobsLink.readBlob(file, of: committed, 0..<byteCount, on: disk)
+            }
+        }
+        let table = ViewTable(object.name, fields, snapshot) { [gate = view.gate, id = generation.id] in
+            gate.current(of: id)
+        }
+        var loss = view.served?.loss
+        if view.served?.job != committed.job {
+            let input = ViewInput(entries: checkpoint.manifest.stageWatermarks)
+            loss = generation.options.allowsPartial ? nil : input.loss(since: generation.originalInput)
+        }
+        return ServedSnapshot(
+            table,
+            generation: generation.id,
+            job: committed.job,
+            loss: loss,
+            loadedAt: self.clock.now
+        )
+    }
+}
+
+extension QueryError {
+    static let noLeader = QueryError(
+        "no-leader",
+        "cannot read materialized views: this node has not reached the cluster's leader for 10 s",
+        help: "connect to another node, or start a majority of the nodes",
+        cause: .transient
+    )
+}

@@ -1,0 +1,63 @@
+package import CatalogCore
+package import Columns
+internal import CoreTypes
+internal import Environment
+internal import JobManagement
+internal import JobsCore
+internal import Platform
+internal import QueryPlan
+
+/// The table `weir.views`.
+extension ViewReaders {
+    private static let fields = [
+        Field("name", .text), Field("state", .text), Field("job", .text), Field("checkpoint_age", .double),
+        Field("lag", .bigint), Field("bytes", .bigint), Field("error", .text), Field("kind", .text),
+        Field("row_count", .bigint), Field("pending_job", .text),
+    ]
+
+    package func systemTable(_ name: String, in catalog: CatalogState) throws(QueryError) -> (any Table)? {
+        guard name == "weir.views" else { return nil }
+        let views = catalog.materializedViews.sorted { $0.name < $1.name }
+        let known = views.isEmpty ? JobsLink.Generations() : try self.cluster { try $0.generations() }
+        self.follower.manifests.keepOnly(known.jobs.values)
+        let rows = try views.map { view throws(QueryError) in try self.row(of: view, catalog, known) }
+        let columns = Self.fields.indices.map { index in Column(Self.fields[index].type.storage, rows.map { $0[index] })
+        }
+        return MemoryTable(name, Self.fields, [ColumnBatch(columns, count: rows.count)])
+    }
+
+    private func row(
+        of view: StoredObject,
+        _ catalog: CatalogState,
+        _ known: JobsLink.Generations
+    ) throws(QueryError) -> [Scalar] {
+        var sample = self.follower.manifests.sample(of: view, known.jobs, known.present)
+        let generation = view.current ?? view.pending
+        let job = try self.cluster { link in try sample.job.flatMap { try link.job($0) } }
+        let report = job.flatMap {
+            $0.manager.map(known.present.contains) == true ? self.follower.link.progress(of: $0) : nil
+        }
+        let status = report?.streams.first.flatMap { StreamStatus(parsing: $0) }
+        var error = job?.failure ?? generation?.creationFailure?.message ?? status?.warning ?? status?.retryProblem
+        if sample.state == .running, report?.situation.hasPrefix("runs") != true {
+            (sample.state, error) = (.restarting, job?.restarts.reasons.last?.reason)
+        }
+        if let secret = generation.flatMap({ catalog.missingSecrets(of: $0).first }) {
+            error = "the secret '\(secret)' does not exist"
+        }
+        let now = SystemWallClock().millisecondsSince1970
+        // An idle view takes no checkpoints, and instead confirms that its last one is still complete.
+        let confirmed = status.flatMap { status in status.checkpointAge.map { (status.writtenAt ?? now) - $0 } }
+        let age = [sample.checkpointAt, confirmed].compactMap(\.self).max().map { Double(max(0, now - $0)) / 1_000 }
+        let text = { (value: String?) in value.map { Scalar.bytes(Array($0.utf8)) } ?? .null }
+        let number = { (value: Int64?) in value.map(Scalar.int64) ?? .null }
+        let pending = view.pending.flatMap { known.jobs[$0.id]?.id }
+        return [
+            text(view.name), text(sample.state.rawValue), text(sample.job.map(JobName.text)),
+            age.map(Scalar.double) ?? .null, number(status?.lagRecords), number(sample.byteCount),
+            text(error ?? generation?.refreshFailure ?? view.failure?.message),
+            text(generation?.isStreaming == true ? "streaming" : "batch"), number(sample.rowCount),
+            text(pending.map(JobName.text)),
+        ]
+    }
+}

@@ -1,0 +1,159 @@
+package import CatalogCore
+package import Columns
+internal import CoreTypes
+internal import Environment
+internal import JobManagement
+internal import JobsCore
+internal import Platform
+package import QueryExecution
+internal import Synchronization
+
+/// The waits of `CREATE` and `REFRESH`.
+extension ViewReaders {
+    private static let noticeInterval = Duration.seconds(5)
+
+    /// The time without a leader after which a statement stops waiting, although its view may still be built.
+    private static let outageLimit = Duration.seconds(60)
+
+    package func wait(
+        for generation: String,
+        of view: StoredObject,
+        cancellation: QueryCancellation,
+        warn: (String) -> Void
+    ) throws(QueryError) {
+        let own = [view.pending, view.current].compactMap(\.self).first { $0.id == generation }
+        do throws(QueryError) {
+            try self.watch(view, cancellation, warn) { object throws(QueryError) in
+                let subject = "cannot build the materialized view '\(view.name)'"
+                if let pending = object.pending, pending.id == generation {
+                    guard let (code, message) = pending.creationFailure else { return pending }
+                    throw QueryError(code, "\(subject): \(message)")
+                }
+                if let failure = object.failure, failure.generation == generation {
+                    throw QueryError("not-ready", "\(subject): \(failure.message)")
+                }
+                // A scheduled refresh may already have succeeded the generation.
+                guard let current = object.current,
+                    current.id == generation || current.id != view.current?.id && current.definition == own?.definition
+                else { throw QueryError("not-ready", "\(subject): another statement has cancelled or superseded it") }
+                return nil
+            }
+        } catch {
+            guard error.code != "outcome-unknown" else { throw error }
+            let catalog = try self.store.update { _ = $0.discard(generation, of: view.key, failure: nil) }
+            // A cancellation that arrives after the promotion has no effect.
+            guard catalog[view.key]?.current?.id == generation else { throw error }
+        }
+        try self.awaitLoad(of: view, QueryCancellation())
+    }
+
+    package func refresh(
+        _ view: StoredObject,
+        cancellation: QueryCancellation,
+        warn: (String) -> Void
+    ) throws(QueryError) {
+        var first: [String?]?
+        var started: (view: StoredObject, generation: String)?
+        var request: (job: UInt64, token: UInt64, round: UInt64)?
+        try self.watch(view, cancellation, warn) { object throws(QueryError) in
+            guard let current = object.current else { return object.pending }
+            if current.isStreaming { return try self.catchUp(current, of: view, &request) ? nil : current }
+            // A build in progress may have read its input too early, but any later one will do.
+            let earlier = first ?? [current.id, object.pending?.id]
+            first = earlier
+            if !earlier.contains(current.id) { return nil }
+            if let failure = object.failure, failure.generation != view.failure?.generation,
+                !earlier.contains(failure.generation)
+            {
+                throw QueryError("not-ready", "cannot refresh the materialized view '\(view.name)': \(failure.message)")
+            }
+            if let pending = object.pending { return pending }
+            let (id, now) = (Generation.randomID(), SystemWallClock().millisecondsSince1970)
+            let catalog = try self.store.update { catalog in
+                catalog.apply(.refresh(current.id, attemptedAt: current.attemptedAt), to: view.key, newID: id, at: now)
+            }
+            guard let changed = catalog[view.key], changed.pending?.id == id else { return current }
+            started = (changed, id)
+            return nil
+        }
+        guard let started else { return try self.awaitLoad(of: view, cancellation) }
+        try self.wait(for: started.generation, of: started.view, cancellation: cancellation, warn: warn)
+    }
+
+    /// Asks a generation's job once to cover all input, and returns whether it has committed such a checkpoint.
+    private func catchUp(
+        _ generation: Generation,
+        of view: StoredObject,
+        _ request: inout (job: UInt64, token: UInt64, round: UInt64)?
+    ) throws(QueryError) -> Bool {
+        let (known, round) = self.follower.state.withLock { ($0.generations, $0.finishedRound) }
+        guard let job = known.jobs[generation.id] else { return false }
+        guard let asked = request, asked.job == job.id else {
+            // After a failure, the request is repeated, which does no harm.
+            if let token = try? self.follower.link.perform(.view(job.id, .refresh)) {
+                request = (job.id, token, self.follower.requestRound())
+            }
+            return false
+        }
+        guard round >= asked.round else { return false }
+        if job.state == .failed, let cause = try? self.follower.link.job(job.id)?.failure {
+            throw QueryError("not-ready", "cannot refresh the materialized view '\(view.name)': \(cause)")
+        }
+        let checkpoint = job.checkpoint.flatMap { try? self.follower.manifests.read($0, known.present) }
+        return job.state == .finished || checkpoint.map { $0.isReady && $0.token >= asked.token } ?? false
+    }
+
+    /// Waits while `awaited` returns a generation, whose progress it reports.
+    private func watch(
+        _ view: StoredObject,
+        _ cancellation: QueryCancellation,
+        _ warn: (String) -> Void,
+        awaited: (StoredObject) throws(QueryError) -> Generation?
+    ) throws(QueryError) {
+        let startedAt = self.follower.clock.now
+        var (noticeAt, first): (Duration, UInt64?) = (startedAt, nil)
+        try self.follower.wait(cancellation) { () throws(QueryError) -> Void? in
+            first = first ?? self.follower.requestRound()
+            let (catalog, round, contactAt) = self.follower.state.withLock {
+                ($0.catalog, $0.finishedRound, $0.contactAt)
+            }
+            let now = self.follower.clock.now
+            guard now - max(contactAt, startedAt) < Self.outageLimit else {
+                let message = "it is unknown whether '\(view.name)' will be built: this node cannot reach a leader"
+                throw QueryError("outcome-unknown", message, help: "query weir.views on another node")
+            }
+            guard let catalog, round >= first ?? 0 else { return nil }
+            guard let object = catalog[view.key], object.oid == view.oid else {
+                throw QueryError("unknown-table", "the materialized view '\(view.name)' has been dropped")
+            }
+            guard let generation = try awaited(object) else { return () }
+            if !catalog.missingSecrets(of: generation).isEmpty {
+                throw QueryError("not-ready", "cannot build '\(view.name)': \(self.progress(of: generation))")
+            }
+            if now - noticeAt >= Self.noticeInterval {
+                noticeAt = now
+                warn("waiting for '\(view.name)': \(self.progress(of: generation))")
+            }
+            return nil
+        }
+    }
+
+    /// Describes how far a generation has got, or what it is waiting for.
+    func progress(of generation: Generation) -> String {
+        let (catalog, known) = self.follower.state.withLock { ($0.catalog, $0.generations.jobs[generation.id]) }
+        if let secret = catalog?.missingSecrets(of: generation).first {
+            return "the secret '\(secret)' does not exist; create it with CREATE SECRET"
+        }
+        guard let id = known?.id, let job = try? self.follower.link.job(id) else {
+            return "its job has not started yet"
+        }
+        let (name, report) = (JobName.text(of: id), self.follower.link.progress(of: job))
+        guard let status = report?.streams.first.flatMap({ StreamStatus(parsing: $0) }) else {
+            let restart = job.restarts.reasons.last.map { ", and was restarted because \($0.reason)" } ?? ""
+            return "\(name) \(report?.situation ?? "is starting")\(restart)"
+        }
+        let lag = status.lagRecords.map { ", and \(Quantity.exact($0)) remain" } ?? ""
+        let problem = (status.warning ?? status.retryProblem).map { "; \($0)" } ?? ""
+        return "\(name) has read \(Quantity.exact(status.inputRecords ?? 0)) records\(lag)\(problem)"
+    }
+}

@@ -1,0 +1,180 @@
+package import CatalogCore
+internal import ClusterService
+package import Columns
+internal import Environment
+package import JobManagement
+internal import JobsCore
+internal import Platform
+package import QueryExecution
+internal import Synchronization
+
+/// The materialized views as the sessions of one process see them.
+///
+/// Isolation: any thread that may block.
+package final class ViewReaders: ViewProvider {
+    let follower: ViewFollower
+    let store: any CatalogStore
+
+    /// The time that a statement waits for columns that the catalog already shows, before it reads the old ones.
+    private static let newColumnsTimeout = Duration.milliseconds(500)
+
+    /// Starts the threads, which are idle until a view is used.
+    ///
+    /// `toNode` leads to ``ViewNodeService/serve(_:respond:)``. If `isNotified` is false, it serves only `JobsLink`.
+    package init(
+        catalog: any CatalogStore,
+        toNode: @escaping JobsLink.Send,
+        memoryBytes: Int,
+        isNotified: Bool = true
+    ) throws {
+        self.store = catalog
+        self.follower = try ViewFollower(
+            store: catalog,
+            toNode: toNode,
+            isNotified: isNotified,
+            memoryBytes: memoryBytes
+        )
+    }
+
+    package func checkCanChangeCatalog() throws(QueryError) {
+        guard try !self.cluster({ try $0.supportsViews() }) else { return }
+        throw QueryError(
+            "not-ready",
+            "cannot change the catalog: some nodes run an older version of Weir",
+            help: "upgrade them first"
+        )
+    }
+
+    func cluster<Value>(_ body: (JobsLink) throws -> Value) throws(QueryError) -> Value {
+        do { return try body(self.follower.link) } catch {
+            throw QueryError("no-leader", "\(error)", cause: .transient)
+        }
+    }
+
+    // MARK: Reading
+
+    package func table(
+        of view: StoredObject,
+        cancellation: QueryCancellation,
+        warn: (String) -> Void
+    ) throws(QueryError) -> any Table {
+        let gate = self.follower.state.withLock { $0.views[view.oid]?.gate }
+        if let id = view.current?.id, let served = gate?.current(of: id) { return served }
+        try self.acquire(view, cancellation)
+        defer { self.release(view) }
+        let deadline = self.follower.clock.now + Self.newColumnsTimeout
+        let (served, warning) = try self.follower.wait(cancellation) { () throws(QueryError) -> Reading? in
+            guard let reading = try self.reading(of: view) else { return nil }
+            let isReplaced = self.follower.state.withLock { state in
+                state.catalog?[view.key]?.pending?.id == view.current?.id
+                    || state.views[view.oid]?.object?.current?.id != reading.served.generation
+            }
+            let waits = isReplaced && reading.served.fields != view.definition.fields
+            return waits && self.follower.clock.now < deadline ? nil : reading
+        }
+        if let warning { warn(warning) }
+        return served
+    }
+
+    /// Returns a view's rows for a job, after waiting for a view that is being rebuilt, and stops following it.
+    package func readOnce(_ view: StoredObject) throws(QueryError) -> any Table {
+        let cancellation = QueryCancellation()
+        try self.acquire(view, cancellation)
+        defer {
+            self.release(view)
+            self.follower.state.withLock { if $0.views[view.oid]?.userCount == 0 { $0.remove(view.oid) } }
+        }
+        return try self.follower.wait(cancellation) { () throws(QueryError) in
+            try self.reading(of: view, waitsForBuild: true)?.served
+        }
+    }
+
+    package func subscribe(to view: StoredObject, cancellation: QueryCancellation) throws(QueryError) -> any RowCursor {
+        try self.acquire(view, cancellation)
+        let subscription = ViewSubscription(to: view, self, cancellation)
+        let position = subscription.position
+        self.follower.state.withLock { $0.register(position) }
+        try self.awaitLoad(of: view, cancellation)
+        _ = try self.reading(of: view)
+        return subscription
+    }
+
+    /// Follows a view, and protects it from eviction until ``release(_:)``.
+    private func acquire(_ view: StoredObject, _ cancellation: QueryCancellation) throws(QueryError) {
+        let now = self.follower.clock.now
+        let isKnown = self.follower.state.withLock { state in
+            let isCutOff = !state.views.isEmpty && state.followsSince + FollowedViews.silenceLimit <= now
+            if state.views.isEmpty { state.followsSince = now }
+            var followed = state.views[view.oid] ?? FollowedView(key: view.key, firstRound: state.startedRound + 1)
+            followed.userCount += 1
+            followed.gate.state.withLock { $0.usedAt = now }
+            state.views[view.oid] = followed
+            return followed.served != nil && followed.job?.state != .failed
+                || isCutOff && state.contactAt + FollowedViews.silenceLimit <= now
+        }
+        // A refusal must not rest on outdated knowledge.
+        do { if !isKnown { try self.follower.synchronize(cancellation) } } catch {
+            self.release(view)
+            throw error
+        }
+    }
+
+    func release(_ view: StoredObject) {
+        self.follower.state.withLock { state in
+            state.views[view.oid]?.userCount -= 1
+            if let followed = state.views[view.oid], followed.userCount == 0, followed.served == nil,
+                followed.problem != nil
+            {
+                state.remove(view.oid)
+            }
+        }
+    }
+
+    typealias Reading = (served: ServedSnapshot, warning: String?)
+
+    /// Returns what a statement may read of an acquired view, or nil if it must wait for a load.
+    func reading(of view: StoredObject, waitsForBuild: Bool = false) throws(QueryError) -> Reading? {
+        let now = self.follower.clock.now
+        let (known, round, contactAt) = self.follower.state.withLock {
+            ($0.views[view.oid], $0.finishedRound, $0.contactAt)
+        }
+        guard now < contactAt + FollowedViews.silenceLimit else { throw .noLeader }
+        guard let followed = known, followed.firstRound <= round else { return nil }
+        let subject = "the materialized view '\(view.name)'"
+        guard let object = followed.object else { throw QueryError("unknown-table", "\(subject) has been dropped") }
+        var warning = object.current?.refreshFailure.map {
+            "\(subject) is stale, because its last refresh failed: \($0)"
+        }
+        if let loss = followed.served?.loss {
+            warning = "\(subject) was rebuilt from incomplete input: \(loss); replace it with allow_partial = true"
+        }
+        if let job = followed.job, job.state == .failed, let cause = try self.cluster({ try $0.job(job.id) })?.failure {
+            guard view.current?.options.allowsStale == true, followed.problem?.error != .building else {
+                let help = "REFRESH MATERIALIZED VIEW resumes it, and SET allow_stale = true reads its last rows"
+                throw QueryError("not-ready", "\(subject) has failed: \(cause)", help: help)
+            }
+            warning = "\(subject) is stale, because it has failed: \(cause)"
+        }
+        if let (problem, from) = followed.problem, from <= now {
+            if problem == .building, waitsForBuild || followed.isBehind { return nil }
+            var error = problem
+            error.message = "cannot read \(subject): \(problem.message)"
+            if problem == .building, let generation = object.current ?? object.pending {
+                error.message += ": " + self.progress(of: generation)
+            }
+            throw error
+        }
+        return followed.served.map { ($0, warning) }
+    }
+
+    /// Waits until reads of a view reflect everything that was committed before the call, or fail.
+    func awaitLoad(of view: StoredObject, _ cancellation: QueryCancellation) throws(QueryError) {
+        try self.follower.synchronize(cancellation)
+        let round = self.follower.state.withLock { $0.views[view.oid]?.wantedRound } ?? 0
+        try self.follower.wait(cancellation) { () -> Void? in
+            guard let followed = self.follower.state.withLock({ $0.views[view.oid] }) else { return () }
+            let isRefused = followed.problem.map { $0.from <= self.follower.clock.now } ?? false
+            return followed.loadedRound >= round || isRefused ? () : nil
+        }
+    }
+}

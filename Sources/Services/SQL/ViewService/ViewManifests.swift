@@ -1,0 +1,87 @@
+internal import CatalogCore
+internal import Columns
+internal import CoreTypes
+internal import Environment
+internal import JobManagement
+internal import JobsCore
+internal import QueryExecution
+internal import Storage
+internal import Synchronization
+
+/// The state and size of a materialized view, as shown in `weir.views` and in metrics.
+struct ViewSample: Sendable {
+    enum State: String, Sendable {
+        case building, running, restarting, replacing, ready, refreshing, stale, failed
+    }
+
+    let name: String
+    var state = State.building
+    var job: UInt64?
+    var rowCount: Int64?
+    var byteCount: Int64?
+    var checkpointAt: Int64?
+}
+
+/// A cache of the newest manifest of each view's job.
+///
+/// Isolation: any thread that may block.
+final class ViewManifests: Sendable {
+    private let link: JobsLink
+    private let cached = Mutex<[UInt64: (digest: UInt64, checkpoint: ViewCheckpoint)]>([:])
+
+    init(_ link: JobsLink) { self.link = link }
+
+    /// Calls `body` with the disk of each reachable holder, in the order of `present`, until it succeeds.
+    func withHolder<Value>(
+        of checkpoint: StreamCheckpoint,
+        _ present: [ReplicaID],
+        _ body: (any Disk) throws -> Value
+    ) throws(QueryError) -> Value {
+        var problem =
+            "the nodes that store it are down: \(checkpoint.holders.map(\.description).joined(separator: ", "))"
+        for holder in present where checkpoint.holders.contains(holder) {
+            do { return try body(self.link.disk(of: holder)) } catch { problem = "\(error)" }
+        }
+        throw QueryError("not-ready", "its checkpoint \(checkpoint.number) cannot be loaded: \(problem)")
+    }
+
+    func read(_ checkpoint: StreamCheckpoint, _ present: [ReplicaID]) throws(QueryError) -> ViewCheckpoint {
+        if let known = self.cached.withLock({ $0[checkpoint.job] }), known.digest == checkpoint.digest {
+            return known.checkpoint
+        }
+        return try self.withHolder(of: checkpoint, present) { disk in
+            let store = DiskCheckpointStore(disk: disk, directory: JobsLink.directory(of: checkpoint))
+            let manifest = try store.manifest(checkpoint.number)
+            guard manifest.digest == checkpoint.digest, let found = ViewCheckpoint(manifest) else {
+                throw CheckpointError.state("the manifest is not the one that the view has committed")
+            }
+            self.cached.withLock { $0[checkpoint.job] = (checkpoint.digest, found) }
+            return found
+        }
+    }
+
+    func keepOnly(_ jobs: some Sequence<GenerationJob>) {
+        let kept = Set(jobs.map(\.id))
+        self.cached.withLock { $0 = $0.filter { kept.contains($0.key) } }
+    }
+
+    func sample(of view: StoredObject, _ jobs: [String: GenerationJob], _ present: [ReplicaID]) -> ViewSample {
+        let job = (view.current ?? view.pending).flatMap { jobs[$0.id] }
+        var sample = ViewSample(name: view.name, job: job?.id)
+        // A busy view may have replaced the checkpoint already.
+        let found = job?.checkpoint.flatMap { last in
+            (try? self.read(last, present)) ?? self.cached.withLock { $0[last.job]?.checkpoint }
+        }
+        (sample.rowCount, sample.byteCount) = (found?.rowCount, found?.byteCount)
+        sample.checkpointAt = found?.manifest.createdAt
+        if job?.state == .failed || view.pending?.creationFailure != nil {
+            sample.state = .failed
+        } else if let current = view.current, job?.checkpoint != nil, found?.isReady != false {
+            let settled: ViewSample.State =
+                current.isStreaming ? .running : current.refreshFailure == nil ? .ready : .stale
+            sample.state =
+                view.pending.map { $0.definition == current.definition ? .refreshing : .replacing } ?? settled
+        }
+        return sample
+    }
+}
