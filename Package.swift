@@ -371,7 +371,11 @@ let services: [Target] = [
     ),
     target(
         "Services/SQL/ViewService",
-        ["CatalogCore", "Columns", "JobManagement", "JobsCore", "QueryExecution", "ViewSnapshots"],
+        [
+            "CatalogCore", "ClusterService", "Columns", "ConnectorKit", "CoreTypes", "DataCore", "DataService",
+            "Environment", "JobManagement", "JobsCore", "Platform", "QueryExecution", "QueryPlan", "Storage",
+            "StreamQuery", "ViewSnapshots", "WireFormat",
+        ],
         isCold: true
     ),
     target(
@@ -396,7 +400,7 @@ let runtime: [Target] = [
             "WorkerService", "JobExecution", "Telemetry", "PathCalls", "ActorsCore", "ActorService", "ActorSimulation",
             "DataCore", "DataService", "ServingCore", "ServingService", "HTTPCore", "HTTPCalls", "EventualService",
             "QueryExecution", "StreamingSQL", "Calendars", "TableKit", "CatalogCore", "Columns",
-            "ObjectStorage",
+            "JobManagement", "ViewService",
         ]
     ),
     target(
