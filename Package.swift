@@ -398,13 +398,17 @@ let runtime: [Target] = [
     ),
     target(
         "Runtime/SQLProcess",
-        ["CatalogCore", "DataService", "ProgramRuntime", "QueryExecution", "SQLServer", "ViewService"],
+        [
+            "CatalogCore", "ClusterCore", "ClusterService", "Columns", "CoreTypes", "Credentials", "DataService",
+            "Environment", "FluentSyntax", "JobExecution", "Platform", "ProgramRuntime", "QueryExecution", "SQLBinder",
+            "SQLServer", "SecureChannels", "StreamingSQL", "ViewService", "WireFormat",
+        ],
         isCold: true
     ),
     target(
         "Runtime/NodeRuntime",
         [
-            "SQLProcess",
+            "SQLProcess", "ViewService",
             "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "ClusterCore",
             "ClusterService", "Credentials", "RaftKV", "Platform", "JobExecution", "JobManagement", "ProgramRuntime",
             "Telemetry", "ActorService", "DataCore", "DataService", "ServingService", "EventualService",
@@ -420,6 +424,7 @@ let programs: [Target] = [
         [
             "CoreTypes", "Environment", "PathCalls", "Platform", "FluentSyntax", "ConnectorKit", "JobsCore",
             "JobExecution", "Columns", "SQLSyntax", "QueryExecution", "CLineEditor",
+            "APIClient", "ClusterService", "WireFormat",
         ],
         isCold: true
     ),
@@ -450,7 +455,7 @@ let programs: [Target] = [
             "ProgramRuntime", "NodeRuntime", "JobExecution", "JobManagement", "Credentials", "SecureChannels",
             "Telemetry", "WireFormat", "Engine", "FluentSyntax", "ActorsCore", "ActorService", "DataCore",
             "DataService", "ServingCore", "ServingService", "EventualService", "APIClient", "WebAssets", hummingbird,
-            hummingbirdCore,
+            hummingbirdCore, "SQLProcess",
             httpTypes, logging, http1,
         ] + nio
     ),
@@ -474,7 +479,7 @@ let programs: [Target] = [
             "SecureChannels", "Storage", "WorkerService", "JobExecution", "ProgramRuntime", "JobManagement",
             "ClusterService", "ControlAPI", "Telemetry", "ActorsCore", "ActorSimulation", "DataCore", "WireFormat",
             "NodeRuntime", "APIClient", "ServingCore", "HTTPCore", "HTTPCalls", "QueryExecution", "SQLShell",
-            "StreamingSQL", "Counters", arguments,
+            "StreamingSQL", "Counters", "SQLProcess", arguments,
             yaml,
         ],
         isCold: true

@@ -55,7 +55,7 @@ class Tokens(harness.WithCluster):
                 operation = f"{method} {pattern}"
                 if operation in OPEN:
                     continue
-                roles = ROLES[0 if method == "GET" else 1 if operation in WRITES else 2:]
+                roles = ROLES[0 if method == "GET" or pattern.startswith("/v1/sql") else 1 if operation in WRITES else 2:]
                 limited = [f"own-{role}" for role in roles if FOR_LIMITED_TOKENS.fullmatch(operation)]
                 names = ["unknown", "old", *ROLES, *(f"own-{role}" for role in ROLES)]
                 expected = {name: 401 if name == "unknown" else name in ["old", *roles, *limited] or 403 for name in names}

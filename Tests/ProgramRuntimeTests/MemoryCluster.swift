@@ -71,6 +71,8 @@ final class MemoryCluster: ClusterAccess {
 
     // MARK: ClusterAccess
 
+    func query(_ request: [UInt8]) throws(ClusterError) -> [UInt8] { throw .refused("this cluster has no views") }
+
     func status() throws(ClusterError) -> NodeStatus {
         let (up, onLastPoll) = self.state.withLock { state in
             guard state.looks.count > 1 else { return (state.looks[0], state.onLastPoll) }

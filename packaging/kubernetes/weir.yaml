@@ -25,6 +25,8 @@ spec:
   ports:
     - name: https
       port: 8401
+    - name: sql
+      port: 5401
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -91,6 +93,7 @@ spec:
             - --peer=weir-2.$(PEER_DOMAIN):7401
             - --join=$(PEER_DOMAIN):7401
             - --http=0.0.0.0:8401
+            - --sql=0.0.0.0:5401
             - --http-certificate=/run/secrets/weir/tls.crt
             - --http-key=/run/secrets/weir/tls.key
             - --http-tokens=/run/secrets/weir/tokens
@@ -115,6 +118,8 @@ spec:
               containerPort: 7401
             - name: https
               containerPort: 8401
+            - name: sql
+              containerPort: 5401
           # /healthz does not depend on other pods, because a restart cannot restore a lost majority.
           startupProbe:
             httpGet: {path: /healthz, port: https, scheme: HTTPS}

@@ -36,6 +36,9 @@ package struct ControlClient: Sendable {
         /// The `Retry-After` header in seconds, if present.
         package let retryAfter: Int64?
 
+        /// The warnings of SQL statements.
+        package var notices: [String] = []
+
         /// The redirect target, such as `//127.0.0.1:8401/v1/data`.
         fileprivate let location: String?
 
@@ -43,6 +46,9 @@ package struct ControlClient: Sendable {
             self.location.flatMap { NodeAddress(String($0.trimmingPrefix("//").prefix { $0 != "/" })) }
         }
     }
+
+    /// The name of the response header that holds a percent-encoded warning.
+    package static let noticeHeader = "Weir-Notice"
 
     package let server: NodeAddress
 
@@ -291,6 +297,7 @@ private final class ResponseCollector: ChannelInboundHandler {
     private var location: String?
     private var entityTag: String?
     private var retryAfter: Int64?
+    private var notices: [String] = []
     private var body: [UInt8] = []
 
     init(_ promise: EventLoopPromise<ControlClient.Reply>, _ limit: Int, _ receiver: ControlClient.Receiver?) {
@@ -305,6 +312,9 @@ private final class ResponseCollector: ChannelInboundHandler {
             self.status = Int(head.status.code)
             self.entityTag = head.headers.first(name: "ETag")
             self.retryAfter = head.headers.first(name: "Retry-After").flatMap { Int64($0) }
+            self.notices = head.headers[ControlClient.noticeHeader].map {
+                String(decoding: PercentCoding.decode($0.utf8) ?? [], as: UTF8.self)
+            }
             self.location = head.headers.first(name: "Location")
         case .body(let buffer):
             if let receiver, self.status == 200 { return receiver(Array(buffer.readableBytesView)) }
@@ -320,6 +330,7 @@ private final class ResponseCollector: ChannelInboundHandler {
                     body: self.body,
                     entityTag: self.entityTag,
                     retryAfter: self.retryAfter,
+                    notices: self.notices,
                     location: self.location
                 )
             )

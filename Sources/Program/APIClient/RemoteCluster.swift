@@ -77,6 +77,10 @@ package struct RemoteCluster: ClusterAccess {
         return Array(data)
     }
 
+    package func query(_ request: [UInt8]) throws(ClusterError) -> [UInt8] {
+        try self.client.send(.post, "/v1/sql", body: request).body
+    }
+
     // MARK: Nodes and groups
 
     package func status() throws(ClusterError) -> NodeStatus {

@@ -95,6 +95,7 @@ package enum CommandLineProgram {
         case "sql": SQLCommand.self
         case "run": RunCommand.self
         case "worker": WorkerCommand.self
+        case "sql-process": SQLProcessCommand.self
         default: nil
         }
     }

@@ -44,6 +44,7 @@ struct RootCommand: ParsableCommand {
             ActorsCommand.self, ActorCommand.self, ServicesCommand.self, StoreCommand.self, PostgresCommand.self,
             BackupCommand.self,
             ClusterCommand.self, ConfigCommand.self, CompletionCommand.self, ManualCommand.self, WorkerCommand.self,
+            SQLProcessCommand.self,
         ]
     )
 

@@ -9,7 +9,7 @@ import Synchronization
 /// Isolation: any thread.
 final class AccessTokens: Sendable {
     private let path: String
-    private let firstContents: [UInt8]
+    let firstContents: [UInt8]
     private let list: Mutex<TokenList>
 
     private static let pollInterval = Duration.milliseconds(500)
@@ -37,7 +37,7 @@ final class AccessTokens: Sendable {
     ///
     /// Changes are detected by comparing contents, which also works if a symbolic link is replaced or the modification
     /// time is preserved.
-    func follow(log: @Sendable (String) -> Void) async {
+    func follow(log: @Sendable (String) -> Void, onChange: @Sendable ([UInt8]) -> Void = { _ in }) async {
         var reload = TokenReload(contents: self.firstContents)
         while (try? await Task.sleep(for: Self.pollInterval)) != nil,  // tidy:allow the file is polled
             let reading = try? await NIOThreadPool.singleton.runIfActive({ Self.read(self.path) })
@@ -50,6 +50,7 @@ final class AccessTokens: Sendable {
                 // Apply the valid lines anyway, so that a typo elsewhere in the file cannot keep a revoked token valid.
                 let list = TokenList(bytes)
                 self.list.withLock { $0 = list }
+                onChange(bytes)
                 for error in list.errors { log("warning: \(self.path), \(error); the line is ignored") }
                 for warning in self.warnings { log("warning: \(warning)") }
                 log("reloaded \(list.count) \(list.count == 1 ? "token" : "tokens") from '\(self.path)'")

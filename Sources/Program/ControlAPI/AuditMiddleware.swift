@@ -24,7 +24,9 @@ struct AuditMiddleware: RouterMiddleware {
             let isRead = [.get, .head, .options].contains(request.method)
             // Writes to the store are too frequent to log.
             let isOfData = Self.dataPaths.contains { request.uri.path.hasPrefix($0) }
-            if !isRead, !isOfData, response.status.kind == .successful {
+            if context.endpointPath?.hasPrefix(SQLRoutes.path) == true {
+                self.noteStatements(request, context, status: response.status)
+            } else if !isRead, !isOfData, response.status.kind == .successful {
                 let place = response.headers[.location].map { ", \($0)" } ?? ""
                 self.log.note(.change, "\(Self.text(request, context)): \(response.status.code)\(place)")
             }
@@ -35,9 +37,17 @@ struct AuditMiddleware: RouterMiddleware {
         }
     }
 
+    /// Logs only the names of commands, because the text of a statement may contain secrets.
+    private func noteStatements(_ request: Request, _ context: ControlContext, status: HTTPResponse.Status) {
+        let changes = context.caller.sqlChanges.withLock { $0 }
+        guard status == .forbidden || !changes.isEmpty else { return }
+        let line = (["\(Self.text(request, context)): \(status.code)"] + changes).joined(separator: ", ")
+        if status == .forbidden { self.log.note(.refusal, "refused \(line)") } else { self.log.note(.change, line) }
+    }
+
     private static func text(_ request: Request, _ context: ControlContext) -> String {
         let token = context.caller.grant.map { " with the token '\(AuditLog.plain($0.name))'" } ?? ""
-        let target = AuditLog.plain(request.head.path ?? "")
+        let target = AuditLog.plain(request.uri.path == SQLRoutes.path ? SQLRoutes.path : request.head.path ?? "")
         return "\(AuditLog.plain(request.method.rawValue)) \(target) from \(context.address)\(token)"
     }
 }

@@ -7,6 +7,9 @@ import Synchronization
 final class Caller: Sendable {
     private let known = Mutex<TokenGrant?>(nil)
 
+    /// The SQL commands of the request that may have changed something.
+    let sqlChanges = Mutex<[String]>([])
+
     /// The permissions of the request's token, or nil if the node does not require tokens.
     var grant: TokenGrant? {
         get { self.known.withLock { $0 } }

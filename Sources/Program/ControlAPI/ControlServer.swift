@@ -9,6 +9,7 @@ import JobsCore
 import Logging
 import NIOCore
 package import ProgramRuntime
+package import SQLProcess
 package import Telemetry
 
 /// The HTTP API of a node.
@@ -19,6 +20,7 @@ package import Telemetry
 /// | `/v1/maps/NAME/KEY`, `/v1/queues/NAME`, `/v1/transactions` | ``MapRoutes``, ``QueueRoutes``, ``TransactionRoutes`` |
 /// | `/v1/actors/TYPE/KEY`, `/v1/dead-letters` | ``ActorRoutes``, ``DeadLetterRoutes`` |
 /// | `/v1/data`, `/v1/snapshot` | ``DataRoutes`` |
+/// | `/v1/sql` | ``SQLRoutes`` |
 /// | `/v1/backups` | ``BackupService`` |
 /// | `/v1/jobs`, `/v1/eval` | ``JobRoutes`` |
 /// | `/v1/nodes`, `/healthz`, `/readyz`, `/metrics`, `/openapi.json` | ``NodeRoutes`` |
@@ -32,6 +34,7 @@ package struct ControlServer: Sendable {
     private let node: ClusterNode
     private let data: ClusterDataLog
     private let eventual: EventualNodeService
+    private let sql: SQLNodeService
     private let runtime: RuntimeConfiguration
     private let address: NodeAddress
     private let access: ControlAccess
@@ -45,6 +48,7 @@ package struct ControlServer: Sendable {
         node: ClusterNode,
         data: ClusterDataLog,
         eventual: EventualNodeService,
+        sql: SQLNodeService,
         runtime: RuntimeConfiguration,
         address: NodeAddress,
         access: ControlAccess = ControlAccess(),
@@ -55,6 +59,7 @@ package struct ControlServer: Sendable {
         self.node = node
         self.data = data
         self.eventual = eventual
+        self.sql = sql
         self.runtime = runtime
         self.address = address
     }
@@ -76,6 +81,7 @@ package struct ControlServer: Sendable {
         LogRoutes(data: data).add(to: router)
         EventualRoutes(service: self.eventual).add(to: router)
         DataRoutes(data: data).add(to: router)
+        SQLRoutes(service: self.sql).add(to: router)
     }
 
     /// Serves until the server is closed or the task is cancelled.
@@ -107,7 +113,7 @@ package struct ControlServer: Sendable {
         let backups = BackupService(data: data, runtime: self.runtime)
         defer { backups?.stop() }
         BackupService.addRoutes(of: backups, to: router)
-        NodeRoutes(node: self.node, backups: backups).add(to: router)
+        NodeRoutes(node: self.node, backups: backups, sql: self.sql).add(to: router)
         DashboardRoutes().add(to: router)
         router.refuseOtherMethods()
         let (address, connections) = (self.address, self.connections)
@@ -130,7 +136,7 @@ package struct ControlServer: Sendable {
             logger: Logger(label: "weir") { _ in SwiftLogNoOpLogHandler() }
         )
         do {
-            async let _ = self.access.tokens?.follow(log: self.access.log)
+            async let _ = self.access.tokens?.follow(log: self.access.log) { self.sql.setTokens($0) }
             try await application.run()
         } catch {
             // An error is expected if the server was closed on purpose.

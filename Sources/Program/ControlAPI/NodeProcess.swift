@@ -4,6 +4,7 @@ internal import DataService
 internal import NodeRuntime
 import Platform
 package import ProgramRuntime
+import SQLProcess
 import Synchronization
 import Telemetry
 
@@ -54,10 +55,12 @@ package final class NodeProcess: Sendable {
         let services = HostedServices(configuration: configuration, runtime: runtime, traces: traces, log: log)
         let node = services.node
         self.services = services
+        if let tokens = access.tokens { services.sql.setTokens(tokens.firstContents) }
         self.server = ControlServer(
             node: node,
             data: services.data,
             eventual: services.eventual,
+            sql: services.sql,
             runtime: runtime,
             address: http,
             access: access,
@@ -92,7 +95,8 @@ package final class NodeProcess: Sendable {
                 try self.services.start(as: await node.id)
                 self.state.withLock { $0.isServing = true }
                 let scheme = access.certificate == nil ? "http" : "https"
-                ready("ready \(scheme)://\(address) node \(await node.id) at \(await node.address)")
+                let sql = self.services.sql.address.map { " sql \($0)" } ?? ""
+                ready("ready \(scheme)://\(address) node \(await node.id) at \(await node.address)\(sql)")
             } catch {
                 if !Task.isCancelled { self.fail("\(error)") }
             }

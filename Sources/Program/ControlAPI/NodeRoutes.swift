@@ -1,5 +1,6 @@
 import ClusterService
 import Hummingbird
+import SQLProcess
 import ServingCore
 import ServingService
 
@@ -7,11 +8,13 @@ import ServingService
 struct NodeRoutes {
     let node: ClusterNode
     let backups: BackupService?
+    let sql: SQLNodeService
 
     func add(to router: Router<ControlContext>) {
         router.get("/v1/nodes") { _, _ in
             var status = await self.node.status
             status.backupProblem = self.backups?.problem
+            status.sql = self.sql.address?.description
             return try Response.json(status)
         }
         router.delete("/v1/nodes/:number") { _, context in

@@ -33,6 +33,8 @@ struct RoutePermission: Equatable {
             case "jobs", "eval": (isRead ? .read : .admin, parts.count > 1 ? .job : .program)
             case "nodes", "load", "openapi.json": isRead ? (.read, .any) : (.admin, .cluster)
             case "data", "backups", "snapshot", "services", "traces", "metrics": (isRead ? .read : .admin, .cluster)
+            // The SQL process checks the role for each statement.
+            case "sql": (.read, .cluster)
             default: (.admin, .cluster)
             }
     }

@@ -33,6 +33,9 @@ package final class SQLShell {
     /// The number of result rows shown on a terminal, or nil to show all rows and columns.
     var rowLimit: Int? = SQLShell.rowLimitStandard
 
+    /// The router to a node's stored catalog, or nil if all statements run in this process.
+    package var router: StatementRouter?
+
     let session: QuerySession
     private let progress: QueryProgress
     private let watchesSignals: Bool
@@ -59,9 +62,10 @@ package final class SQLShell {
         let stop = StopSignal(self.console)
         // Without the signal handler, Ctrl-C terminates the process, and the next run removes any partial output.
         let watch = self.watchesSignals ? try? TerminationWatch { stop.receive($0) } : nil
-        let outcome = self.progress.showing {
-            self.session.run(source, output: self.output, cancellation: stop.cancellation)
+        let runLocally = {
+            self.progress.showing { self.session.run(source, output: self.output, cancellation: stop.cancellation) }
         }
+        let outcome = self.router?.run(source, in: self, stop.cancellation, locally: runLocally) ?? runLocally()
         withExtendedLifetime(watch) {}
         switch outcome {
         case .finished:
@@ -88,7 +92,7 @@ package final class SQLShell {
         }
     }
 
-    private var output: ResultOutput {
+    var output: ResultOutput {
         var output = ResultOutput(self.format) { [console] in console.writeResults($0) }
         if self.console.showsResults, let rowLimit {
             (output.rowLimit, output.widthLimit) = (rowLimit, self.console.columnCount)

@@ -11,9 +11,11 @@ internal import JobManagement
 internal import JobsCore
 package import ProgramRuntime
 internal import RaftKV
+package import SQLProcess
 package import ServingService
 internal import Synchronization
 package import Telemetry
+internal import ViewService
 
 /// A node together with its services, as run by `weir node` or by a program that joins a cluster.
 ///
@@ -46,6 +48,15 @@ package final class HostedServices: Sendable {
         },
         Entry(kind: nil) { host, _ in try host.startActors() },
         Entry(kind: .jobs) { host, id in try host.startJobs(as: id) },
+        Entry(kind: nil) { host, id in
+            try host.service(JobManager.self).map {
+                try ViewNodeService(node: host.node, id: id, data: host.data, jobs: $0)
+            }
+        },
+        Entry(kind: .sql) { host, id in
+            if let views = host.service(ViewNodeService.self) { try host.sql.start(as: id, views: views) }
+            return host.sql
+        },
     ]
 
     package static var kinds: [ServiceKind] { self.entries.compactMap(\.kind) }
@@ -57,6 +68,7 @@ package final class HostedServices: Sendable {
     /// It is created before the node starts, because the HTTP server's initialiser needs it.
     package let data: ClusterDataLog
     package let eventual: EventualNodeService
+    package let sql: SQLNodeService
     private let runtime: RuntimeConfiguration
     private let traces: NodeTraces
     private let echo: (@Sendable (String) -> Void)?
@@ -76,6 +88,7 @@ package final class HostedServices: Sendable {
         self.node = ClusterNode(configuration: configuration, services: Self.kinds, log: log)
         self.data = ClusterDataLog(self.node)
         self.eventual = EventualNodeService(self.node)
+        self.sql = SQLNodeService(node: self.node, data: self.data, settings: runtime.sql)
         self.runtime = runtime
         self.traces = traces
         self.echo = echo
@@ -118,7 +131,7 @@ package final class HostedServices: Sendable {
             id: id,
             allowsInsecure: self.runtime.allowsInsecureServices,
             jobName: { JobName.text(of: $0) },
-            builtins: ExternalBuiltins(node: self.node).perform
+            builtins: ExternalBuiltins(node: self.node, query: self.sql.query).perform
         )
     }
 
@@ -152,7 +165,8 @@ package final class HostedServices: Sendable {
                 data: self.data,
                 eventual: self.eventual.store,
                 runtime: self.runtime,
-                serving: self.serving
+                serving: self.serving,
+                sql: self.sql
             ),
             logs: self.logs,
             traces: self.traces,

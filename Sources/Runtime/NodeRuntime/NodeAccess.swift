@@ -7,11 +7,20 @@ internal import JobsCore
 internal import Platform
 internal import ProgramRuntime
 internal import RaftKV
+internal import SQLProcess
 internal import Synchronization
 
 /// Access to a cluster through a node in this process.
 struct NodeAccess: ClusterAccess {
     let node: ClusterNode
+    let sql: SQLNodeService?
+
+    func query(_ request: [UInt8]) throws(ClusterError) -> [UInt8] {
+        guard let sql else { throw .refused("this node does not serve SQL") }
+        return AwaitedValue {
+            await withCheckedContinuation { continuation in sql.query(request) { continuation.resume(returning: $0) } }
+        }.take()
+    }
 
     func status() throws(ClusterError) -> NodeStatus { AwaitedValue { await self.node.status }.take() }
 

@@ -10,6 +10,7 @@ internal import JobPlan
 internal import JobsCore
 internal import ProgramRuntime
 internal import QueryExecution
+internal import SQLProcess
 internal import ServingService
 
 /// A runner that evaluates the programs submitted to a node and connects them to the node's services.
@@ -19,6 +20,7 @@ struct NodeProgramRunner: ProgramRunner {
     let eventual: (any EventualStore)?
     let runtime: RuntimeConfiguration
     let serving: ServingNodeService?
+    var sql: SQLNodeService?
 
     func connectors(for parameters: [String: String]) -> any ConnectorResolver { self.runtime.connectors(parameters) }
 
@@ -53,7 +55,7 @@ struct NodeProgramRunner: ProgramRunner {
         options.cluster = attempt.cluster
         options.trace = attempt.trace
         options.ownOutputs = attempt.ownOutputs
-        options.access = NodeAccess(node: self.node)
+        options.access = NodeAccess(node: self.node, sql: self.sql)
         options.serving = self.serving
         options.data = self.data
         options.eventual = self.eventual

@@ -80,7 +80,7 @@ final class ProgramNode: ClusterMembership {
         self.services = services
         self.data = services.data
         self.node = node
-        self.access = NodeAccess(node: node)
+        self.access = NodeAccess(node: node, sql: services.sql)
         self.waitUntilKnown()
     }
 

@@ -16,6 +16,9 @@ package struct RuntimeConfiguration: Sendable {
     /// The node's backup settings, or nil if it takes no backups.
     package var backups: BackupSettings?
 
+    /// The settings of the node's SQL process, or nil if this executable cannot run one.
+    package var sql: SQLSettings?
+
     package init(
         connectors: @escaping @Sendable ([String: String]) -> any ConnectorResolver,
         checking: any ConnectorChecking & Sendable

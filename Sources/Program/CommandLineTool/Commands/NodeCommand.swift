@@ -54,6 +54,23 @@ struct NodeCommand: ToolCommand {
     @Option(help: ArgumentHelp("The address of the HTTP API and the dashboard.", valueName: "host:port"))
     var http = "127.0.0.1:0"
 
+    @Option(
+        help: ArgumentHelp(
+            "The address for PostgreSQL clients, which use the certificate and the tokens of the HTTP API.",
+            valueName: "host:port"
+        )
+    )
+    var sql: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "The memory for the queries of SQL clients and the views that they read. (default: a quarter of the machine)",
+            valueName: "size"
+        ),
+        transform: OptionValue.memory
+    )
+    var sqlMemory: Int64?
+
     @Option(help: ArgumentHelp("The HTTPS certificate and its chain, in PEM format.", valueName: "file"))
     var httpCertificate: String?
 
@@ -156,8 +173,9 @@ struct NodeCommand: ToolCommand {
 
     func validate() throws {
         try self.formation.check(with: self)
+        let sql = self.sql.map { [("--sql", $0)] } ?? []
         let joined = self.join.map { ("--join", $0) }
-        for (name, text) in [("--listen", self.listen), ("--http", self.http)] + joined {
+        for (name, text) in [("--listen", self.listen), ("--http", self.http)] + sql + joined {
             guard let address = NodeAddress(text) else {
                 throw ValidationError("cannot use \(name) '\(text)': it must be HOST:PORT, like 127.0.0.1:7401")
             }
@@ -172,7 +190,8 @@ struct NodeCommand: ToolCommand {
                 throw ValidationError(
                     "cannot use \(name) \(address): connections to it are not secured, so anyone who can reach it "
                         + "would have full access; use 127.0.0.1, run 'weir cluster init' first (for --listen), set "
-                        + "--http-certificate and --http-tokens (for --http), or pass --insecure on a trusted network"
+                        + "--http-certificate and --http-tokens (for --http and --sql), or pass --insecure on a "
+                        + "trusted network"
                 )
             }
         }
@@ -193,10 +212,12 @@ struct NodeCommand: ToolCommand {
 
     /// The runtime configuration, which makes this build's connectors available to programs.
     static var runtime: RuntimeConfiguration {
-        RuntimeConfiguration(
+        var runtime = RuntimeConfiguration(
             connectors: { ConnectorCatalog(defaults: ConnectorDefaults.values($0), isForSubmittedProgram: true) },
             checking: ConnectorCheck(ConnectorCatalog.standard.declarations)
         )
+        runtime.sql = SQLSettings()
+        return runtime
     }
 
     /// The node's private paths, which programs must not access.
@@ -247,6 +268,9 @@ struct NodeCommand: ToolCommand {
         var runtime = Self.runtime
         runtime.backups = self.backups.activate()
         runtime.allowsInsecureServices = self.insecure
+        runtime.sql?.address = self.sql.flatMap { NodeAddress($0) }
+        runtime.sql?.memoryBytes = self.sqlMemory
+        runtime.sql?.certificate = access.certificate
         let run = NodeProcess(configuration: configuration, runtime: runtime, http: http, access: access, log: log) {
             line in
             console.write(line)

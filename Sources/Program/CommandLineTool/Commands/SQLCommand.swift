@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import ConnectorCatalog
 import FluentSyntax
@@ -20,7 +21,10 @@ struct SQLCommand: ToolCommand {
               weir sql "SELECT country, sum(total) FROM 'orders/*.parquet' GROUP BY ALL"
               weir sql "COPY (FROM 'users.csv') TO 'users.parquet'"
               weir sql -f report.sql -D year=2024 --format csv > report.csv
+              weir sql --server 127.0.0.1:8401 "FROM revenue"
               weir sql
+
+            With --server, statements can use the cluster's stored tables, views and secrets.
 
             Exits with 0 on success, 1 if a query failed, 2 if the command line or a statement is invalid, \
             130 on Ctrl-C, 143 on SIGTERM, and silently with 141 if the output pipe was closed.
@@ -44,6 +48,9 @@ struct SQLCommand: ToolCommand {
     var parameters: [ParameterDefinition] = []
 
     @OptionGroup var address: ServerAddress
+
+    @Flag(help: "Run all statements on the node, and store their definitions in its catalog.")
+    var remote = false
 
     @OptionGroup var resources: ResourceOptions
 
@@ -76,6 +83,21 @@ struct SQLCommand: ToolCommand {
         }
     }
 
+    private func router() throws(ServerAddressError) -> StatementRouter? {
+        guard self.remote || self.address.server != nil else { return nil }
+        let isGiven: KeyValuePairs = [
+            "--parallelism": self.resources.parallelism != nil, "--memory": self.resources.memory != nil,
+            "--table-memory": self.resources.tableMemory != nil, "--processes": self.processes != nil,
+            "--overwrite": self.overwrite, "--mode": self.query.mode != nil, "--until-idle": self.untilIdle != nil,
+        ]
+        return StatementRouter(
+            try self.address.client(),
+            variables: ParameterDefinition.values(self.parameters),
+            isRemote: self.remote,
+            localOptions: isGiven.filter(\.value).map(\.key)
+        )
+    }
+
     func perform(_ console: Console) -> CommandStatus {
         var options = QueryOptions(mode: self.query.mode)
         options.settings.untilIdle = self.untilIdle
@@ -90,6 +112,10 @@ struct SQLCommand: ToolCommand {
             format: self.output.format,
             console: console
         )
+        do { shell.router = try self.router() } catch {
+            console.note("error: \(error)")
+            return .refused
+        }
         let source: SourceFile?
         if let text = self.statements, text != ProgramFile.standardInput {
             source = SourceFile(name: "<input>", text: text)

@@ -36,6 +36,9 @@ package protocol ClusterAccess: GroupAccess {
     /// If `waits` is true, the call may block for a few seconds while the job is running.
     func job(_ id: String, waits: Bool) throws(ClusterError) -> SubmittedJobStatus
     func cancel(_ id: String) throws(ClusterError)
+
+    /// Runs the body of a `POST /v1/sql`, and returns the body of the response.
+    func query(_ request: [UInt8]) throws(ClusterError) -> [UInt8]
 }
 
 /// The status of a job as reported by a cluster.

@@ -36,6 +36,7 @@ struct ClusterBuiltins {
             let isArrival = builtin == .clusterOnNodeJoin
             try self.add(.init(function: Int(arguments[1].integer), isForJoins: isArrival, range: range))
             return .nil
+        case .viewLookup: return try self.lookUpView(arguments, at: range, in: &arena)
         case .raftNode: return try self.defineRaftNode(arguments, at: range)
         case .raftPropose: return Value(try self.propose(arguments, at: range))
         case .raftRead: return try self.read(arguments, at: range, in: &arena)
@@ -48,6 +49,15 @@ struct ClusterBuiltins {
     }
 
     // MARK: Queries
+
+    private func lookUpView(_ arguments: [Value], at range: SourceRange, in arena: inout Arena) throws(EvaluationError) -> Value {
+        let request = try EvaluationError.locating(at: range) { () throws(EvaluationError.Code) in
+            try ViewLookup.request(view: arguments[0], key: arguments[1])
+        }
+        guard let access = self.context.membership.access else { throw EvaluationError(ViewLookup.withoutCluster, at: range) }
+        let response = try self.context.askCluster(range) { _ throws(ClusterError) in try access.query(request) }
+        do { return try ViewLookup.rows(in: response, &arena) } catch { throw EvaluationError(error, at: range) }
+    }
 
     private func status(at range: SourceRange) throws(EvaluationError) -> NodeStatus {
         if self.context.isClusterOfOne { return .ofOne }

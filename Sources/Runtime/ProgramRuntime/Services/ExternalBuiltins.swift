@@ -11,6 +11,11 @@ package struct ExternalBuiltins: Sendable {
     /// A function that fetches the cluster status, or nil if the program has no cluster.
     private let status: (@Sendable (@escaping @Sendable (NodeStatus) -> Void) -> Void)?
 
+    /// A function that runs the body of a `POST /v1/sql`, and passes on the body of the response.
+    package typealias Query = @Sendable ([UInt8], @escaping @Sendable ([UInt8]) -> Void) -> Void
+
+    private var query: Query?
+
     /// Whether HTTP calls are restricted by the node's allow-list.
     private let isRestricted: Bool
 
@@ -22,7 +27,8 @@ package struct ExternalBuiltins: Sendable {
     init() { (self.status, self.isRestricted) = (nil, false) }
 
     /// Creates a handler that uses a node in this process.
-    package init(node: ClusterNode) {
+    package init(node: ClusterNode, query: @escaping Query) {
+        self.query = query
         self.status = { give in node.post { give($0.status) } }
         self.isRestricted = true
     }
@@ -37,11 +43,26 @@ package struct ExternalBuiltins: Sendable {
         _ completion: @escaping @Sendable (CallOutcome) -> Void
     ) {
         guard builtin.handler != .http else { return self.send(builtin, arguments, for: call, completion) }
+        guard builtin != .viewLookup else { return self.lookUpView(arguments, completion) }
         let reply: @Sendable (NodeStatus) -> Void = { status in
             let json = ClusterBuiltins.json(replying: builtin, from: status)
             completion(.built { arena throws(EvaluationError.Code) in try arena.value(ofJSON: json) })
         }
         if let status = self.status { status(reply) } else { reply(.ofOne) }
+    }
+
+    private func lookUpView(_ arguments: [UInt8], _ completion: @escaping @Sendable (CallOutcome) -> Void) {
+        do throws(EvaluationError.Code) {
+            guard let query else { throw ViewLookup.withoutCluster }
+            var arena = Arena(limitBytes: Self.argumentBytesLimit)
+            let list = try ValueCodec.value(of: arguments, in: &arena)
+            query(try ViewLookup.request(view: list.elements[0], key: list.elements[1])) { response in
+                completion(.built { arena throws(EvaluationError.Code) in try ViewLookup.rows(in: response, &arena) })
+            }
+            extendLifetime(arena)
+        } catch {
+            completion(.failure(error))
+        }
     }
 
     private func send(

@@ -1,0 +1,136 @@
+package import APIClient
+internal import Columns
+internal import FluentSyntax
+internal import QueryExecution
+
+/// The part of `weir sql --server` that decides whether statements run in this process or on the node.
+///
+/// Scripts that use only their own tables must keep running locally, so a session moves to the node at the first
+/// statement that needs the stored catalog (decision 0155).
+package final class StatementRouter {
+    private typealias Statement = (outline: StatementOutline, range: Range<Int>)
+
+    /// The codes of the local errors that a stored object may resolve.
+    private static let missingCodes = ["table", "view", "function", "schema", "secret"].map { "unknown-\($0)" }
+
+    private let client: ControlClient
+    private let variables: [String: String]
+    private let isRemote: Bool
+    private let localOptions: [String]
+    private var session: NodeSession?
+
+    /// The local statements whose effects the node's session needs.
+    private var history: [StatementOutline] = []
+    var isInteractive = false
+
+    /// Creates a router.
+    ///
+    /// If `isRemote` is set, all statements run on the node. `localOptions` are the given options that it ignores.
+    package init(_ client: ControlClient, variables: [String: String], isRemote: Bool, localOptions: [String]) {
+        (self.client, self.variables, self.isRemote, self.localOptions) = (client, variables, isRemote, localOptions)
+    }
+
+    func run(_ source: SourceFile, in shell: SQLShell, _ cancellation: QueryCancellation, locally: () -> QueryOutcome) -> QueryOutcome {
+        let text = QueryText(source, parameters: self.variables)
+        if let failure = text.syntaxFailure { return .failed(failure) }
+        let statements: [Statement] = QuerySession.statementRanges(in: source.bytes).map {
+            (StatementOutline(Array(source.bytes[$0])), $0)
+        }
+        let outlines = statements.map(\.outline)
+        let mustStore = self.isRemote || outlines.contains(where: \.needsStoredCatalog)
+        let isDeclaration = !self.isInteractive && outlines.allSatisfy(\.isDeclaration)
+        let isListing = self.session == nil && self.history.isEmpty && outlines.allSatisfy(\.listsCatalog)
+        if self.session != nil || mustStore || isDeclaration || isListing {
+            do {
+                let session = try self.connect(shell, cancellation)
+                if !isListing { self.session = session }
+                return self.send(statements[...], of: text, to: session, stores: mustStore || isDeclaration, shell, cancellation)
+            } catch {
+                // An older node has no catalog.
+                guard error.status == 404, !mustStore else { return Self.outcome(error, in: text, at: 0..<0) }
+                shell.console.note("warning: the node has no stored catalog, so the statements run locally")
+            }
+        }
+        let outcome = locally()
+        var diagnostic: Diagnostic?
+        if case .failed(let failure) = outcome { diagnostic = failure.diagnostic }
+        let rest = statements.drop { $0.range.upperBound <= diagnostic?.range.start ?? .max }
+        for outline in outlines.dropLast(rest.count) {
+            if outline.verb == "drop" { self.history.removeAll { outline.drops(targetOf: $0) } }
+            if outline.hasEffect { self.history.append(outline) }
+        }
+        guard Self.missingCodes.contains(diagnostic?.code ?? ""), !rest.isEmpty else { return outcome }
+        do {
+            let session = try self.connect(shell, cancellation)
+            // A misspelt name leaves the session in this process.
+            let first = self.send(rest.prefix(1), of: text, to: session, stores: false, shell, cancellation)
+            guard case .finished = first else { return first }
+            self.session = session
+            return self.send(rest.dropFirst(), of: text, to: session, stores: false, shell, cancellation)
+        } catch {
+            shell.console.note("warning: cannot use the stored catalog: \(error.detail)")
+            return outcome
+        }
+    }
+
+    /// Returns the session on the node, or opens one with the local settings and definitions.
+    private func connect(_ shell: SQLShell, _ cancellation: QueryCancellation) throws(NodeSession.Problem) -> NodeSession {
+        if let session { return session }
+        guard self.history.allSatisfy({ $0.isRepeatable(after: shell.session) }) else {
+            throw .init(detail: "an earlier statement has run locally and cannot be repeated on the node; add --remote")
+        }
+        let session = try NodeSession(self.client, variables: self.variables)
+        for option in self.localOptions { shell.console.note("warning: \(option) has no effect on the node") }
+        for outline in self.history {
+            _ = try session.run(Self.text(of: outline, stores: false, shell), in: shell, cancellation: cancellation)
+        }
+        return session
+    }
+
+    private static func text(of outline: StatementOutline, stores: Bool, _ shell: SQLShell) -> [UInt8] {
+        for path in outline.relativePaths {
+            shell.console.note("warning: the statement runs on the node, so '\(path)' is relative to the node's directory")
+        }
+        var bytes = outline.bytes
+        if !stores, let offset = outline.temporaryOffset { bytes.insert(contentsOf: "TEMP ".utf8, at: offset) }
+        return bytes
+    }
+
+    private func send(
+        _ statements: ArraySlice<Statement>,
+        of text: QueryText,
+        to session: NodeSession,
+        stores: Bool,
+        _ shell: SQLShell,
+        _ cancellation: QueryCancellation
+    ) -> QueryOutcome {
+        for (outline, range) in statements where !cancellation.isCancelled {
+            let bytes = Self.text(of: outline, stores: stores, shell)
+            do {
+                guard try session.run(bytes, in: shell, cancellation: cancellation) else { return .readerGone }
+            } catch {
+                var problem = error
+                if cancellation.isCancelled { break }
+                if problem.sqlstate == "08003" {
+                    (self.session, self.history) = (nil, [])
+                    problem.hint = "its settings and temporary objects are lost; the next statement starts a new session"
+                } else if problem.sqlstate == "42P17", problem.detail.contains("temporary"), !self.isRemote {
+                    problem.hint = "start weir sql with --remote to store all definitions"
+                }
+                let starts = bytes.indices.filter { bytes[$0] & 0xC0 != 0x80 }
+                let offset = { (character: Int) in
+                    range.upperBound - min(range.count, bytes.count - (starts.dropFirst(character).first ?? bytes.count))
+                }
+                let first = max((problem.position ?? 1) - 1, 0)
+                return Self.outcome(problem, in: text, at: offset(first)..<offset(first + max(problem.length ?? 0, 0)))
+            }
+        }
+        return cancellation.isCancelled ? .cancelled : .finished
+    }
+
+    private static func outcome(_ problem: NodeSession.Problem, in text: QueryText, at range: Range<Int>) -> QueryOutcome {
+        let error = QueryError(problem.code ?? "server", problem.detail, help: problem.hint ?? "", at: range)
+        let isRefusal = ["42", "0A"].contains(problem.sqlstate?.prefix(2))
+        return .failed(text.remoteFailure(error, at: range.lowerBound, isRefusal: isRefusal))
+    }
+}

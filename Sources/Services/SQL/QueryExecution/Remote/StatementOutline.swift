@@ -1,0 +1,107 @@
+package import Columns
+internal import FluentSyntax
+
+/// The properties of a statement that can be determined from its words, without a catalog.
+package struct StatementOutline {
+    package let bytes: [UInt8]
+
+    /// The words outside parentheses in lower case, with their offsets.
+    private var words: [(text: String, offset: Int)] = []
+
+    /// Whether the statement mentions a table of PostgreSQL's system catalog.
+    private var readsSystemTable = false
+
+    /// The relative paths that the statement seems to read or write.
+    package private(set) var relativePaths: [String] = []
+
+    private static let modifiers: Set = ["or", "replace", "temp", "temporary", "if", "not", "exists"]
+
+    package init(_ bytes: [UInt8]) {
+        self.bytes = bytes
+        var (scanner, depth, previous) = (LenientScanner(bytes: bytes), 0, "")
+        while let token = scanner.next() {
+            let text = String(decoding: bytes[token.range], as: UTF8.self)
+            let isSource = previous == "from" || previous == "join"
+            switch token.kind {
+            case .open: depth += 1
+            case .close: depth -= 1
+            case .word:
+                previous = text.lowercased()
+                if depth == 0 { self.words.append((previous, token.range.lowerBound)) }
+                if isSource, ["pg_", "information_schema."].contains(where: previous.hasPrefix) {
+                    self.readsSystemTable = true
+                }
+            case .string:
+                let isOption = self.verb == "copy" && previous == "to" || self.verb == "create" && previous == "path"
+                let isPath = isSource && text.contains(".") || isOption || previous.hasPrefix("read_")
+                if isPath, !text.hasPrefix("/"), !text.contains("://") { self.relativePaths.append(text) }
+                previous = ""
+            default: break
+            }
+        }
+    }
+
+    package var verb: String { self.words.first?.text ?? "" }
+
+    /// The words after the verb, such as `table` and the table's name.
+    private var operands: [String] { self.words.dropFirst().map(\.text).filter { !Self.modifiers.contains($0) } }
+
+    private var target: String { self.operands.dropFirst().first ?? "" }
+    private var isSetting: Bool { ["set", "reset", "use"].contains(self.verb) }
+    private var fillsTable: Bool { self.operands.first == "table" && self.operands.contains("as") }
+
+    package var isInspectionOrSetting: Bool {
+        self.isSetting || ["show", "describe", "desc"].contains(self.verb)
+            || self.verb == "explain" && !self.operands.contains { ["insert", "copy", "create", "into"].contains($0) }
+    }
+
+    /// Whether the statement neither prints nor writes rows.
+    package var isDeclaration: Bool {
+        self.isSetting || self.verb == "drop" || self.verb == "create" && !self.fillsTable
+    }
+
+    package var listsCatalog: Bool { self.verb == "show" || self.readsSystemTable }
+
+    /// Whether the statement concerns a kind of object that only the stored catalog has.
+    package var needsStoredCatalog: Bool {
+        self.verb == "subscribe"
+            || ["create", "drop", "alter", "refresh", "show"].contains(self.verb)
+                && ["materialized", "secret", "secrets", "create"].contains(self.operands.first)
+    }
+
+    /// The offset at which inserting `TEMP` makes the definition temporary, if there is one.
+    package var temporaryOffset: Int? {
+        guard self.verb == "create", let noun = self.words.dropFirst().first(where: { !["or", "replace"].contains($0.text) })
+        else { return nil }
+        return ["table", "view", "recursive", "function"].contains(noun.text) ? noun.offset : nil
+    }
+
+    package func drops(targetOf other: StatementOutline) -> Bool {
+        self.verb == "drop" && !other.isSetting && self.operands.dropFirst().contains(other.target)
+    }
+
+    /// Whether the statement changes its session or an external table.
+    package var hasEffect: Bool { self.isSetting || ["create", "insert", "copy"].contains(self.verb) }
+
+    /// Returns whether the statement changed only its own session, so that it can be repeated in another one.
+    package func isRepeatable(after session: QuerySession) -> Bool {
+        if self.verb == "insert" || self.fillsTable { return session.tables[self.target] != nil }
+        return self.verb != "copy" && !["schema", "database"].contains(self.operands.first)
+    }
+}
+
+extension QueryText {
+    /// Returns an error without the secrets of this text.
+    package func masking(_ error: QueryError) -> QueryError {
+        var masked = error
+        masked.range = nil
+        guard let diagnostic = self.failure(masked, at: 0).diagnostic else { return error }
+        (masked.message, masked.help, masked.range) = (diagnostic.message, diagnostic.help, error.range)
+        return masked
+    }
+
+    /// Renders an error that a node has reported for this text.
+    package func remoteFailure(_ error: QueryError, at offset: Int, isRefusal: Bool) -> QueryFailure {
+        self.failure(error, at: offset, isRefusal: isRefusal)
+    }
+}
