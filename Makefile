@@ -39,7 +39,7 @@ SIMULATE := $(OUTPUT)/release/simulate
 
 .DEFAULT_GOAL := help
 .PHONY: bench-postgres
-.PHONY: help setup test-broker build demo test verify lint layers test-jobs oracle fix fuzz bench flamegraph
+.PHONY: help setup test-broker build demo demo-live test verify lint layers test-jobs oracle fix fuzz bench flamegraph
 .PHONY: chaos-stream demo-stream bench-stream bench-kafka test-kafka
 .PHONY: cluster submit chaos-cluster bench-cluster bench-actors bench-eventual bench-scale soak
 .PHONY: simulate simulate-many mutants
@@ -81,9 +81,15 @@ demo: setup
 	@scripts/swift-build -c release $(HASTILY) --scratch-path .build-demo --product weir
 	@scripts/demo .build-demo/release/weir '$(INPUT)'
 	@echo "This is an unoptimised build of Weir, so it is slow. Run 'make build' for the optimised binary: $(WEIR)"
+demo-live: setup
+	@scripts/swift-build -c release $(HASTILY) --scratch-path .build-demo --product weir
+	@echo "This is an unoptimised build of Weir, so it is slow. Run 'make build' for the optimised binary: $(WEIR)"
+	@scripts/demo-live .build-demo/release/weir
 else
 demo: build      ## Count the words in a set of files (INPUT='/usr/share/common-licenses/*')
 	@scripts/demo $(WEIR) '$(INPUT)'
+demo-live: build ## Start a node with generated orders and live views, for psql and the dashboard
+	@scripts/demo-live $(WEIR)
 endif
 
 # `swift test` would re-evaluate the manifests of all packages before it starts the tests.

@@ -674,7 +674,8 @@ let testTargets: [Target] = [
     tests(
         "SQLServerTests",
         [
-            "CatalogCore", "Columns", "CoreTypes", "Expressions", "JobsCore", "PostgresProtocol", "QueryPlan", "SeedKit",
+            "CatalogCore", "Columns", "CoreTypes", "Expressions", "JobsCore", "PostgresProtocol", "QueryPlan",
+            "SeedKit",
             "ViewService", "ViewSnapshots", "WireFormat",
         ]
     ),
@@ -814,6 +815,7 @@ let fuzzTargets: [Target] =
         ),
         fuzz("PostgresChanges", ["Columns", "ConnectorKit", "PostgresConnector", "TableKit"]),
         fuzz("SQLJob", ["QueryExecution"]),
+        fuzz("SQLRequest", ["QueryExecution", "SQLProcess"]),
         fuzz("RowState", ["RowState"]),
         fuzz("PostgresText", ["Columns", "ConnectorKit", "PostgresConnector"]),
         fuzz("S3", ["HTTPCore", "ObjectStorage", "RemoteStorage"]),

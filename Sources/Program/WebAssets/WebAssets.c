@@ -14,6 +14,9 @@ static const unsigned char actors_js[] = {
 static const unsigned char batches_js[] = {
 #embed "Dashboard/batches.js"
 };
+static const unsigned char charts_js[] = {
+#embed "Dashboard/charts.js"
+};
 static const unsigned char dashboard_css[] = {
 #embed "Dashboard/dashboard.css"
 };
@@ -41,6 +44,12 @@ static const unsigned char node_js[] = {
 static const unsigned char services_js[] = {
 #embed "Dashboard/services.js"
 };
+static const unsigned char sql_js[] = {
+#embed "Dashboard/sql.js"
+};
+static const unsigned char sql_css[] = {
+#embed "Dashboard/sql.css"
+};
 static const unsigned char streams_js[] = {
 #embed "Dashboard/streams.js"
 };
@@ -59,6 +68,7 @@ static const struct {
     {"openapi.json", openapi_json, sizeof openapi_json},
     {"actors.js", actors_js, sizeof actors_js},
     {"batches.js", batches_js, sizeof batches_js},
+    {"charts.js", charts_js, sizeof charts_js},
     {"dashboard.css", dashboard_css, sizeof dashboard_css},
     {"dashboard.html", dashboard_html, sizeof dashboard_html},
     {"dashboard.js", dashboard_js, sizeof dashboard_js},
@@ -68,6 +78,8 @@ static const struct {
     {"metrics.js", metrics_js, sizeof metrics_js},
     {"node.js", node_js, sizeof node_js},
     {"services.js", services_js, sizeof services_js},
+    {"sql.js", sql_js, sizeof sql_js},
+    {"sql.css", sql_css, sizeof sql_css},
     {"streams.js", streams_js, sizeof streams_js},
     {"submit.js", submit_js, sizeof submit_js},
     {"trace.js", trace_js, sizeof trace_js},

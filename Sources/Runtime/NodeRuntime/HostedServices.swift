@@ -48,9 +48,15 @@ package final class HostedServices: Sendable {
         },
         Entry(kind: nil) { host, _ in try host.startActors() },
         Entry(kind: .jobs) { host, id in try host.startJobs(as: id) },
-        Entry(kind: nil) { host, id in
+        Entry(kind: nil) { host, _ in
             try host.service(JobManager.self).map {
-                try ViewNodeService(node: host.node, id: id, data: host.data, jobs: $0)
+                try ViewNodeService(
+                    node: host.node,
+                    data: host.data,
+                    catalog: ReplicatedCatalog(host.data),
+                    jobs: $0,
+                    connectors: host.runtime.connectors
+                )
             }
         },
         Entry(kind: .sql) { host, id in

@@ -270,7 +270,7 @@ struct NodeCommand: ToolCommand {
         runtime.allowsInsecureServices = self.insecure
         runtime.sql?.address = self.sql.flatMap { NodeAddress($0) }
         runtime.sql?.memoryBytes = self.sqlMemory
-        runtime.sql?.certificate = access.certificate
+        if self.sql != nil { runtime.sql?.certificate = access.certificate }
         let run = NodeProcess(configuration: configuration, runtime: runtime, http: http, access: access, log: log) {
             line in
             console.write(line)

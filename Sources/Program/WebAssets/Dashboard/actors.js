@@ -200,20 +200,34 @@ export function dataView() {
   ];
 }
 
+const COLLATOR = new Intl.Collator("en", { numeric: true });
 const mapHref = (...parts) => `#/data/${parts.map(encodeURIComponent).join("/")}`;
 
 /** Renders one page of the entries of a map. `after` is the cursor of that page. */
-export function mapView([name, after]) {
-  const { map } = known;
+export function mapView([name, after], page) {
+  const { map, prefixes } = known;
   if (map?.name !== name || map.after !== after) return waiting(`Loading ${name}…`);
   if (map.isElsewhere) return elsewhere();
-  const row = ({ key, value }) => h("tr", { key: asJSON(key) },
-    h("th", { scope: "row" }, nameOf(key)), h("td", { title: asJSON(value) }, h("code", {}, excerpt(asJSON(value)))));
+  const row = ({ key, value, version }) => h("tr", { key: asJSON(key) },
+    h("th", { scope: "row" }, nameOf(key)),
+    h("td", {}, h("details", {}, h("summary", {}, h("code", {}, excerpt(asJSON(value)))),
+      h("pre", { class: "lines", tabindex: 0 }, asJSON(value, 2)), h("small", {}, `version ${version}`))));
+  const oninput = (event) => {
+    prefixes.set(name, event.target.value);
+    page.poll();
+  };
+  const items = map.items.toSorted((a, b) => COLLATOR.compare(nameOf(a.key), nameOf(b.key)));
+  const isPaged = map.next || after !== undefined;
   return [
-    h("div", { key: "head", class: "head" }, h("h1", {}, name)),
+    h("div", { key: "head", class: "head" },
+      h("div", {}, h("h1", {}, name), h("p", { class: "facts" }, counted(items.length, "key"), isPaged ? " on this page" : "")),
+      h("input", { type: "search", "aria-label": "Key prefix", placeholder: "Key prefix", value: prefixes.get(name) ?? "",
+        disabled: after !== undefined, oninput })),
+    isPaged ? h("p", { key: "pages", class: "buttons" },
+      after === undefined ? null : h("a", { href: mapHref(name) }, "First page"),
+      map.next ? h("a", { href: mapHref(name, map.next) }, "Next page") : null) : null,
     h("section", { key: "entries", class: "panel" },
-      map.items.length ? h("table", { class: "states" }, headings(["Key"], ["Value"]), h("tbody", {}, map.items.map(row)))
-        : h("p", { class: "quiet" }, "This page has no entries."),
-      map.next ? h("p", { key: "next" }, h("a", { href: mapHref(name, map.next) }, "Next page")) : null),
+      items.length ? h("table", { class: "states" }, headings(["Key"], ["Value"]), h("tbody", {}, items.map(row)))
+        : h("p", { class: "quiet" }, "This page has no entries.")),
   ];
 }

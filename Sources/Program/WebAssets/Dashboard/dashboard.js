@@ -5,18 +5,20 @@ import { counted, h, patch, span } from "./elements.js";
 import { followLogs, jobView } from "./job.js";
 import { jobsView, nodesView } from "./lists.js";
 import {
-  Poller, fetchJob, known, refreshActor, refreshActors, refreshCluster, refreshData, refreshHistory, refreshJobs,
-  refreshLoads, refreshMap, refreshServices, token,
+  Poller, fetchJob, known, refreshActor, refreshActors, refreshCatalog, refreshCluster, refreshData, refreshHistory,
+  refreshJobs, refreshLoads, refreshMap, refreshServices, token,
 } from "./node.js";
 import { servicesView } from "./services.js";
+import { sqlView } from "./sql.js";
 import { submitView } from "./submit.js";
 
 const VIEWS = [
-  ["jobs", "Jobs"], ["services", "Services"], ["actors", "Actors"], ["data", "Data"], ["nodes", "Nodes"], ["submit", "Submit"],
+  ["jobs", "Jobs"], ["sql", "SQL"], ["services", "Services"], ["actors", "Actors"], ["data", "Data"], ["nodes", "Nodes"],
+  ["submit", "Submit"],
 ];
 
 /** Maps each detail view to its list view. */
-const LISTS = { job: "jobs", actor: "actors", map: "data" };
+const LISTS = { job: "jobs", actor: "actors", map: "data", relation: "sql" };
 const view = document.getElementById("view");
 
 /** The last scroll position of each list. */
@@ -62,6 +64,7 @@ async function refresh() {
   if (name === "services") await refreshServices();
   if (name === "data") await refreshData();
   if (name === "map") await refreshMap(...parts);
+  if (name === "sql" || name === "relation") await refreshCatalog();
   if (name !== "job") return;
   const job = await fetchJob(id);
   if (shown.id !== id) return;
@@ -100,8 +103,9 @@ function draw() {
               : name === "actor" ? actorView(parts, page)
                 : name === "data" ? dataView()
                   : name === "services" ? servicesView()
-                    : name === "map" ? mapView(parts)
-                      : jobsView(page))]);
+                    : name === "map" ? mapView(parts, page)
+                      : list === "sql" ? sqlView(parts?.[0], page)
+                        : jobsView(page))]);
   const title = parts ? parts.at(name === "map" ? 0 : -1) : VIEWS.find(([target]) => target === name)[1];
   if (document.title !== `${title} – Weir`) document.title = `${title} – Weir`;
   drawCluster();

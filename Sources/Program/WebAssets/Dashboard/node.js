@@ -13,9 +13,10 @@ const PROGRESS_LIMIT = 4;
 
 /** A failed request. `status` is the HTTP status, or 0 if the node did not respond. */
 export class Problem extends Error {
-  constructor(status, detail) {
+  constructor(status, detail, document = {}) {
     super(detail);
     this.status = status;
+    this.document = document;
   }
 }
 
@@ -36,6 +37,10 @@ export const known = {
   actor: null,
   /** The sizes of the maps, queues and other spaces in the store. */
   data: null,
+  /** The stored SQL objects, and the states of the materialized views. */
+  catalog: null,
+  /** The prefix by which the keys of each map are filtered. */
+  prefixes: new Map(),
 };
 
 export const token = {
@@ -44,14 +49,13 @@ export const token = {
 };
 
 /** Sends a request and returns the parsed JSON response. Throws a `Problem` if the request fails. */
-export async function request(method, path, { body, key, limit = TIMEOUT_MILLISECONDS } = {}) {
+export async function request(method, path, { body, key, limit = TIMEOUT_MILLISECONDS, signal = AbortSignal.timeout(limit) } = {}) {
   const headers = {};
   if (token.get()) headers.Authorization = `Bearer ${token.get()}`;
   if (body) headers["Content-Type"] = "application/json";
   if (key) headers["Idempotency-Key"] = key;
   let response, text;
   try {
-    const signal = AbortSignal.timeout(limit);
     const options = { method, headers, signal, cache: "no-store", redirect: "manual" };
     response = await fetch(path, { ...options, body: body && JSON.stringify(body) });
     text = await response.text();
@@ -62,7 +66,9 @@ export async function request(method, path, { body, key, limit = TIMEOUT_MILLISE
   // The page cannot follow a redirect, because other nodes reject cross-origin requests.
   if (response.type === "opaqueredirect") throw new Problem(307, "this node has no replica of the store");
   const reply = parsed(text);
-  if (!response.ok) throw new Problem(response.status, reply?.detail ?? `${method} ${path} failed with status ${response.status}`);
+  if (!response.ok) {
+    throw new Problem(response.status, reply?.detail ?? `${method} ${path} failed with status ${response.status}`, reply ?? {});
+  }
   if (reply === null) throw new Problem(response.status, `the response to ${method} ${path} is not valid JSON`);
   return reply;
 }
@@ -173,9 +179,15 @@ export async function refreshData() {
   known.data = await fetchFromStore("/v1/data");
 }
 
+export async function refreshCatalog() {
+  known.catalog = await request("GET", "/v1/sql/catalog");
+}
+
 export async function refreshMap(name, after) {
-  const query = after === undefined ? "" : `?after=${encodeURIComponent(after)}`;
-  known.map = { name, after, ...await fetchFromStore(`/v1/maps/${encodeURIComponent(name)}${query}`) };
+  const prefix = known.prefixes.get(name);
+  const query = `prefix=${encodeURIComponent(prefix ?? "")}${after === undefined ? "" : `&after=${encodeURIComponent(after)}`}`;
+  const entries = await fetchFromStore(`/v1/maps/${encodeURIComponent(name)}?${query}`);
+  if (prefix === known.prefixes.get(name)) known.map = { name, after, ...entries };
 }
 
 /** Fetches an actor by its JSON `key`. Without a key, fetches the singleton or the list of actors of the type. */

@@ -20,11 +20,13 @@ enum ViewLookup {
         guard view.isText, key.tag == .map else { throw invalid }
         var (conditions, parameters) = ([String](), [JSONValue]())
         for index in 0..<key.count {
-            let (name, value) = (key.elements[2 * index], key.elements[2 * index + 1])
+            let (name, value) = (key.pairs[2 * index], key.pairs[2 * index + 1])
             var (buffer, json) = (ByteBuffer(), ValueJSON(byteLimit: self.bytesLimit))
             guard name.isText, (try? json.append(value, to: &buffer)) != nil else { throw invalid }
             if value.tag != .nil { parameters.append(.encoded(String(decoding: buffer.bytes.array, as: UTF8.self))) }
-            conditions.append(self.quoted(name.text.string) + (value.tag == .nil ? " IS NULL" : " = $\(parameters.count)"))
+            conditions.append(
+                self.quoted(name.text.string) + (value.tag == .nil ? " IS NULL" : " = $\(parameters.count)")
+            )
         }
         let parts = view.text.string.split(separator: ".").map { self.quoted(String($0)) }
         // The binder would take a quoted name with a slash for a path.

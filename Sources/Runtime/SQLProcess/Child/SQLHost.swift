@@ -47,7 +47,8 @@ package final class SQLHost: Sendable {
     private let loginThread: WorkThread
 
     /// Serves the parent node, and exits when the node closes the link or ends.
-    package static func run(_ runtime: RuntimeConfiguration, log: @escaping @Sendable (String) -> Void) throws -> Never {
+    package static func run(_ runtime: RuntimeConfiguration, log: @escaping @Sendable (String) -> Void) throws -> Never
+    {
         let socket = try ParentSocket.connect(service: ProcessEnvironment.value(self.socketVariable) ?? "sql")
         ProcessRank.preferForOutOfMemoryKill()
         ProcessRank.lowerPriority(to: self.nice)
@@ -58,7 +59,9 @@ package final class SQLHost: Sendable {
             guard let (setup, tokens) = SetupMessage.decode(body) else { return respond([]) }
             do {
                 let made = try SQLHost(setup, tokens: tokens, runtime: runtime, link: link, log: log)
-                try DetachedThread.start(name: "weir-tick") { made.tick(link) }
+                try DetachedThread.start(name: "weir-tick") {
+                    made.tick(link, certificate: setup.certificatePaths, log)
+                }
                 let port = try setup.host.map { try made.listen(on: $0, port: setup.port) }
                 host = made
                 respond(SetupReply(port: port ?? 0).encoded())
@@ -95,7 +98,7 @@ package final class SQLHost: Sendable {
             return session
         }
         var configuration = PostgresServer.Configuration(node: setup.node) { makeSession($1 == .admin, [:], $2) }
-        if setup.host != nil, let chain = setup.certificatePaths.first, let key = setup.certificatePaths.last {
+        if let chain = setup.certificatePaths.first, let key = setup.certificatePaths.last {
             configuration.tls = try .server(chainPath: chain, keyPath: key)
         }
         if setup.host != nil, setup.hasTokens { configuration.logins = LoginList(tokens) }
@@ -103,7 +106,9 @@ package final class SQLHost: Sendable {
             log("warning: no token can log in on the SQL port; name one by adding '# NAME' to its line")
         }
         configuration.log = log
-        configuration.forwardCancel = { link.send(.cancel, CancelMessage(node: $0, processID: $1, secret: $2).encoded()) }
+        configuration.forwardCancel = {
+            link.send(.cancel, CancelMessage(node: $0, processID: $1, secret: $2).encoded())
+        }
         self.loginThread = try WorkThread(name: "weir-logins")
         self.logins = Mutex(configuration.logins)
         self.server = PostgresServer(configuration)
@@ -142,7 +147,8 @@ package final class SQLHost: Sendable {
         respond([])
     }
 
-    private func tick(_ link: ProcessLink) {
+    private func tick(_ link: ProcessLink, certificate paths: [String], _ log: (String) -> Void) {
+        var reload = TokenReload(contents: [])
         var reported = CountersMessage()
         let pause = Wakeup()
         while true {
@@ -150,6 +156,12 @@ package final class SQLHost: Sendable {
             for metric in Self.metrics { counters.values[metric.name] = metric.value(self) }
             if exchange(&reported, with: counters) != counters { link.send(.counters, counters.encoded()) }
             self.calls.expire()
+            let contents = paths.flatMap { (try? WholeFile.read($0, byteLimit: TokenList.fileBytesLimit)) ?? [] }
+            if reload.step(.contents(contents)) != nil {
+                do { self.server.update(tls: try .server(chainPath: paths[0], keyPath: paths[1])) } catch {
+                    log("warning: cannot reload the certificate of the SQL port, so the previous one stays: \(error)")
+                }
+            }
             pause.wait(milliseconds: Self.tickMilliseconds)
         }
     }
