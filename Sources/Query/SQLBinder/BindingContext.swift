@@ -12,6 +12,9 @@ package struct BindingContext {
     /// The values of `$name` parameters, by name without the dollar sign.
     package var parameters: [String: String]
 
+    /// The values of `$1`, `$2` and so on, if the statement is prepared.
+    package var positional: PositionalParameters?
+
     /// The value of `now()` in microseconds since 1970-01-01 00:00 UTC.
     package var nowMicroseconds: Int64
 
@@ -54,6 +57,12 @@ package final class BindingRecord {
 
     /// Whether the statement is valid only because of a primary key.
     package var usesPrimaryKey = false
+
+    /// Whether the plan contains values from the session or its catalog, and therefore must not be reused.
+    package var readsSession = false
+
+    /// The calls of `set_config`, which the caller applies when it executes the statement.
+    package var changedSettings: [(name: String, value: String, isLocal: Bool)] = []
 
     package init() {}
 }
