@@ -400,7 +400,7 @@ let runtime: [Target] = [
         "Runtime/SQLProcess",
         [
             "CatalogCore", "ClusterCore", "ClusterService", "Columns", "CoreTypes", "Credentials", "DataService",
-            "Environment", "FluentSyntax", "JobExecution", "Platform", "ProgramRuntime", "QueryExecution", "SQLBinder",
+            "Environment", "JobExecution", "Platform", "ProgramRuntime", "QueryExecution", "SQLBinder",
             "SQLServer", "SecureChannels", "StreamingSQL", "ViewService", "WireFormat",
         ],
         isCold: true

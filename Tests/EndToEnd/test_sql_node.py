@@ -220,9 +220,11 @@ class SQLOverHTTP(harness.WithCluster):
         self.assertIn("needs a cluster", self.run_program('(view-lookup "revenue" {})').stderr)
         self.assertIn("unknown column", self.command("eval", "-e", r'(view-lookup "revenue" {"a\"b" 1})', code=1))
         source = """(define first-rows (view-lookup "revenue" {}))
-            (define-service totals :port 0 :endpoints [(GET "/:name" (lambda (req) (view-lookup "revenue" {:customer (param req :name)})))])"""
+            (define-service totals :port 0
+              :endpoints [(GET "/:name" (lambda (req) (view-lookup "revenue" {:customer (param req :name)})))])"""
         ask(self.node, "POST", "/v1/jobs", {"source": source})
-        found = serving.eventually(lambda: re.search(r'"address":"([^"]+)"', ask(self.node, "GET", "/v1/services").text), "it listens", SECONDS)
+        found = serving.eventually(lambda: re.search(r'"address":"([^"]+)"', ask(self.node, "GET", "/v1/services").text),
+                                   "it listens", SECONDS)
         address = found[1].removeprefix("http://")
         self.assertEqual(serving.request(address, "GET", "/Ada").json, [{"customer": "Ada", "total": 3.75}])
         self.assertEqual(serving.request(address, "GET", "/A'da").json, [])
@@ -284,7 +286,7 @@ class SQLProcess(harness.WithDirectory):
 
         def rotate(password):
             self.write("tokens.new", f"{password} # ada\n").rename(tokens)
-            subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=test",
+            subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=sql",
                             "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", chain], check=True, capture_output=True)
             return {"user": "ada", "password": password, "tls": ssl.create_default_context(cafile=chain)}
 

@@ -59,7 +59,7 @@ package final class StatementRouter {
             if outline.verb == "drop" { self.history.removeAll { outline.drops(targetOf: $0) } }
             if outline.hasEffect { self.history.append(outline) }
         }
-        guard Self.missingCodes.contains(diagnostic?.code ?? ""), !rest.isEmpty else { return outcome }
+        guard case .failed(let failure) = outcome, failure.isRefusal, Self.missingCodes.contains(diagnostic?.code ?? ""), !rest.isEmpty else { return outcome }
         do {
             let session = try self.connect(shell, cancellation)
             // A misspelt name leaves the session in this process.
@@ -121,7 +121,7 @@ package final class StatementRouter {
                 let offset = { (character: Int) in
                     range.upperBound - min(range.count, bytes.count - (starts.dropFirst(character).first ?? bytes.count))
                 }
-                let first = max((problem.position ?? 1) - 1, 0)
+                let first = problem.position.map { max($0, 1) - 1 } ?? bytes.prefix { $0 <= 0x20 }.count
                 return Self.outcome(problem, in: text, at: offset(first)..<offset(first + max(problem.length ?? 0, 0)))
             }
         }

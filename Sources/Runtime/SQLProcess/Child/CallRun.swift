@@ -1,6 +1,5 @@
 internal import CatalogCore
 internal import Columns
-internal import FluentSyntax
 internal import QueryExecution
 internal import SQLBinder
 internal import SQLServer
@@ -64,11 +63,12 @@ final class CallRun: Sendable {
             do throws(QueryError) {
                 try self.run(Array(bytes[range]), isLast: range == ranges.last, request, in: session)
             } catch {
-                var error = QueryText(SourceFile(name: "", bytes: bytes)).masking(self.body.failure ?? error)
+                var error = self.body.failure ?? error
                 if error.cause == .cancelled, self.isOverdue { error.message = "the request has exceeded its timeout" }
                 var problem = SQLProblem(error, sqlState: error.code == "read-only" ? "25006" : nil)
                 let count = { (end: Int) in bytes.prefix(range.lowerBound + end).count { $0 & 0xC0 != 0x80 } }
-                let place = error.range ?? (ranges.count > 1 ? 0..<0 : nil)
+                let start = bytes[range].prefix { $0 <= 0x20 }.count
+                let place = error.range ?? (ranges.count > 1 ? start..<start : nil)
                 problem.characters = place.map { count($0.lowerBound)..<count($0.upperBound) }
                 throw problem
             }
@@ -111,6 +111,10 @@ final class CallRun: Sendable {
         let given = (request.parameters ?? []).prefix(isLast ? .max : statement.parameterTypes.count)
         let result = try self.open(statement, given.map { .untyped($0.text) }, in: session.queries)
         defer { result.close() }
+        for setting in result.changedSettings where !setting.isLocal {
+            session.hasOnlyQueried = false
+            try session.queries.set(setting.name, to: setting.value)
+        }
         guard isLast else { return try self.drain(result) { _ in true } }
         try self.write(result, of: statement, request, in: session)
     }

@@ -36,7 +36,8 @@ final class CallSession: @unchecked Sendable {
     init(for call: SQLCall, variables: [String: String]?, _ make: Factory) throws(SQLProblem) {
         self.owner = call
         self.queries = make(call.isAdmin, variables ?? [:], self.notices)
-        self.queries.identify(user: call.user, isAdmin: call.isAdmin)
+        self.queries.description.user = call.user
+        self.queries.description.isSuperuser = call.isAdmin
         try self.apply([Dialect.setting: Dialect.postgres.rawValue])
     }
 

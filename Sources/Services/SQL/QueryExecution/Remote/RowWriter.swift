@@ -1,5 +1,4 @@
 package import Columns
-internal import SQLBinder
 internal import Synchronization
 internal import TableFormats
 
@@ -69,11 +68,4 @@ package struct RowWriter {
     }
 
     package func finish() throws(QueryError) { try self.printer.finish() }
-}
-
-extension QuerySession {
-    /// Sets the user that functions such as `current_user` report.
-    package func identify(user: String, isAdmin: Bool) {
-        (self.catalog.session.user, self.catalog.session.isSuperuser) = (user, isAdmin)
-    }
 }

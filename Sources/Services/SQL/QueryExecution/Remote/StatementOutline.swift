@@ -91,15 +91,6 @@ package struct StatementOutline {
 }
 
 extension QueryText {
-    /// Returns an error without the secrets of this text.
-    package func masking(_ error: QueryError) -> QueryError {
-        var masked = error
-        masked.range = nil
-        guard let diagnostic = self.failure(masked, at: 0).diagnostic else { return error }
-        (masked.message, masked.help, masked.range) = (diagnostic.message, diagnostic.help, error.range)
-        return masked
-    }
-
     /// Renders an error that a node has reported for this text.
     package func remoteFailure(_ error: QueryError, at offset: Int, isRefusal: Bool) -> QueryFailure {
         self.failure(error, at: offset, isRefusal: isRefusal)
