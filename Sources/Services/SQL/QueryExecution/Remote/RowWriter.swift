@@ -1,4 +1,5 @@
 package import Columns
+internal import Expressions
 internal import Synchronization
 internal import TableFormats
 
