@@ -121,7 +121,8 @@ package final class StatementRouter {
                 let offset = { (character: Int) in
                     range.upperBound - min(range.count, bytes.count - (starts.dropFirst(character).first ?? bytes.count))
                 }
-                let first = problem.position.map { max($0, 1) - 1 } ?? bytes.prefix { $0 <= 0x20 }.count
+                let start: Int = bytes.firstIndex { $0 > 0x20 } ?? 0
+                let first = max(problem.position ?? start + 1, 1) - 1
                 return Self.outcome(problem, in: text, at: offset(first)..<offset(first + max(problem.length ?? 0, 0)))
             }
         }

@@ -21,7 +21,8 @@ enum ViewLookup {
         var (conditions, parameters) = ([String](), [JSONValue]())
         for index in 0..<key.count {
             let (name, value) = (key.pairs[2 * index], key.pairs[2 * index + 1])
-            var (buffer, json) = (ByteBuffer(), ValueJSON(byteLimit: self.bytesLimit))
+            var buffer = ByteBuffer()
+            var json = ValueJSON(byteLimit: self.bytesLimit)
             guard name.isText, (try? json.append(value, to: &buffer)) != nil else { throw invalid }
             if value.tag != .nil { parameters.append(.encoded(String(decoding: buffer.bytes.array, as: UTF8.self))) }
             conditions.append(
