@@ -105,7 +105,10 @@ extension Binder {
     ) throws(QueryError) -> Expression? {
         let (word, range) = (syntax.typeName?.word ?? "", self.range(of: syntax))
         if let alias = OIDAlias(rawValue: word) {
-            let source = type.isList == value.type.isList ? value : try self.converted(value, to: type, at: range)
+            // A parameter without a type becomes text, which can hold both a name and a number.
+            let source =
+                type.isList == value.type.isList && value.type != .null
+                ? value : try self.converted(value, to: type, at: range)
             let oids = try self.reusable(self.oid(source, of: alias, isLenient: isLenient), scope)
             return try self.elementwise(oids) { alias.value($0) }
         }

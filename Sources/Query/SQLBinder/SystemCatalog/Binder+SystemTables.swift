@@ -15,6 +15,9 @@ struct SystemBinding {
     /// The types such as `oid` that an ``SQLType`` does not express, by column ID.
     var types: [Int: PostgresType] = [:]
     var resultTypes: [Int: PostgresType] = [:]
+
+    /// The columns by which each table of columns is ordered.
+    var orders: [[PlanColumn]] = []
 }
 
 extension Binder {
@@ -25,6 +28,11 @@ extension Binder {
             "[{'option_name': split_part(x, '=', 1), 'option_value': substring(x, '=(.*)')} FOR x IN l::TEXT[]]",
         "aclexplode":
             "NULL::STRUCT(grantor BIGINT, grantee BIGINT, privilege_type TEXT, is_grantable BOOLEAN)[]",
+    ]
+
+    /// The tables that list columns, with their keys.
+    private static let columnOrders = [
+        "pg_attribute": ["attrelid", "attnum"], "columns": ["table_schema", "table_name", "ordinal_position"],
     ]
 
     func systemObjects() throws(QueryError) -> SystemObjects {
@@ -50,13 +58,19 @@ extension Binder {
         try self.countTable(at: name.range)
         (self.system.readsTables, self.context.record.readsSession) = (true, true)
         let table = declaration.listed
-        if table.name == "pg_attribute" || table.name == "columns" { try self.addMissingColumns(at: name.range) }
+        let order = Self.columnOrders[table.name]
+        if order != nil { try self.addMissingColumns(at: name.range) }
         var rows = try SystemObjects.rows(of: table.name)?(self.systemObjects()) ?? SystemRows(count: 0)
         if table.name == "pg_settings" {
             let settings = self.settings.sorted { $0.key.lowercased() < $1.key.lowercased() }
             rows = SystemRows(settings, ["name": { .text($0.key) }, "setting": { .text($0.value) }])
         }
         var relation = self.relation(self.scan(SystemTable(declaration, rows)), named: name.text)
+        if let order {
+            self.system.orders.append(
+                zip(table.fields, relation.plan.columns).filter { order.contains($0.0.name) }.map(\.1)
+            )
+        }
         if rows.count == 0 { relation.plan.operation = .values([]) }
         for (position, type) in table.systemTypes.enumerated() {
             let column = relation.plan.columns[position]
@@ -152,6 +166,7 @@ extension Binder {
             self.system.readsTables || !self.system.types.isEmpty
                 || query.plan.columns.contains(where: { OIDAlias($0.type) != nil })
         else { return }
+        self.keepColumnOrder(in: &query.plan)
         var visited: Set<Int> = []
         self.traceTypes(query.plan, visited: &visited)
         var values: [Expression] = []
@@ -169,6 +184,15 @@ extension Binder {
         guard self.system.readsTables, !self.isUnbounded else { return }
         var pruning = EmptyPlanPruning(identifiers: self.context.identifiers)
         query.plan = pruning.rewrite(query.plan)
+    }
+
+    /// Sorts an unordered join with a table of columns, because drivers such as ADBC rely on PostgreSQL's index order.
+    private func keepColumnOrder(in plan: inout LogicalPlan) {
+        guard case .project = plan.operation,
+            let keys = self.system.orders.first(where: { $0.allSatisfy(plan.input.columns.contains) }),
+            plan.contains(where: { if case .join = $0 { true } else { false } })
+        else { return }
+        plan.inputs[0] = plan.input.sorted(by: keys.map { SortKey($0.expression) })
     }
 
     /// Gives each column that only passes a value on, without a cast, the system type of that value.

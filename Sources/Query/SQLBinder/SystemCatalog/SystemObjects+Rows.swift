@@ -5,7 +5,7 @@ extension SystemObjects {
     /// The position of a column among the relations.
     private typealias Attribute = (relation: Int, field: Int)
 
-    private static let languages = [(oid: 12, name: "internal"), (oid: 13_001, name: "lisp")]
+    private static let languages = [(oid: 12, name: "internal"), (oid: 13_001, name: "fluent")]
 
     /// Returns the function that lists a table's rows, or nil if Weir has no objects of its kind.
     static func rows(of table: String) -> ((SystemObjects) -> SystemRows)? {

@@ -372,7 +372,7 @@ extension SQLParser {
             if name.schema == nil { self.namedTables.append(name.key) }
             source = .named(name)
         }
-        return FromSyntax(source: source, range: self.range(from: start), call: try self.scalarCall(source))
+        return FromSyntax(source: source, range: self.range(from: start), call: self.scalarCall(source))
     }
 
     func unnestArgument() throws(QueryError) -> ExpressionSyntax {

@@ -76,7 +76,7 @@ extension SQLParser {
     }
 
     /// Returns a table function as a call of a scalar function, or nil if it has options.
-    func scalarCall(_ source: FromSyntax.Source) throws(QueryError) -> ExpressionSyntax? {
+    func scalarCall(_ source: FromSyntax.Source) -> ExpressionSyntax? {
         func operand(_ value: OptionSyntax.Value) -> ExpressionSyntax? {
             switch value {
             case .expression(let syntax): return syntax
@@ -87,12 +87,21 @@ extension SQLParser {
                     [],
                     source: self.bytes[name.range]
                 )
+            case .list(let values):
+                let (items, range) = (values.compactMap(operand), self.peek(-1).range)
+                let call = CallSyntax(name: Name(NestedSyntax.list.rawValue, at: range))
+                return items.count == values.count
+                    ? ExpressionSyntax(.call(call), items, source: self.bytes[range]) : nil
             default: return nil
             }
         }
         guard case .function(let name, let arguments, let options) = source, options.isEmpty,
             case let operands = arguments.compactMap(operand), operands.count == arguments.count
         else { return nil }
-        return try self.node(.call(CallSyntax(name: name)), operands, from: name.range.lowerBound)
+        return ExpressionSyntax(
+            .call(CallSyntax(name: name)),
+            operands,
+            source: self.bytes[self.range(from: name.range.lowerBound)]
+        )
     }
 }
