@@ -65,7 +65,8 @@ struct DataRoutes {
             )
         }
         if space == CatalogRows.secretSpace {
-            _ = try await self.data.commit(DataTransaction(operations: .reloadingCatalog(ifIn: [space])), for: nil)
+            let reload = DataTransaction.reloadingCatalog(ifIn: [space])
+            _ = try await self.data.commit(DataTransaction(operations: reload), for: nil)
         }
         return try .json(RemovalDocument(bytes: Int64(bytes)))
     }
@@ -102,7 +103,7 @@ struct DataRoutes {
         let clock = self.data.node.configuration.clock.millisecondsSince1970
         let first = DataStore.firstVersion(restoring: saved, millisecondsSince1970: clock)
         _ = try await self.data.commit(DataTransaction(operations: [.skipVersions(to: first)]), for: nil)
-        let reload: [DataTransaction.Operation] = .reloadingCatalog(ifIn: entries.map(\.key.space))
+        let reload = DataTransaction.reloadingCatalog(ifIn: entries.map(\.key.space))
         let transaction = DataTransaction(operations: operations + reload)
         guard case .done(let version, _, _) = try await self.data.commit(transaction, for: remembered) else {
             throw Problem.otherVersions

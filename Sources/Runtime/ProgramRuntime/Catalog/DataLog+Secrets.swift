@@ -17,9 +17,9 @@ extension DataKey {
     }()
 }
 
-extension [DataTransaction.Operation] {
+extension DataTransaction {
     /// Returns the operations that make all nodes read the SQL catalog again, if it is among the given spaces.
-    package static func reloadingCatalog(ifIn spaces: some Sequence<String>) -> Self {
+    package static func reloadingCatalog(ifIn spaces: some Sequence<String>) -> [Operation] {
         guard spaces.contains(where: { $0 == CatalogRows.space || $0 == CatalogRows.secretSpace }) else { return [] }
         return [.set(.catalogHead, CatalogHead(nil).row, milliseconds: nil)]
     }

@@ -33,8 +33,9 @@ extension CatalogState {
         try self.checkLimits(new.key, bytes: new.definition.text.utf8.count, limit: Self.definitionBytesLimit)
         try self.checkRequirements(of: new, boundIn: base)
         guard var object = self[new.key] else {
-            self[new.key] = new
-            self[new.key]?.oid = self.nextOID
+            var added = new
+            added.oid = self.nextOID
+            self[new.key] = added
             self.nextOID += 1
             return
         }

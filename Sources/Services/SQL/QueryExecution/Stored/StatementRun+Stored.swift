@@ -1,6 +1,7 @@
 internal import CatalogCore
 internal import Columns
 internal import Expressions
+internal import FluentSyntax
 internal import JobExecution
 internal import SQLBinder
 internal import SQLSyntax
