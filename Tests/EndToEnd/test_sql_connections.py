@@ -233,11 +233,12 @@ class SQLLogins(WithConnections):
 
     def test_tokens_with_one_name_keep_their_own_roles(self):
         for password, is_admin in [("old-password-of-ann", "on"), ("new-password-of-ann", "off")]:
-            self.assertEqual(self.log_in("ann", password).query("SELECT current_user, current_setting('is_superuser')"), [("ann", is_admin)])
+            self.assertEqual(self.log_in("ann", password).query("SELECT current_user, current_setting('is_superuser')"),
+                             [("ann", is_admin)])
 
     def test_all_invalid_logins_fail_alike(self):
-        for user, password in [("ann", "the-password-of-bob"), ("ann", ""), ("absent", "old-password-of-ann"), ("line 3", "an-unnamed-password"),
-                               ("app", "a-program-password"), ("zoe", "the-password-of-zoë")]:
+        for user, password in [("ann", "the-password-of-bob"), ("ann", ""), ("absent", "old-password-of-ann"),
+                               ("line 3", "an-unnamed-password"), ("app", "a-program-password"), ("zoe", "the-password-of-zoë")]:
             self.assertEqual(self.fails("28P01", self.log_in, user, password).message, f'password authentication failed for user "{user}"')
         self.assertEqual(self.challenge("absent"), self.challenge("absent"))
         self.assertNotEqual(self.challenge("absent"), self.challenge("other"))
@@ -253,7 +254,8 @@ class SQLLogins(WithConnections):
     def test_libpq_binds_its_login_to_the_certificate(self):
         options = f"sslmode=verify-full&sslrootcert={self.chain}&channel_binding=require"
         url = f"postgresql://ann:old-password-of-ann@{self.node.sql}/weir?{options}"
-        done = subprocess.run([postgres_server.PROGRAMS / "psql", "-XAtc", "SELECT 1", url], env=postgres_server.ENVIRONMENT, capture_output=True)
+        done = subprocess.run([postgres_server.PROGRAMS / "psql", "-XAtc", "SELECT 1", url], env=postgres_server.ENVIRONMENT,
+                              capture_output=True)
         self.assertEqual(done.stdout, b"1\n", done.stderr)
         self.fails("08P01", self.challenge, "ann", b"y")
 

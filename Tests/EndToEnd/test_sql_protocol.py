@@ -132,37 +132,38 @@ class SQLProtocol(harness.WithDirectory):
             self.assertEqual(self.weir.error(query).position, query.index("missing") + 1)
 
     def test_transactions_track_their_status(self):
-        self.same("COMMIT", "SAVEPOINT a", "BEGIN", "BEGIN WORK", "SAVEPOINT a", "SAVEPOINT b", "SELECT missing", "SELECT 1", ";", "RELEASE b",
-                  parse("SELECT 1"), "ROLLBACK TO a", "RELEASE b", "ROLLBACK TO SAVEPOINT a", "RELEASE SAVEPOINT a", "DISCARD ALL", "COMMIT",
-                  "START TRANSACTION ISOLATION LEVEL READ COMMITTED, READ ONLY", "COMMIT AND CHAIN", "SHOW transaction_read_only",
-                  "CREATE TEMP TABLE t (a int)", "ABORT", "SHOW transaction_read_only", "SHOW TRANSACTION ISOLATION LEVEL",
-                  "SET SESSION CHARACTERISTICS AS TRANSACTION READ ONLY", "SHOW transaction_read_only", "BEGIN; END")
+        self.same("COMMIT", "SAVEPOINT a", "BEGIN", "BEGIN WORK", "SAVEPOINT a", "SAVEPOINT b", "SELECT missing", "SELECT 1", ";",
+                  "RELEASE b", parse("SELECT 1"), "ROLLBACK TO a", "RELEASE b", "ROLLBACK TO SAVEPOINT a", "RELEASE SAVEPOINT a",
+                  "DISCARD ALL", "COMMIT", "START TRANSACTION ISOLATION LEVEL READ COMMITTED, READ ONLY", "COMMIT AND CHAIN",
+                  "SHOW transaction_read_only", "CREATE TEMP TABLE t (a int)", "ABORT", "SHOW transaction_read_only",
+                  "SHOW TRANSACTION ISOLATION LEVEL", "SET SESSION CHARACTERISTICS AS TRANSACTION READ ONLY",
+                  "SHOW transaction_read_only", "BEGIN; END")
 
     def test_settings_follow_transactions(self):
         self.connect(application_name="first", options="-c statement_timeout=90s --my.option=a\\ b", client_encoding="'utf-8'")
         noon = "SELECT '2024-07-01 12:00+00'::timestamptz::text AS t"
-        self.same("SHOW statement_timeout", "SHOW my.option", "BEGIN", "SET application_name = 'kept'", "SET LOCAL TIME ZONE 'europe/berlin'",
-                  "SAVEPOINT a", "SET timezone TO -7", noon, "ROLLBACK TO a", noon, "COMMIT", noon, "SET application_name = x; SELECT missing",
-                  "SET LOCAL application_name = y", "RESET application_name", "SET DateStyle = 'ISO'", "SET datestyle TO iso, dmy",
-                  "SET TIME ZONE INTERVAL '+05:30' HOUR TO MINUTE", noon, "SET NAMES 'UNICODE'", "SHOW client_encoding",
-                  "SELECT set_config('application_name', 'z', false)", "SELECT current_setting('application_name')",
-                  "SET statement_timeout = 120000", "SHOW statement_timeout", "SET search_path = '$user', \"a b\", public", "SHOW search_path",
-                  "DISCARD ALL", "SHOW statement_timeout", "SHOW search_path", "SET missing = 1", "SHOW my.missing", "SET jit = 7",
-                  "SET server_version = '1'", "SET statement_timeout = -1", "SET TIME ZONE 'Nowhere/Else'",
-                  "SET client_min_messages = error", "COMMIT")
+        self.same("SHOW statement_timeout", "SHOW my.option", "BEGIN", "SET application_name = 'kept'",
+                  "SET LOCAL TIME ZONE 'europe/berlin'", "SAVEPOINT a", "SET timezone TO -7", noon, "ROLLBACK TO a", noon, "COMMIT",
+                  noon, "SET application_name = x; SELECT missing", "SET LOCAL application_name = y", "RESET application_name",
+                  "SET DateStyle = 'ISO'", "SET datestyle TO iso, dmy", "SET TIME ZONE INTERVAL '+05:30' HOUR TO MINUTE", noon,
+                  "SET NAMES 'UNICODE'", "SHOW client_encoding", "SELECT set_config('application_name', 'z', false)",
+                  "SELECT current_setting('application_name')", "SET statement_timeout = 120000", "SHOW statement_timeout",
+                  "SET search_path = '$user', \"a b\", public", "SHOW search_path", "DISCARD ALL", "SHOW statement_timeout",
+                  "SHOW search_path", "SET missing = 1", "SHOW my.missing", "SET jit = 7", "SET server_version = '1'",
+                  "SET statement_timeout = -1", "SET TIME ZONE 'Nowhere/Else'", "SET client_min_messages = error", "COMMIT")
 
     def test_cursors_move_forward(self):
         declare = f"DECLARE c NO SCROLL CURSOR FOR {FIVE}"
-        self.same(declare, "BEGIN", declare, "FETCH 0 c", "FETCH c", "MOVE FORWARD 1 IN c", "FETCH ABSOLUTE 4 FROM c", "FETCH ALL c", "FETCH c",
-                  f"DECLARE h BINARY CURSOR WITH HOLD FOR {FIVE}", "COMMIT", "FETCH c", "FETCH RELATIVE 2 h", message("D", "Ph"),
+        self.same(declare, "BEGIN", declare, "FETCH 0 c", "FETCH c", "MOVE FORWARD 1 IN c", "FETCH ABSOLUTE 4 FROM c", "FETCH ALL c",
+                  "FETCH c", f"DECLARE h BINARY CURSOR WITH HOLD FOR {FIVE}", "COMMIT", "FETCH c", "FETCH RELATIVE 2 h", message("D", "Ph"),
                   parse("FETCH 2 h") + bind() + DESCRIBE + execute(limit=1) + execute(), "CLOSE h", "CLOSE h", f"{declare}; FETCH PRIOR c",
                   f"{declare}; {declare}", f"BEGIN; SAVEPOINT a; {declare}; ROLLBACK TO a; FETCH c", "ROLLBACK; BEGIN",
                   parse(declare + " WHERE n > $1") + bind([3]) + execute() + execute("c"))
 
     def test_statements_are_prepared_in_sql(self):
-        self.same("PREPARE p (int, text) AS SELECT $1 + 1 AS a, $2 AS b, $3::date AS c", "EXECUTE p (1 + 1, NULL, '2024-01-01')", "EXECUTE p (1)",
-                  "PREPARE p AS SELECT 1", message("D", "Sp"), "DEALLOCATE p", "DEALLOCATE p", parse(FIVE, "q"), "EXECUTE q",
-                  "DEALLOCATE PREPARE ALL", "EXECUTE q", "PREPARE b AS BEGIN")
+        self.same("PREPARE p (int, text) AS SELECT $1 + 1 AS a, $2 AS b, $3::date AS c", "EXECUTE p (1 + 1, NULL, '2024-01-01')",
+                  "EXECUTE p (1)", "PREPARE p AS SELECT 1", message("D", "Sp"), "DEALLOCATE p", "DEALLOCATE p", parse(FIVE, "q"),
+                  "EXECUTE q", "DEALLOCATE PREPARE ALL", "EXECUTE q", "PREPARE b AS BEGIN")
 
     def test_limits_and_formats_belong_to_the_portal(self):
         self.same(parse(FIVE + " LIMIT $1", "s") + message("D", "Ss"), "BEGIN", bind([4], "s", "a", [1]) + bind([2], "s", "b"),
@@ -170,7 +171,8 @@ class SQLProtocol(harness.WithDirectory):
                   bind([3], "s") + execute(limit=1), execute(), parse(FIVE, "s"), message("C", "Ss") + message("C", "Pa") + bind([1], "s"))
 
     def test_every_statement_can_be_described(self):
-        for text in ["", "-- ping", "BEGIN", "SAVEPOINT a", "SET jit = off;", "SHOW TimeZone", "COMMIT", "SELECT 1;;", "SELECT 1; SELECT 2"]:
+        for text in ["", "-- ping", "BEGIN", "SAVEPOINT a", "SET jit = off;", "SHOW TimeZone", "COMMIT", "SELECT 1;;",
+                     "SELECT 1; SELECT 2"]:
             self.same(parse(text) + message("D", "S") + bind() + DESCRIBE + execute())
 
     def test_an_error_skips_to_the_next_sync_of_a_pipeline(self):
