@@ -6,7 +6,7 @@ internal import TableKit
 /// A log whose readers hold back each block until its formats can decode it, and may then convert its messages.
 ///
 /// The subtask keeps taking checkpoints while a block waits, because it has not received the block yet.
-struct DecodedLog: LogSource, ConvertingSource {
+struct DecodedLog: LogSource, ConvertingSource, PacedSource {
     /// A function that appends the converted messages of the first block to the second.
     typealias Conversion = (MessageBlock, MessageBlock) throws(QueryError) -> Void
 
@@ -27,6 +27,10 @@ struct DecodedLog: LogSource, ConvertingSource {
     func makeWitness() -> (any StreamWitness)? { self.base.makeWitness() }
     func title(ofSplit name: String) -> String { self.base.title(ofSplit: name) }
     func logWarnings(to log: @escaping @Sendable (String) -> Void) { self.base.logWarnings(to: log) }
+
+    func pace(freshnessMilliseconds: Int64, isResting: Bool) {
+        (self.base as? any PacedSource)?.pace(freshnessMilliseconds: freshnessMilliseconds, isResting: isResting)
+    }
 
     func ranges(isWhole: Bool, noting note: (String) -> Void) throws(ConnectorError) -> [LogRange] {
         try self.base.ranges(isWhole: isWhole, noting: note)

@@ -36,6 +36,7 @@ package final class ProgramSession: Sendable {
         var stored: [String: Int64] = [:]
         var waiting: [String: Wakeup] = [:]
         var lastContact: Duration
+        var isView = false
     }
 
     private let stateDirectory: String
@@ -57,7 +58,7 @@ package final class ProgramSession: Sendable {
     private static let progressMilliseconds: Int64 = 250
 
     /// The longer interval of a materialized view, because a node may run hundreds of them.
-    private static let viewProgressMilliseconds: Int64 = 1_000
+    private static let viewProgressMilliseconds: Int64 = 1_900
 
     /// The timeout for messages from the job manager.
     ///
@@ -108,7 +109,7 @@ package final class ProgramSession: Sendable {
         self.feed.send.withLock { $0 = { link.send($0) } }
         link.connect()
         let description = self.awaitDescription()
-        let isView = ViewJob(script: description.source) != nil
+        let isView = self.state.withLock { $0.isView }
         link.every(milliseconds: isView ? Self.viewProgressMilliseconds : Self.progressMilliseconds) {
             self.reportProgress()
         }
@@ -208,6 +209,8 @@ package final class ProgramSession: Sendable {
     private func agree(_ stream: String, _ number: Int64, _ digest: UInt64) {
         let wakeup = Wakeup()
         self.state.withLock { $0.waiting[stream] = wakeup }
+        // A view reports rarely, but its status must be known by the time that it is ready.
+        if self.state.withLock({ $0.isView }) { self.reportProgress() }
         self.link.withLock { $0 }?.send(.published(stream: stream, number: number, digest: digest))
         while self.state.withLock({ ($0.stored[stream] ?? 0) < number }) { wakeup.wait() }
     }
@@ -219,7 +222,8 @@ package final class ProgramSession: Sendable {
             state.lastContact = self.clock.now
             switch order {
             case .trace(let context, let place): state.trace = (context, place)
-            case .run(let description): state.description = description
+            case .run(let description):
+                (state.description, state.isView) = (description, ViewJob(script: description.source) != nil)
             case .stored(let stream, let number):
                 state.stored[stream] = number
                 state.waiting.removeValue(forKey: stream)?.signal()

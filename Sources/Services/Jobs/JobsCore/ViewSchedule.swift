@@ -17,6 +17,12 @@ package struct ViewSchedule: Sendable {
     /// The interval until the view is ready, because no client reads those checkpoints.
     private static let buildingInterval: Int64 = 5_000
 
+    /// The time after its last checkpoint at which an idle view starts to rest.
+    private static let restDelay: Int64 = 5_000
+
+    /// The age up to which the evidence of a source shows that it would deliver new records.
+    private static let evidenceLimit: Int64 = 8_000
+
     private let freshness: Int64
     private let idleInterval: Int64
     private var isReady: Bool
@@ -25,7 +31,10 @@ package struct ViewSchedule: Sendable {
     private var request: (token: Int64, receivedAt: Int64, listedAt: Int64?)?
     private var current = Progress()
 
-    /// The last time at which the newest committed checkpoint was known to include all input.
+    /// Whether the view has been idle for so long that its sources should make fewer requests.
+    package private(set) var isResting = false
+
+    /// The last time at which the newest committed checkpoint included all input of sources that were responding.
     package private(set) var confirmedAt: Int64 = 0
 
     /// The progress that the last checkpoint to start includes.
@@ -42,12 +51,15 @@ package struct ViewSchedule: Sendable {
     package mutating func observe(coveredAt: Int64?, activity: Int64, token: Int64, now: Int64) {
         self.current.activity = activity
         self.current.coveredAt = coveredAt ?? self.current.coveredAt
-        if activity == self.committed.activity, let coveredAt { self.confirmedAt = coveredAt }
+        if activity == self.committed.activity, let coveredAt, now - coveredAt < Self.evidenceLimit {
+            self.confirmedAt = now
+        }
         if let request, let listedAt = request.listedAt, coveredAt ?? .min > listedAt {
             (self.current.token, self.request) = (request.token, nil)
         }
         // A newer request waits for the current one, which frequent requests would otherwise starve.
         if self.request == nil, token > self.current.token { self.request = (token, now, nil) }
+        self.isResting = self.isIdle && now - self.startedAt >= Self.restDelay
     }
 
     /// The time after which all sources must list their splits again, if a request is waiting for that.

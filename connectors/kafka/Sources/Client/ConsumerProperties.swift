@@ -22,6 +22,12 @@ enum ConsumerProperties {
         return properties
     }()
 
+    /// Returns the defaults of a reader for a view, because some brokers delay a fetch even if records arrive meanwhile.
+    static func preset(freshness: Int64?) -> [String: String] {
+        guard let freshness, freshness < 1_000 else { return self.preset }
+        return self.preset.merging(["fetch.wait.max.ms": String(freshness / 2)]) { $1 }
+    }
+
     /// Returns the properties of a client that queries topic metadata and offsets.
     ///
     /// `group` is needed to query a consumer group's offsets.

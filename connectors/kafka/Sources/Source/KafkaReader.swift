@@ -62,7 +62,7 @@ final class KafkaReader: LogReader {
         self.landmarks = landmarks
         self.monitor = monitor
         let properties = configuration.properties(
-            preset: ConsumerProperties.preset,
+            preset: ConsumerProperties.preset(freshness: monitor.freshness),
             required: ConsumerProperties.reader(group: configuration.group)
         )
         let client = try KafkaClient(.consumer, configuration, properties: properties, wake: wake)

@@ -164,7 +164,11 @@ public struct KafkaSource: Source, StreamSource {
     }
 }
 
-extension KafkaSource: LogSource {
+extension KafkaSource: LogSource, PacedSource {
+    package func pace(freshnessMilliseconds: Int64, isResting: Bool) {
+        self.monitor.setPace(freshness: freshnessMilliseconds, isResting: isResting)
+    }
+
     package func logWarnings(to log: @escaping @Sendable (String) -> Void) {
         self.configuration.groupWarning.send(to: log)
     }

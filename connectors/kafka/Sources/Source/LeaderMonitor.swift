@@ -25,6 +25,7 @@ final class LeaderMonitor: Sendable {
     }
 
     private static let pause = DispatchTimeInterval.milliseconds(500)
+    private static let restingPause = DispatchTimeInterval.seconds(4)
 
     /// The time after which a request is abandoned, and the leaders are looked up again.
     private static let timeout = Duration.seconds(6)
@@ -36,11 +37,19 @@ final class LeaderMonitor: Sendable {
 
     private let configuration: KafkaConfiguration
     private let state = Mutex(State())
+    private let pace = Mutex<(freshness: Int64?, isResting: Bool)>((nil, false))
     private let wakeup = DispatchSemaphore(value: 0)
 
     init(_ configuration: KafkaConfiguration) { self.configuration = configuration }
 
     var report: Report { self.state.withLock { $0.report } }
+
+    /// The freshness in milliseconds of the materialized view that reads the source, if any.
+    var freshness: Int64? { self.pace.withLock { $0.freshness } }
+
+    func setPace(freshness: Int64, isResting: Bool) {
+        if self.pace.withLock({ exchange(&$0, with: (freshness, isResting)).isResting }) { self.wakeup.signal() }
+    }
 
     /// Sets the partitions of a reader, and starts the thread if necessary.
     func watch(_ partitions: [TopicPartition], for reader: ObjectIdentifier) {
@@ -96,7 +105,9 @@ final class LeaderMonitor: Sendable {
                 partitions = []
                 self.state.withLock { $0.report.outage = $0.report.outage ?? "Weir \(error.message)" }
             }
-            _ = self.wakeup.wait(timeout: .now() + Self.pause)
+            _ = self.wakeup.wait(
+                timeout: .now() + (self.pace.withLock { $0.isResting } ? Self.restingPause : Self.pause)
+            )
         }
     }
 }

@@ -63,12 +63,15 @@ final class CheckpointWriter: Sendable {
         }
     }
 
+    /// Closes the connections with which the sources are verified, until the next checkpoint needs them.
+    func closeWitnesses() { self.thread.post { self.witness.close() } }
+
     /// Waits until all queued work is done.
     func drain() { self.thread.drain() }
 
     /// Finishes all queued work and stops the thread.
     func close() {
-        self.thread.post { self.witness.close() }
+        self.closeWitnesses()
         self.thread.drain()
         self.thread.close()
     }

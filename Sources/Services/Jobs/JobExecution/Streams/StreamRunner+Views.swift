@@ -5,6 +5,7 @@ internal import JobsCore
 internal import Platform
 internal import Storage
 internal import Synchronization
+internal import TableKit
 internal import WorkerService
 
 /// The requests to a materialized view's stream to commit all input that exists when they arrive.
@@ -58,8 +59,17 @@ extension StreamRunner {
             now: self.job.now
         )
         self.view = (schedule, input)
+        self.paceSources(options, isResting: false)
         self.job.counters.coverage.enable(subtaskCount: self.job.stream.parallelism)
         options.requests.state.withLock { [wakeup = self.job.wakeup] in $0.wakeup = wakeup }
+    }
+
+    private func paceSources(_ options: ViewStreamOptions, isResting: Bool) {
+        for part in self.job.endpoints.sources.parts {
+            (part.source as? any PacedSource)?.pace(freshnessMilliseconds: options.freshness, isResting: isResting)
+        }
+        // A view with a short freshness has no time to connect again.
+        if isResting, options.freshness >= Self.idleTickMilliseconds.upperBound { self.writer?.closeWitnesses() }
     }
 
     /// Reads the progress of a view, and returns the interval between ticks, which is longer while it is idle.
@@ -78,8 +88,9 @@ extension StreamRunner {
         // The millisecond allows for the rounding of both clocks.
         let coveredAt = time.map { $0 - self.job.started.milliseconds - 1 }
         let token = options.requests.state.withLock { $0.token }
-        let now = self.job.now
+        let (now, wasResting) = (self.job.now, self.view?.schedule.isResting)
         self.view?.schedule.observe(coveredAt: coveredAt, activity: activity, token: token, now: now)
+        if self.view?.schedule.isResting != wasResting { self.paceSources(options, isResting: wasResting == false) }
         let isRunning = self.job.state.withLock { [schedule = self.view?.schedule] state in
             state.viewSchedule = schedule
             return state.phase == .running && !state.isStopping

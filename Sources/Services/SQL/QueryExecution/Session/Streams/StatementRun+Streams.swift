@@ -149,7 +149,8 @@ extension StatementRun {
             parallelism = try options.streaming.parallelism(
                 of: name,
                 options.settings,
-                threadCount: options.threadCount
+                // Each thread has its own connections, and a node may run hundreds of views.
+                threadCount: self.text.view == nil ? options.threadCount : options.settings.parallelism ?? 1
             )
         } catch {
             throw QueryError("job-failed", error.message)
