@@ -157,7 +157,7 @@ package struct SubmittedSource {
 }
 
 /// A resolver that binds the declarations of stored tables without opening them.
-private struct DeclaredTables: TableResolver {
+struct DeclaredTables: TableResolver {
     let stored: (any StoredObjects)?
 
     func table(_ reference: TableReference) throws(QueryError) -> any Table {
