@@ -18,8 +18,8 @@ final class FollowedFiles: Sendable {
         /// The number of the last scan that found an empty file, or that had not found any file yet.
         var emptyScan: Int?
 
-        /// The monotonic time at which the scan started.
-        var startedAt: Int64?
+        /// The monotonic time of the last scan whose files have all been admitted or rejected.
+        var settledAt: Int64?
     }
 
     struct Clock: Sendable {
@@ -57,6 +57,18 @@ final class FollowedFiles: Sendable {
     private struct Scanner {
         var tracker: FileTracker
         var dueAt = Int64.min
+        var unsettled: [Int64] = []
+        var settledAt: Int64?
+
+        /// Records a scan, and returns the last one before the appearance of a file that may still become a split.
+        mutating func settle(now: Int64) -> Int64? {
+            let waiting = self.tracker.untracked.values.lazy.filter { !$0.isDecided && $0.original == nil }
+            let since = waiting.map(\.since).min() ?? .max
+            self.unsettled = self.unsettled.suffix(FollowedFiles.unsettledLimit) + [now]
+            self.settledAt = self.unsettled.last { $0 < since } ?? self.settledAt
+            self.unsettled.removeAll { $0 < since }
+            return self.settledAt
+        }
     }
 
     let encoding: TextEncoding?
@@ -65,6 +77,9 @@ final class FollowedFiles: Sendable {
     private let isRecursive: Bool?
     private let scanner: Mutex<Scanner>
     private let shared = Mutex(Shared())
+
+    /// The number of scans whose times are kept while a file is neither admitted nor rejected.
+    private static let unsettledLimit = 64
 
     /// The minimum time between two scans.
     private static let scanMilliseconds: Int64 = 500
@@ -197,6 +212,7 @@ final class FollowedFiles: Sendable {
         let end = scanner.tracker.files.count > knownCount ? listedAt : self.clock.now()
         scanner.dueAt = now + max(Self.scanMilliseconds, Self.scanSpacing * (end - now))
         let (files, indexByName) = (scanner.tracker.files, scanner.tracker.indexByName)
+        let settledAt = scanner.settle(now: now)
         // Only the placeholder split has no inode.
         let hasEmpty =
             matched.isEmpty ? files.allSatisfy { $0.record.inode == 0 } : matched.contains { $0.stamp.size == 0 }
@@ -204,7 +220,7 @@ final class FollowedFiles: Sendable {
             let number = shared.snapshot.number + 1
             let emptyScan = hasEmpty ? number : shared.snapshot.emptyScan
             shared.snapshot = Snapshot(files: files, indexByName: indexByName, held: held, number: number)
-            (shared.snapshot.emptyScan, shared.snapshot.startedAt) = (emptyScan, now)
+            (shared.snapshot.emptyScan, shared.snapshot.settledAt) = (emptyScan, settledAt)
             shared.failure = failure
         }
     }

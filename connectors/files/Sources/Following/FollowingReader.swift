@@ -110,10 +110,10 @@ final class FollowingReader: FileStreamReader, ScanningReader {
 
     private func noteEndOfScan() {
         // A file that has not been assigned yet may be meant for this reader.
-        guard self.completedScanAt != self.snapshot.startedAt, self.files.assignedCount >= self.snapshot.files.count,
+        guard self.completedScanAt != self.snapshot.settledAt, self.files.assignedCount >= self.snapshot.files.count,
             self.splits.allSatisfy(\.isCaughtUp)
         else { return }
-        self.completedScanAt = self.snapshot.startedAt
+        self.completedScanAt = self.snapshot.settledAt
     }
 
     var completedScanAge: Int64? { self.completedScanAt.map { self.files.clock.now() - $0 } }
