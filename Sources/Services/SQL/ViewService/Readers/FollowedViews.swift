@@ -4,6 +4,7 @@ internal import Environment
 internal import JobManagement
 internal import JobsCore
 internal import Platform
+internal import QueryExecution
 internal import Synchronization
 internal import ViewSnapshots
 
