@@ -7,7 +7,7 @@ internal import Synchronization
 ///
 /// Each waiting query blocks a thread, so the limits on connections also bound the queue.
 package final class QueryAdmission: Sendable {
-    private static let runningLimit = 4
+    package static let runningLimit = 4
     private static let waitSecondsLimit: Int64 = 30
     private static let cancellationPollMilliseconds: Int64 = 100
 
