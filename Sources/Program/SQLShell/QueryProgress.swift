@@ -98,9 +98,7 @@ final class QueryProgress: RunObserver, ResultScreen {
                 self.log(.warning, "\(Quantity.exact(count)) late row\(count == 1 ? " was" : "s were") dropped")
             }
         }
-        guard summary.state == .finished || summary.stream != nil, summary.rejectedRecords > 0 else { return }
-        let count = summary.rejectedRecords
-        self.log(.warning, "\(Quantity.exact(count)) malformed record\(count == 1 ? " was" : "s were") skipped")
+        if let warning = summary.skippedRecordsWarning { self.log(.warning, warning) }
     }
 
     func printLine(_ line: [UInt8]) { _ = self.console.writeResults(line + [UInt8(ascii: "\n")]) }

@@ -119,6 +119,7 @@ extension StatementRun {
         observer.jobEnded(summary)
         guard summary.state == .finished else { throw self.error(of: summary, job) }
         self.writtenRows = summary.outputRecords
+        if case .columns = self.results, let warning = summary.skippedRecordsWarning { observer.log(.warning, warning) }
         self.committedTables.formUnion(self.databaseTables(of: draft))
         let reported = summary.operators.map { stage in
             let busy = 1_000 * (stage.busyMicroseconds ?? 0)

@@ -108,7 +108,7 @@ extension StatementRun {
         do {
             try DetachedThread.start(name: "weir-query") {
                 let summary = cancellation.running(driver.run, cancelJob: driver.cancel)
-                observer.jobEnded(summary)
+                if let warning = summary.skippedRecordsWarning { observer.log(.warning, warning) }
                 done?()
                 buffer.finish(summary.state == .finished ? nil : text.masked(job.error(of: summary)))
             }

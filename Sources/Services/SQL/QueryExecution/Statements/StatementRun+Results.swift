@@ -1,7 +1,7 @@
 internal import Columns
 internal import ConnectorKit
 internal import CoreTypes
-internal import JobExecution
+package import JobExecution
 internal import JobsCore
 internal import TableKit
 internal import SQLBinder
@@ -84,5 +84,14 @@ extension StatementRun {
                 count: part.count
             )
         }
+    }
+}
+
+extension JobSummary {
+    package var skippedRecordsWarning: String? {
+        guard self.state == .finished || self.stream != nil, case let count = self.rejectedRecords, count > 0 else {
+            return nil
+        }
+        return "\(Quantity.exact(count)) malformed record\(count == 1 ? " was" : "s were") skipped"
     }
 }
