@@ -128,7 +128,11 @@ check-sql: build sql-tools ## Compare SQL results with DuckDB's and PostgreSQL's
 	$(SQL_PYTHON) scripts/check-sql $(WEIR) --suites $(SUITES) --switches $(if $(SQL_SEEDS),--seeds $(SQL_SEEDS))
 	$(if $(wildcard $(SUITES)/parquet),$(SQL_PYTHON) scripts/check-parquet $(WEIR) $(SUITES)/parquet)
 
-.PHONY: check-sql-clients
+.PHONY: check-sql-clients bench-views
+bench-views: build test-broker ## Compare a materialized view with PostgreSQL's (FILTER=lookup selects workloads)
+	@scripts/setup --sql-clients
+	.build/sql-clients/bin/python scripts/bench-views $(WEIR) --filter '$(FILTER)'
+
 check-sql-clients: build ## Run psql, JDBC and the Python drivers in SUITES against a table and a view (FILTER=jdbc selects scenarios)
 ifneq ($(wildcard $(SUITES)/pg_clients.py),)
 	@scripts/setup --sql-clients
