@@ -17,6 +17,7 @@ from postgres_server import Server
 IS_FULL = os.environ.get("WEIR_CONTRACT") == "full"
 RELEASED = harness.ROOT / "Tests/Released/sql-catalog/data.jsonl"
 PASSWORD = "correct-horse-0815"
+OPTIONS = [*nodes.SQL, "--slots", "8", "--allow-hosts", "127.0.0.1"]
 GRANTS = {"admin": "role=admin", "read": "role=read", "write": "role=write", "own": "program=own.sql"}
 TWICE = "FUNCTION twice(n BIGINT) RETURNS BIGINT LANGUAGE fluent AS '(lambda (n) (* %d n))'"
 
@@ -30,7 +31,7 @@ class WithCatalog(harness.WithCluster):
     def start_nodes(cls):
         tokens = cls.write("tokens", "".join(f"{token(name)} {grant} # {name}\n" for name, grant in GRANTS.items()))
         cls.enterClassContext(unittest.mock.patch.dict(os.environ, WEIR_TOKEN=token("admin")))
-        return [nodes.Node(harness.WEIR, cls.directory / "node", options=[*nodes.SQL, "--http-tokens", tokens, "--slots", "8"]).start()]
+        return [nodes.Node(harness.WEIR, cls.directory / "node", options=[*OPTIONS, "--http-tokens", tokens]).start()]
 
     def connect(self, user="admin", node=0):
         return self.enterContext(pgwire.Connection(self.nodes[node].sql_port, user, token(user)))
@@ -235,7 +236,7 @@ class CatalogOnCluster(WithCatalog):
                              CREATE TABLE customers (id int PRIMARY KEY, name text); INSERT INTO customers VALUES (1, 'Ada')""")
         cls.broker = librdkafka.MockCluster(1)
         cls.producer = librdkafka.Producer(cls.broker.address)
-        return nodes.start_cluster(harness.WEIR, cls.directory / "cluster", 3, options=[*nodes.SQL, "--slots", "8"])
+        return nodes.start_cluster(harness.WEIR, cls.directory / "cluster", 3, options=OPTIONS)
 
     def sell(self, topic, total):
         self.producer.send(topic, 0, {"customer": 1, "total": total})
@@ -292,7 +293,7 @@ class CatalogOnCluster(WithCatalog):
         self.assertNotIn("sql-secret", saved.read_text())
         self.sql.run("DROP MATERIALIZED VIEW looked_up, followed")
         nodes.wait_until(lambda: not self.database.sql("SELECT 1 FROM pg_replication_slots"), "the slot is dropped", limit=120)
-        self.nodes = [nodes.Node(harness.WEIR, self.directory / "restored", options=[*nodes.SQL, "--slots", "8"]).start()]
+        self.nodes = [nodes.Node(harness.WEIR, self.directory / "restored", options=OPTIONS).start()]
         self.addCleanup(self.nodes[0].stop)
         self.weir("data", "restore", saved)
         self.sql = self.connect()
