@@ -311,6 +311,7 @@ verify-part-sql: sql-tools
 
 verify-part-sql-server:
 	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k SQLConnections
+	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k CatalogOnCluster
 
 verify-part-sql-streams: sql-tools
 	$(SQL_PYTHON) scripts/bench-nexmark $(WEIR) --only check --events 50000

@@ -120,7 +120,8 @@ class Catalog(WithCatalog):
         self.refuses("0A000", "CREATE INDEX ON orders (id)", saying="order_by")
         self.refuses("42P17", "CREATE TABLE t (a INT) WITH (path = 'orders.csv')", "CREATE VIEW v AS FROM 'orders.csv'",
                      "CREATE MATERIALIZED VIEW v AS FROM read_csv('orders.csv')", saying="absolute")
-        self.refuses("54000", f"CREATE VIEW {'n' * 256} AS SELECT 1", f"CREATE VIEW v AS SELECT '{'x' * (256 << 10)}' AS a")
+        self.refuses("54000", f"CREATE VIEW {'n' * 256} AS SELECT 1",
+                     *(f"CREATE {kind} v AS SELECT '{'x' * (256 << 10)}' AS a" for kind in ("VIEW", "TEMP VIEW")))
         local = subprocess.run([harness.WEIR, "sql", f"CREATE SECRET s AS '{PASSWORD}'"], capture_output=True, text=True, timeout=60)
         self.assertIn("weir node --sql", local.stderr)
         self.assertNotIn(PASSWORD, local.stderr)
@@ -141,13 +142,30 @@ class Catalog(WithCatalog):
                          CREATE VIEW doubled AS SELECT twice(total) AS n FROM log; SET TIME ZONE 'Asia/Tokyo'""")
         view = "MATERIALIZED VIEW v (n, hour) AS SELECT sum(n), extract(hour FROM to_timestamp(0))::INT FROM doubled"
         self.sql.run(f"CREATE {view}")
-        saved = self.ask("read", "GET", "/v1/snapshot?space=sql:catalog").text.splitlines()[1:-1]
+        job = self.sql.query("SELECT job FROM weir.views")
         self.sql.run(f"CREATE OR REPLACE {view}; CREATE OR REPLACE {TWICE % 2}")
-        self.assertEqual(self.ask("read", "GET", "/v1/snapshot?space=sql:catalog").text.splitlines()[1:-1], saved)
+        self.assertEqual(self.sql.query("SELECT job FROM weir.views"), job)
         self.assertEqual(self.connect("read").query("SELECT n, hour FROM v"), [("60", "9")])
-        self.refuses("2BP01", f"CREATE OR REPLACE {TWICE % 3}", "CREATE OR REPLACE VIEW doubled AS SELECT 1::BIGINT AS n", saying="new name")
+        self.refuses("2BP01", f"CREATE OR REPLACE {TWICE % 3}", "CREATE OR REPLACE VIEW doubled AS SELECT 1::BIGINT AS n",
+                     saying="new name")
         self.refuses("0A000", "CREATE MATERIALIZED VIEW w AS SELECT id FROM log JOIN v ON id = n", saying="plain view")
         self.sql.run("DROP TABLE log CASCADE")
+
+    def test_a_materialized_view_warns_of_what_does_not_stay_current(self):
+        self.sql.run(f"""CREATE TABLE log (id INT, total INT, note TEXT) WITH (path = '{self.path}', follow = true);
+            CREATE MATERIALIZED VIEW v AS SELECT id FROM log JOIN orders USING (id) WHERE to_timestamp(id) < now() -- all
+            ORDER BY id; CREATE MATERIALIZED VIEW w AS SELECT id FROM v ORDER BY id DESC LIMIT 1""")
+        self.assertEqual(self.sql.query("TABLE w"), [("2",)])
+        for text in ("changes to 'orders'", "as time passes", "ORDER BY", "only with REFRESH"):
+            self.assertEqual(sum(text in notice.message for notice in self.sql.notices), 1, text)
+        self.sql.run("DROP TABLE log CASCADE")
+
+    def test_a_table_that_cannot_be_read_is_reported(self):
+        for options, text in [("connector = 'stdin'", "standard input"), ("connector = 'files'", "no path"),
+                              (f"path = '{self.path}', heder = true", "header")]:
+            self.sql.run(f"CREATE OR REPLACE TABLE t (id INT) WITH ({options})")
+            self.assertIn(text, self.sql.notices[-1].message)
+            self.assertIn(text, str(self.sql.error("TABLE t")))
 
     def test_a_definition_takes_credentials_only_from_secrets(self):
         table = "CREATE TABLE t (a INT) WITH (connector = 'postgres', table_name = %s)"
@@ -281,7 +299,7 @@ class CatalogOnCluster(WithCatalog):
     def test_views_of_a_topic_and_a_database_survive_a_restart_and_a_restore(self):
         self.declare("viewed")
         for view, table in [("looked_up", "customers"), ("followed", "changes")]:
-            self.sql.run(f"CREATE MATERIALIZED VIEW {view} AS SELECT name, sum(total) FROM sales JOIN {table} ON id = customer GROUP BY name")
+            self.sql.run(f"CREATE MATERIALIZED VIEW {view} AS SELECT name, sum(total) FROM sales JOIN {table} ON id = customer GROUP BY 1")
         both = "TABLE looked_up UNION ALL TABLE followed"
         self.assertEqual(self.sql.query(both), [("Ada", "5")] * 2)
         self.restart()

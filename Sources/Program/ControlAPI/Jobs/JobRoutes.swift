@@ -207,10 +207,7 @@ struct JobRoutes {
             try await self.follow(from, with: &program, context)
         }
         try context.checkAccess(to: program.programName)
-        program.source = try await self.reviews.pinnedSource(
-            of: program,
-            hasAccess: context.caller.grant?.program == nil
-        )
+        program.source = try await self.reviews.pinnedSource(of: program, for: context.caller.grant)
         try Self.checkSize(of: program)
         if program.isSQL { program.isStreamingSQL = false }
         let start = ContinuousClock.now

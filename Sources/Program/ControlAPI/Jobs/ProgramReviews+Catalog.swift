@@ -1,4 +1,5 @@
 internal import CatalogCore
+import Credentials
 import DataCore
 import DataService
 import FluentSyntax
@@ -11,7 +12,8 @@ extension ProgramReviews {
     /// Returns the source of a program with copies of the stored objects that it uses.
     ///
     /// A source that already has copies, such as one from a backup, keeps them.
-    func pinnedSource(of program: JobSubmission, hasAccess: Bool) async throws -> [UInt8] {
+    func pinnedSource(of program: JobSubmission, for grant: TokenGrant?) async throws -> [UInt8] {
+        let hasAccess = grant?.program == nil
         guard program.isAcceptable else { return program.source }
         return try await self.onThread {
             let isPinned = !PinnedObjects(in: program.source).isEmpty

@@ -166,7 +166,7 @@ package struct FormatCatalog: TableResolver, Sendable {
         if let name = reference.format { return name }
         guard reference.isOfFiles else { return "json" }
         var paths = reference.paths
-        if paths.contains(where: { Self.formatName(ofPath: $0) == nil }) {
+        if paths.isEmpty || paths.contains(where: { Self.formatName(ofPath: $0) == nil }) {
             let source = try self.source(of: reference)
             do throws(ConnectorError) {
                 let files = try source.enumerateSplits(framing: .whole(lengthLimit: .max), targetBytes: .max)

@@ -119,7 +119,7 @@ package final class ReplicatedCatalog: CatalogStore {
                 return (state, CatalogHead(head?.value))
             }
             return try self.loading.withLock { _ in
-                let loaded = try self.read(after: self.cache.withLock { $0.state } ?? CatalogState())
+                let loaded = try self.read(after: self.cache.withLock { $0.state })
                 self.cache.withLock { ($0.state, $0.checkedAt) = (loaded.state, now) }
                 return loaded
             }
@@ -129,14 +129,16 @@ package final class ReplicatedCatalog: CatalogStore {
         }
     }
 
-    private func readHead() throws -> DataStore.Row? { try DataStore.row(from: self.log.askAndWait(.row(.catalogHead))) }
+    private func readHead() throws -> DataStore.Row? {
+        try DataStore.row(from: self.log.askAndWait(.row(.catalogHead)))
+    }
 
     /// Reads changed rows until the head is the same before and after a read, which makes the state consistent.
-    private func read(after known: CatalogState) throws -> Loaded {
-        var (state, row) = (known, try self.readHead())
-        for _ in 0..<Self.attemptLimit {
+    private func read(after known: CatalogState?) throws -> Loaded {
+        var (state, row) = (known ?? CatalogState(), try self.readHead())
+        for attempt in 0..<Self.attemptLimit {
             let (head, version) = (CatalogHead(row?.value), row?.version ?? 0)
-            if version == state.version { return (state, head) }
+            if version == state.version, known != nil || attempt > 0 { return (state, head) }
             if let keys = head.changes(after: state.version)?.filter({ DataKey($0) != nil }) {
                 let query = DataQuery.these(keys.compactMap { DataKey($0) } + [.catalogHead])
                 let rows = try DataStore.theseRows(from: self.log.askAndWait(query))

@@ -35,6 +35,7 @@ package protocol ViewProvider: Sendable {
 struct ServerCatalog: Sendable {
     /// The maximum total size of the temporary tables of one connection.
     static let tableBytesLimit = 64 << 20
+    static let temporaryLimit = 256
 
     let store: any CatalogStore
     let views: any ViewProvider
@@ -130,7 +131,9 @@ extension ServerCatalog {
         let schema = StoredScope.systemSchema
         if let fields = try? self.views.systemTable(schema + ".views", in: CatalogState())?.fields {
             let oid = ListedRelation.storedOIDs.upperBound - 1
-            listing.relations.append(ListedRelation(oid: oid, schema: schema, name: "views", kind: .view, fields: fields))
+            listing.relations.append(
+                ListedRelation(oid: oid, schema: schema, name: "views", kind: .view, fields: fields)
+            )
         }
         return listing
     }

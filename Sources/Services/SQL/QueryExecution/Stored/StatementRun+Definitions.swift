@@ -130,6 +130,7 @@ extension StatementRun {
             nowMicroseconds: self.draft.nowMicroseconds
         )
         context.clock = { SystemWallClock().millisecondsSince1970 * 1_000 }
+        if let server = self.session.server { context.listStored = { server.listing(of: scope.catalog) } }
         context.warn = { self.notify($0.description) }
         context.evaluate = { _ throws(QueryError) in
             let help = "list the values of PIVOT with IN (…), and write LIMIT and OFFSET as constants"
@@ -175,9 +176,11 @@ extension StatementRun {
                 definition.inferred = RowSchema(fields: try self.table(reference).fields)
             }
             fields = definition.inferred?.fields ?? []
-        } else if reference.isOfFiles, let all = try? self.table(reference).fields {
-            // The paths of files can add columns.
-            fields += all.dropFirst(fields.count)
+        } else if reference.isOfFiles {
+            // The paths of files can add columns. A table that cannot be read may still be meant for writing.
+            do { fields += try self.table(reference).fields.dropFirst(fields.count) } catch {
+                self.notify("the table cannot be read at the moment: \(error)")
+            }
         }
         definition.fields = table.addingComputedFields(to: fields)
     }

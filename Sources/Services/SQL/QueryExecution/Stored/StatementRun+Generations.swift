@@ -7,6 +7,7 @@ internal import JobsCore
 internal import Platform
 internal import SQLBinder
 internal import SQLSyntax
+internal import StreamFormats
 internal import TableKit
 internal import Units
 
@@ -14,6 +15,11 @@ internal import Units
 extension StatementRun {
     private static let viewOptions = [
         "allow_partial", "allow_stale", "freshness", "max_size", "order_by", "parallelism", "refresh", "retain",
+    ]
+
+    private static let clockCalls = ["now", "today", "transaction_timestamp", "statement_timestamp", "clock_timestamp"]
+    private static let clockWords = [
+        "current_date", "current_time", "current_timestamp", "localtime", "localtimestamp",
     ]
 
     /// The intervals in milliseconds at which a batch view can be refreshed.
@@ -38,7 +44,7 @@ extension StatementRun {
         let path = definition.searchPath.map { "\"\($0.replacing("\"", with: "\"\""))\"" }
         if !path.isEmpty { head += "SET search_path = \(path.joined(separator: ", "));\n" }
         let script =
-            head + String(decoding: query.source[query.rangeWithHint], as: UTF8.self) + ";"
+            head + String(decoding: query.source[query.rangeWithoutOrder], as: UTF8.self) + "\n;"
             + PinnedObjects.lines(for: definition.dependencies.map(\.key), in: scope.catalog)
         guard script.utf8.count <= JobSubmission.sourceBytesLimit else {
             let limit = JobSubmission.sourceBytesLimit >> 20
@@ -53,7 +59,38 @@ extension StatementRun {
             error.range = error.range.map { ($0.lowerBound + shift..<$0.upperBound + shift).clamped(to: query.range) }
             throw error
         }
+        self.explainLimits(of: generation, query, scope)
         return generation
+    }
+
+    /// Warns about the parts of a view that its author may expect to stay current, but that do not.
+    private func explainLimits(of generation: Generation, _ query: Statement, _ scope: StoredScope) {
+        if query.rangeWithoutOrder != query.rangeWithHint {
+            self.notify("ORDER BY without LIMIT has no effect in a materialized view; sort in the queries that read it")
+        }
+        guard generation.options.refreshMilliseconds == nil else { return }
+        let (periodic, live) = ("add WITH (refresh = '1 min')", "a table with follow = true, a topic or change capture")
+        guard generation.isStreaming else {
+            let cause = "the view reads no stream, so it changes only with REFRESH MATERIALIZED VIEW"
+            return self.notify("\(cause); \(periodic), or read \(live)")
+        }
+        let bounded = self.draft.inputs.filter { self.streamFormats.hasEnd($0.reference) }
+        for name in Set(bounded.map { $0.reference.tableName ?? $0.table.summary }).sorted() {
+            self.notify(
+                "the view does not follow changes to '\(name)', even with REFRESH; \(periodic), or read \(live)"
+            )
+        }
+        var names = MentionedNames(in: Array(query.source[query.range]))
+        for key in scope.catalog.expansion(of: generation.definition.dependencies.map(\.key)) {
+            if let view = scope.catalog[key], view.kind == .view { names.add(Array(view.definition.text.utf8)) }
+        }
+        guard !names.calls.isDisjoint(with: Self.clockCalls) || !names.words.isDisjoint(with: Self.clockWords) else {
+            return
+        }
+        self.notify(
+            "the view does not update or remove its rows as time passes; compare with the current time in the queries "
+                + "that read it, use the option retain, or \(periodic)"
+        )
     }
 
     /// Plans a script as its job will, and returns whether it is a stream.
@@ -150,6 +187,24 @@ extension StatementRun {
 }
 
 extension Statement {
+    /// The range of a query without a final `ORDER BY` that selects no rows, which a stream could not run.
+    fileprivate var rangeWithoutOrder: Range<Int> {
+        guard case .query(let query) = self.kind, !query.order.isEmpty, query.limit == nil, query.offset == nil else {
+            return self.rangeWithHint
+        }
+        let bytes = Array(self.source[self.range])
+        var (scanner, depth, end) = (LenientScanner(bytes: bytes), 0, self.rangeWithHint.upperBound)
+        var previous = (word: "", start: 0)
+        while let token = scanner.next() {
+            let word = token.kind == .word ? String(decoding: bytes[token.range], as: UTF8.self).lowercased() : ""
+            depth += token.kind == .open ? 1 : token.kind == .close ? -1 : 0
+            if previous.word == "distinct", word == "on" { return self.rangeWithHint }
+            if depth == 0, previous.word == "order", word == "by" { end = previous.start }
+            previous = (word, self.range.lowerBound + token.range.lowerBound)
+        }
+        return self.range.lowerBound..<end
+    }
+
     /// The statement's range, including a hint after its last token.
     var rangeWithHint: Range<Int> {
         let rest = self.source[self.range.upperBound...].drop { $0 <= 0x20 }

@@ -58,10 +58,25 @@ extension StatementRun {
             context.record.results = []
             bound = try attempt()
         }
+        try self.checkTemporaryLimits(bound, bytes: statement.source.count)
         var reference = bound.target?.reference
         if case .createTable(let table, _) = bound { reference = table.external }
         if let reference { try self.scope?.checkAccess(to: reference) }
         return bound
+    }
+
+    private func checkTemporaryLimits(_ statement: BoundStatement, bytes: Int) throws(QueryError) {
+        switch statement {
+        case .createTable, .createView, .createFunction:
+            let (catalog, limit) = (self.session.catalog, CatalogState.definitionBytesLimit)
+            guard
+                catalog.entries.count + catalog.functions.count >= ServerCatalog.temporaryLimit
+                    || statement.query == nil && bytes > limit
+            else { return }
+            let limits = "\(ServerCatalog.temporaryLimit) temporary objects, with definitions of \(limit >> 10) KiB"
+            throw QueryError("limit-exceeded", "a connection can have at most \(limits)")
+        default: break
+        }
     }
 
     func checkAccess(to reference: TableReference) throws(QueryError) {
