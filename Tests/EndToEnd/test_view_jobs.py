@@ -27,7 +27,7 @@ class WithViewJobs(test_views.WithViews):
 
     def create(self, view, query, options="freshness = '1 h'"):
         self.sql.run(f"CREATE MATERIALIZED VIEW {view} WITH ({options}) AS {query}")
-        self.addCleanup(lambda: self.sql.run(f"DROP MATERIALIZED VIEW {view}"))
+        self.addCleanup(lambda: self.connect().run(f"DROP MATERIALIZED VIEW {view}"))
         return self.rows(view)
 
     def rows(self, relation):
@@ -91,7 +91,7 @@ class ViewJobs(WithViewJobs):
         self.assertEqual(self.refreshed("committed"), ["1", "1"])
 
     def test_retain_removes_rows_behind_the_watermark(self):
-        self.table("timed", "t TIMESTAMP, WATERMARK FOR t AS t")
+        self.table("timed", "t TIMESTAMP, WATERMARK FOR t AS t", "format = 'json', idle_after = 'never'")
         self.lines("timed-1", *({"t": f"2020-01-0{day} 00:00:00"} for day in (1, 2, 2, 3)))
         self.assertEqual([row[9] for row in self.create("recent", "SELECT t FROM timed", "retain = '36 h'")], ["2", "2", "3"])
         self.lines("timed-1", {"t": "2020-01-04 00:00:00"})
@@ -121,7 +121,7 @@ class LongViewsOfSources(WithViewJobs):
         cls.bucket = s3server.bucket()
         proxy = cls.enterClassContext(s3server.FaultProxy(cls.bucket.server.endpoint))
         with unittest.mock.patch.dict(os.environ, proxy.environment()):
-            return super().start_nodes()
+            return nodes.start_cluster(WEIR, cls.directory / "cluster", 1, [*nodes.SQL, "--allow-hosts", "127.0.0.1", "--lend-s3-credentials"])
 
     def repeat(self, action):
         """Calls `action` on another thread until the returned function is called."""
@@ -186,6 +186,17 @@ class LongViewsOfSources(WithViewJobs):
         self.assertEqual(self.create("everything", query, "parallelism = 2"), ["50007"])
         self.bucket.put("in/b", '{"v": 2}\n')
         self.assertEqual(self.refreshed("everything"), ["50009"])
+
+    def test_maps_generators_and_views_are_read_completely(self):
+        self.sql.run("CREATE TABLE m (k TEXT PRIMARY KEY, n BIGINT) WITH (connector = 'map', name = 'm')")
+        self.evaluate('(put! (distributed-map "m") "1" {:n 5}) (put! (distributed-map "m") "2" {:n 6})')
+        self.sql.run("CREATE TABLE made (user_id BIGINT) WITH (connector = 'generate', kind = 'events', records = 20000)")
+        self.follow("live", (1, 1))
+        union = "SELECT count(*) AS n FROM (SELECT n FROM m UNION ALL FROM made UNION ALL {})"
+        self.assertEqual(self.create("streamed", union.format("SELECT k FROM live")), ["20003"])
+        self.assertEqual(self.create("batched", union.format("FROM streamed"), "refresh = '1 h'"), ["20003"])
+        self.assertEqual(self.create("pruned", "WITH unused AS (FROM live) SELECT count(*) FROM made"), ["20000"])
+        self.assertEqual(self.refreshed("pruned"), ["20000"])
 
     def test_an_idle_view_takes_no_checkpoints_but_still_closes_windows(self):
         self.table("quiet", "t TIMESTAMP, WATERMARK FOR t AS t", "format = 'json', idle_after = '8 s'")
