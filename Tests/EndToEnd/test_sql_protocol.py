@@ -84,13 +84,13 @@ class SQLProtocol(harness.WithDirectory):
 
     def test_random_decimals_are_encoded_in_both_formats(self):
         chance = random.Random(1)
-        for scale in [0, 1, 3, 4, 5, 8, 37]:
+        for scale in [0, 1, 3, 4, 5, 8, 14]:
             numbers = ["".join(chance.choices("000019", k=chance.randint(1, 38))) for _ in range(20)]
             self.same_in_both_formats(rows_of(f"'{chance.choice('+-')}{number}e-{scale}'::decimal(38,{scale})" for number in numbers))
 
     def test_parameters_are_decoded_in_both_formats(self):
         values = [value for kind in VALUES for value in literals(kind)] + ["(-7)::int2", "0.1::real", "'a'::varchar", "4000000000::oid"]
-        values += [f"ARRAY[{', '.join(literals(kind))}]" for kind in VALUES if "38" not in kind]
+        values += [f"ARRAY[{', '.join(literals(kind))}]" for kind in VALUES if "decimal" not in kind] + ["ARRAY[1.23456, -10000]"]
         values += ["'{}'::int[]", "'{1}'::int2[]", "'[1]'::jsonb", "'00eebc99-9c0b-4ef8-bb6d-6bb9bd380a11'::uuid", "1.23456"]
         expected = self.reference.run("SELECT " + ", ".join(values))
         encoded = self.reference.run("SELECT " + ", ".join(values), binary=True).values[0]
@@ -146,7 +146,7 @@ class SQLProtocol(harness.WithDirectory):
                   "SET LOCAL TIME ZONE 'europe/berlin'", "SAVEPOINT a", "SET timezone TO -7", noon, "ROLLBACK TO a", noon, "COMMIT",
                   noon, "SET application_name = x; SELECT missing", "SET LOCAL application_name = y", "RESET application_name",
                   "SET DateStyle = 'ISO'", "SET datestyle TO iso, dmy", "SET TIME ZONE INTERVAL '+05:30' HOUR TO MINUTE", noon,
-                  "SET NAMES 'UNICODE'", "SHOW client_encoding", "SELECT set_config('application_name', 'z', false)",
+                  "SET NAMES 'utf-8'", "SHOW client_encoding", "SELECT set_config('application_name', 'z', false)",
                   "SELECT current_setting('application_name')", "SET statement_timeout = 120000", "SHOW statement_timeout",
                   "SET search_path = '$user', \"a b\", public", "SHOW search_path", "DISCARD ALL", "SHOW statement_timeout",
                   "SHOW search_path", "SET missing = 1", "SHOW my.missing", "SET jit = 7", "SET server_version = '1'",

@@ -64,7 +64,7 @@ extension ConnectionCore {
             return "DECLARE CURSOR"
         case .fetch(let name, let direction, let isMove):
             let cursor = try self.portal(name)
-            if isSimple { portal.formats = cursor.formats }
+            if isSimple { portal.formats = ValueFormats(isBinary: cursor.isBinary) }
             return try self.fetch(direction, from: cursor, into: isMove ? nil : portal)
         case .close(let name):
             if let name { _ = try self.portal(name) }
@@ -186,9 +186,8 @@ extension ConnectionCore {
 
     private func declare(_ name: String, _ portal: Portal, isBinary: Bool, isHeld: Bool) throws(QueryError) {
         guard isHeld || self.transaction.isBlock else { throw Transaction.required(by: "a cursor without WITH HOLD") }
-        let formats = ValueFormats(isBinary: isBinary)
-        let cursor = Portal(portal.statement, parameters: [], formats: formats, byteCount: portal.byteCount)
-        (cursor.isHeld, cursor.hasStarted) = (isHeld, true)
+        let cursor = Portal(portal.statement, parameters: [], formats: ValueFormats(), byteCount: portal.byteCount)
+        (cursor.isHeld, cursor.isBinary, cursor.hasStarted) = (isHeld, isBinary, true)
         try self.add(cursor, as: name)
         cursor.source = try self.open(portal.statement, portal.parameters)
     }

@@ -1,5 +1,6 @@
 package import Columns
 internal import SQLBinder
+internal import SQLSyntax
 
 /// The state of an authenticated connection: its statements, portals, transaction and settings.
 ///
@@ -106,7 +107,11 @@ package final class ConnectionCore {
 
     private func ranges(in text: [UInt8]) -> [Range<Int>] {
         let isSingle = SessionStatement.isSelect(text) && !text.dropLast().contains(UInt8(ascii: ";"))
-        return isSingle ? [text.indices] : self.backend.statementRanges(in: text)
+        guard !isSingle else { return [text.indices] }
+        let ranges = self.backend.statementRanges(in: text)
+        // An unclosed comment must fail instead of hiding the statements after it.
+        let rest = (ranges.last?.upperBound ?? 0)..<text.count
+        return rest.count > 1 && (try? SQLParser(Array(text[rest]))) == nil ? ranges + [rest] : ranges
     }
 
     private func runSimple(_ text: [UInt8]) throws(QueryError) {

@@ -37,6 +37,9 @@ final class Portal {
     /// The number of savepoints that existed when the portal was created, or nil once its transaction has committed.
     var depth: Int?
     var isHeld = false
+
+    /// Whether a `FETCH` in a simple query returns binary values.
+    var isBinary = false
     var hasStarted = false
 
     /// The rows, which the portal of a `FETCH` shares with its cursor.

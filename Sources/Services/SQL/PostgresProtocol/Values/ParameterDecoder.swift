@@ -17,7 +17,7 @@ enum ParameterDecoder {
         do {
             let (value, sqlType) = try self.binary(bytes, type)
             if sqlType == .text, case .bytes(let text) = value {
-                return .untyped(String(decoding: text, as: UTF8.self))
+                return try self.text(String(decoding: text, as: UTF8.self), type)
             }
             return ParameterValue(value, sqlType)
         } catch {
@@ -40,6 +40,12 @@ enum ParameterDecoder {
                 throw QueryError(state: .invalidText, "the text is not a UUID")
             }
             return .untyped(self.text(uuid: value))
+        case .list(.json):
+            // A cast would turn each quoted element into a JSON string. Both kinds of list have the same encoding.
+            let list = try ParameterValue.untyped(text).converted(to: .list(.text)).value
+            let elements = ListElements(of: Column(.bytes, [list]), .text)
+            _ = try TextConversion.parse(elements.values, as: .json, isLenient: false)
+            return ParameterValue(list, .list(.json))
         default: break
         }
         return .untyped(text)

@@ -19,7 +19,7 @@ extension QueryError {
         "3F000": "unknown-schema",
         "40001": "concurrent-change",
         "42501": "permission-denied",
-        "42601": "syntax column-count",
+        "42601": "syntax unterminated column-count",
         "42701": "duplicate-column",
         "42702": "ambiguous-name",
         "42703": "unknown-column unknown-field",
