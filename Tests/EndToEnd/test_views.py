@@ -77,7 +77,7 @@ class Views(WithViews):
         self.assertIn("totals: equal", self.weir("verify", "totals").stdout)
         self.assertIn(job, self.weir("why", "totals").stdout)
         other = self.write("other.sql", "SELECT 1")
-        for command in ["cancel", job], ["rescale", job, "--parallelism", "2"], ["submit", other, "--replace", "--from", job]:
+        for command in ["cancel", job], ["rescale", job, "2"], ["submit", other, "--replace", "--from", job]:
             self.assertIn("belongs to a materialized view", self.weir(*command, check=False).stderr)
         self.until(lambda: b'weir_view_state{view="totals",state="running"' in self.alive().request("GET", "/metrics")[1], "a metric")
 

@@ -153,6 +153,7 @@ package final class ProgramSession: Sendable {
         (options.parameters, options.settings, options.trace) = (run.parameters, run.settings, run.trace)
         (options.streams, options.streaming) = (QueryStreams(), run.streaming)
         (options.isClusterWorker, options.streamCluster) = (true, run.cluster)
+        options.viewTables = WorkerViews(nodeDirectory: self.nodeDirectory).table
         let tables = MapTables(connectors, nodeDirectory: self.nodeDirectory)
         return QueryProgram(source, options: options, connectors: tables, observer: self.report)
     }

@@ -25,8 +25,10 @@ extension StatementRun {
         let (scope, cancellation, observer) = (StoredScope(state), self.cancellation, self.session.observer)
         scope.isAdmin = server.isAdmin
         scope.systemTable = { name throws(QueryError) in try server.views.systemTable(name, in: state) }
-        scope.viewTable = { view throws(QueryError) in
-            try server.views.table(of: view, cancellation: cancellation) { observer.log(.warning, $0) }
+        scope.viewTable = { [settings = self.session.settings] view throws(QueryError) in
+            try server.views.table(of: settings.applied(to: view), cancellation: cancellation) {
+                observer.log(.warning, $0)
+            }
         }
         self.scope = scope
         self.session.catalog.environment.schemas = state.schemas + [StoredScope.systemSchema]
@@ -174,7 +176,7 @@ extension StatementRun {
 
     func subscribe(_ statement: Statement) throws(QueryError) -> any RowCursor {
         let (view, server) = try self.subscribed(statement)
-        return try server.views.subscribe(to: view, cancellation: self.cancellation)
+        return try server.views.subscribe(to: self.session.settings.applied(to: view), cancellation: self.cancellation)
     }
 
     private func drop(
@@ -219,5 +221,13 @@ extension StatementRun {
         else { return }
         let message = "the schema '\(name.key)' is built in, and cannot be changed"
         throw QueryError("permission-denied", message, help: "use another schema", at: name.range)
+    }
+}
+
+extension QuerySettings {
+    fileprivate func applied(to view: StoredObject) -> StoredObject {
+        var view = view
+        if self.allowsStale { view.current?.options.allowsStale = true }
+        return view
     }
 }

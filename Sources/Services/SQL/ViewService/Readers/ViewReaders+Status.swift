@@ -17,9 +17,13 @@ extension ViewReaders {
 
     package func systemTable(_ name: String, in catalog: CatalogState) throws(QueryError) -> (any Table)? {
         guard name == "weir.views" else { return nil }
-        let views = catalog.materializedViews.sorted { $0.name < $1.name }
-        let known = views.isEmpty ? JobsLink.Generations() : try self.cluster { try $0.generations() }
-        self.follower.manifests.keepOnly(known.jobs.values)
+        var (catalog, known) = (catalog, JobsLink.Generations())
+        if !catalog.materializedViews.isEmpty {
+            // An outdated catalog could name a generation whose job has been retired.
+            (known, catalog) = (try self.cluster { try $0.generations() }, try self.store.latest())
+            self.follower.manifests.keepOnly(known.jobs.values)
+        }
+        let views = catalog.materializedViews
         let rows = try views.map { view throws(QueryError) in try self.row(of: view, catalog, known) }
         let columns = Self.fields.indices.map { index in Column(Self.fields[index].type.storage, rows.map { $0[index] })
         }

@@ -6,6 +6,7 @@ internal import QueryPlan
 internal import SQLBinder
 internal import StreamFormats
 internal import TableFormats
+internal import TableKit
 internal import Units
 
 /// The execution mode, which selects whether a query runs as a batch job or as a stream.
@@ -24,6 +25,8 @@ struct QuerySettings: Hashable, Sendable {
     var stateTimeToLive: Int64?
     /// The canonical name of the time zone, or nil for UTC.
     var zone: String?
+    /// Whether a materialized view whose job has failed serves its last rows.
+    var allowsStale = false
 
     private static let modes: [String: QueryMode] = ["streaming": .stream, "automatic": .auto]
 
@@ -51,6 +54,15 @@ struct QuerySettings: Hashable, Sendable {
             self.mode = mode
         case "timezone", "table.local-time-zone":
             self.zone = try TimeContext(zones).zone(forSetting: value, isJava: name != "timezone")
+        case "allow_stale":
+            guard let flag = TableOptions.flags[text] ?? ["on": true, "off": false][text] else {
+                throw QueryError(
+                    "option-value",
+                    "'\(value)' is not a valid value of allow_stale",
+                    help: "use true or false"
+                )
+            }
+            self.allowsStale = flag
         case "state_ttl", "table.exec.state.ttl":
             guard let time = DurationText.milliseconds(text.contains(where: \.isLetter) ? text : text + "ms") else {
                 let help =
@@ -63,8 +75,8 @@ struct QuerySettings: Hashable, Sendable {
                 "unknown-option",
                 "there is no setting named '\(name)'",
                 help: Self.equivalents[name]
-                    ?? "the settings are dialect, disabled_optimisations, mode, recursion_limit, search_path, "
-                    + "state_ttl and TimeZone"
+                    ?? "the settings are allow_stale, dialect, disabled_optimisations, mode, recursion_limit, "
+                    + "search_path, state_ttl and TimeZone"
             )
         }
     }

@@ -48,6 +48,18 @@ extension StatementRun {
         if draft.isStream { return try self.runStream(draft) }
         guard view.retain == nil else { throw ViewJob.retentionError }
         self.isValidating = false
+        if let verifier = options.streams as? any ViewVerifier {
+            let (connectors, generation) = (self.session.connectors, draft.identifiers.generation)
+            return try verifier.verify(
+                batchView: StreamDraft(
+                    draft,
+                    text: self.text,
+                    formats: self.streamFormats,
+                    connectors: connectors,
+                    generation: generation
+                )
+            )
+        }
         do { try self.runBatch(view, draft) } catch {
             throw error as? QueryError ?? QueryError("job-failed", "\(error)", cause: .permanent)
         }
