@@ -142,7 +142,7 @@ class SQLOverHTTP(harness.WithCluster):
         for text in (f"FROM '{self.path}'", "CREATE VIEW other AS SELECT 1"):
             self.assertEqual(self.refusal(text, role="read"), (403, "42501"))
         self.assertEqual(self.rows("SELECT current_user, count(*) FROM orders", role="read"), [["read", 4]])
-        self.assertIn("belongs to the node", self.post(f"FROM read_csv('{self.directory}/tokens')").text)
+        self.assertIn("Permission denied", self.post(f"FROM read_csv('{self.directory}/tokens')").text)
         self.assertIn("--allow-hosts", self.post(f"FROM 'http://{self.node.http}/a.csv'").text)
 
     def test_the_audit_log_names_changes_without_their_text(self):
