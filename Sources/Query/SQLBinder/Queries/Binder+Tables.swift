@@ -268,7 +268,7 @@ extension Binder {
         defer { self.dialect = dialect }
         do {
             try self.loadStoredFunctions(for: view.source[view.query.range])
-            return try self.renamed(self.query(view.query, outer: nil), to: view.columns)
+            return try self.renamed(self.withAliasNames(self.query(view.query, outer: nil)), to: view.columns)
         } catch {
             guard isFirstOfOtherText else { throw error }
             var error = error

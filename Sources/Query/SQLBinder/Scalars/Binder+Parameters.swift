@@ -63,6 +63,8 @@ extension Binder {
             case .compare, .inList:
                 let types = value.arguments.compactMap(\.columnID).map { self.narrowTypes[$0] }
                 if types.contains([.uuid]) { parameters.narrow[index] = [.uuid] }
+                let isOID = value.arguments.compactMap(\.columnID).contains { self.system.types[$0] == .oid }
+                if isOID { parameters.typeNames[index] = "oid" }
             default: break
             }
         }

@@ -43,10 +43,6 @@ enum OIDAlias: String, Sendable {
     }
 }
 
-extension SQLType {
-    var withNamesForAliases: SQLType { OIDAlias(self) == nil ? self : self.isList ? .list(.text) : .text }
-}
-
 extension Binder {
     /// Applies a conversion to a value, or to each element of a list.
     private func elementwise(
@@ -72,6 +68,13 @@ extension Binder {
                 .text(objects.name(of: $0[0].asInteger, alias))
             }
         }
+    }
+
+    /// Converts the aliases among the columns of a result or a view to their names.
+    func withAliasNames(_ query: BoundQuery) throws(QueryError) -> BoundQuery {
+        guard query.plan.columns.contains(where: { OIDAlias($0.type) != nil }) else { return query }
+        let values = try query.plan.columns.map(\.expression).map(self.aliasName)
+        return self.withNestedTypes(BoundQuery(self.replacingColumns(of: query.plan, with: values), names: query.names))
     }
 
     /// Converts a name, a number or an alias to an OID.

@@ -162,16 +162,14 @@ extension Binder {
 extension Binder {
     /// Completes the outermost query: it converts values such as a `regclass` to text, and removes empty tables.
     func finishSystemQuery(_ query: inout BoundQuery) throws(QueryError) {
-        guard
-            self.system.readsTables || !self.system.types.isEmpty
-                || query.plan.columns.contains(where: { OIDAlias($0.type) != nil })
-        else { return }
         self.keepColumnOrder(in: &query.plan)
+        query = try self.withAliasNames(query)
+        guard self.system.readsTables || !self.system.types.isEmpty else { return }
         var visited: Set<Int> = []
         self.traceTypes(query.plan, visited: &visited)
         var values: [Expression] = []
         for (position, column) in query.plan.columns.enumerated() {
-            var value = try self.aliasName(column.expression)
+            var value = column.expression
             if self.system.types[column.id] == .oidvector {
                 value = try .makeCall("array_to_string", [self.jsonValue(value), .literal(.text(" "), .text)])
             } else {
@@ -200,7 +198,13 @@ extension Binder {
         for input in plan.inputs { self.traceTypes(input, visited: &visited) }
         let sources: [[Expression]]
         switch plan.operation {
-        case .project(let values), .aggregate(let values, _): sources = [values]
+        case .project(let values): sources = [values]
+        case .aggregate(let keys, let calls):
+            sources = [keys]
+            // asyncpg can decode `oid[]`, but would look up `bigint[]` with the very query that returns it.
+            for (column, call) in zip(plan.columns.suffix(calls.count), calls) where call.function == "array_agg" {
+                self.system.types[column.id] = self.commonSystemType(call.arguments)?.array
+            }
         case .unionAll, .recursion: sources = plan.inputs.map { $0.columns.map(\.expression) }
         case .shared(let shared):
             if visited.insert(shared.id).inserted { self.traceTypes(shared.plan, visited: &visited) }
@@ -209,8 +213,19 @@ extension Binder {
         }
         for (position, column) in zip(sources[0].indices, plan.columns)
         where self.narrowTypes[column.id, default: []].isEmpty {
-            let types = sources.map { $0[position].columnID.flatMap { self.system.types[$0] } }
-            if let type = types[0], types.allSatisfy({ $0 == type }) { self.system.types[column.id] = type }
+            if let type = self.commonSystemType(sources.map { $0[position] }) { self.system.types[column.id] = type }
         }
+    }
+
+    /// Returns the system type that all values except NULL have.
+    private func commonSystemType(_ values: [Expression]) -> PostgresType? {
+        let types = values.filter { $0.literalValue != .null }.map { value -> PostgresType? in
+            guard value.narrow.isEmpty else { return nil }
+            guard value.kind == .conditional || value.kind == .coalesce else {
+                return value.columnID.flatMap { self.system.types[$0] }
+            }
+            return self.commonSystemType(value.arguments.filter { $0.type == value.type })
+        }
+        return Set(types).count == 1 ? types[0] : nil
     }
 }
