@@ -118,7 +118,7 @@ extension Binder {
 
     /// Returns a structure, whose members are named by position unless `names` is given.
     func structure(_ values: [Expression], names: [String]? = nil) -> Expression {
-        let values = values.map(self.typedValue)
+        let values = values.map { self.typedValue((try? self.aliasName($0)) ?? $0) }
         let type = names.map { SQLType.structure(zip($0, values).map { .init($0, $1.type) }) }
         return .nested("struct_pack", values, type ?? .row(values.map(\.type)))
     }

@@ -232,6 +232,7 @@ extension Binder {
         } else if !self.isCountOfRows(call, syntax) {
             for operand in syntax.operands { arguments.append(try self.clauseExpression(operand, scope)) }
         }
+        if name.hasPrefix("json") || name == "string_agg" { arguments = try arguments.map(self.aliasName) }
         if ["sum", "avg", "string_agg"].contains(name) {
             arguments = try self.readingFields(arguments, syntax.operands, as: name == "string_agg" ? .text : .double)
         }

@@ -238,7 +238,8 @@ extension Binder {
                 arguments[index] = try self.boolean(operands[index], test, in: "WHEN")
             }
         }
-        return try .makeConditional(Array(arguments.dropFirst(hasSubject ? 1 : 0)), at: self.range(of: syntax))
+        arguments = try self.unifyingAliases(Array(arguments.dropFirst(hasSubject ? 1 : 0)), scope)
+        return try .makeConditional(arguments, at: self.range(of: syntax))
     }
 
     /// Returns an expression that reads a JSON object's field or a JSON array's element.

@@ -1,5 +1,6 @@
 internal import Columns
 internal import Expressions
+internal import QueryPlan
 internal import SQLSyntax
 
 /// A type whose values are compared as OIDs and printed as names.
@@ -98,6 +99,17 @@ extension Binder {
         return try values.map { value throws(QueryError) in try self.oid(value, of: alias) }
     }
 
+    /// Converts the names and numbers among the arguments of `CASE` or `coalesce` to the alias of another argument.
+    func unifyingAliases(_ values: [Expression], _ scope: Scope) throws(QueryError) -> [Expression] {
+        guard let alias = values.lazy.compactMap({ $0.type.isList ? nil : OIDAlias($0.type) }).first else {
+            return values
+        }
+        return try values.map { value throws(QueryError) in
+            guard value.type == .text || value.type.isInteger else { return value }
+            return alias.value(try self.reusable(self.oid(value, of: alias), scope))
+        }
+    }
+
     /// Binds a cast to `oid`, or to or from an alias, and returns nil for any other cast.
     func systemCast(
         _ value: Expression,
@@ -107,7 +119,7 @@ extension Binder {
         _ scope: Scope
     ) throws(QueryError) -> Expression? {
         let (word, range) = (syntax.typeName?.word ?? "", self.range(of: syntax))
-        if let alias = OIDAlias(rawValue: word) {
+        if let alias = OIDAlias(rawValue: word == "regprocedure" ? "regproc" : word) {
             // A parameter without a type becomes text, which can hold both a name and a number.
             let source =
                 type.isList == value.type.isList && value.type != .null

@@ -125,8 +125,8 @@ extension Binder {
         if name == "pg_typeof" {
             return .literal(.text(alias.rawValue + (arguments[0].type.isList ? "[]" : "")), .text)
         }
-        if ["coalesce", "nullif", "greatest", "least"].contains(name) { return nil }
-        arguments = try arguments.map(self.aliasName)
+        let isChoice = ["coalesce", "nullif", "greatest", "least"].contains(name)
+        arguments = try isChoice ? self.unifyingAliases(arguments, scope) : arguments.map(self.aliasName)
         return nil
     }
 

@@ -132,6 +132,8 @@ struct SystemObjects: Sendable {
     /// Returns the OID of the object that a possibly quoted and qualified name refers to.
     func oid(of text: String, _ kind: OIDAlias) -> Int? {
         if kind == .regtype { return PostgresType(named: text).map { Int($0.oid) } }
+        // Functions are not overloaded, so their argument types do not matter.
+        let text = kind == .regproc ? String(text.prefix { $0 != "(" }) : text
         guard var parts = SQLParser.identifiers(in: text), let name = parts.popLast(),
             parts.count < 2 || parts.count == 2 && parts[0] == self.session.database
         else { return nil }

@@ -139,6 +139,8 @@ extension SystemRelation {
             table_name column_name ordinal_position:i position_in_unique_constraint:i
         referential_constraints 13339 constraint_catalog constraint_schema constraint_name unique_constraint_catalog \
             unique_constraint_schema unique_constraint_name match_option:t update_rule:t delete_rule:t
+        role_table_grants 13421 grantor grantee table_catalog table_schema table_name privilege_type:t is_grantable:t \
+            with_hierarchy:t
         routines 13377 specific_catalog specific_schema specific_name routine_catalog routine_schema routine_name \
             routine_type:t=FUNCTION data_type:t type_udt_catalog type_udt_schema type_udt_name routine_body:t=EXTERNAL \
             routine_definition:t external_name:t external_language:t is_deterministic:t security_type:t

@@ -30,7 +30,7 @@ extension SQLParser {
     }()
 
     private static let negatableOperators = Keywords.set("between in like ilike similar")
-    private static let quantifiers = Keywords.set("any some all")
+    static let quantifiers = Keywords.set("any some all")
 
     /// The precedence of the current token as an infix operator.
     var precedence: Precedence {

@@ -6,8 +6,10 @@ extension SQLParser {
     static let systemTypes: [String: SQLType] = [
         "oid": .bigint, "xid": .bigint, "name": .text, "aclitem": .text, "regclass": .text, "regtype": .text,
         "regproc": .text, "regnamespace": .text, "regrole": .text, "sql_identifier": .text, "character_data": .text,
-        "yes_or_no": .text, "cardinal_number": .integer,
+        "regprocedure": .text, "yes_or_no": .text, "cardinal_number": .integer,
     ]
+
+    private static let matchSymbols = Keywords.set("~ ~* !~ !~*")
 
     /// The words that cannot be an alias without `AS`.
     package static let keywords = Keywords.reserved.union(Keywords.notAliases).sorted().map {
@@ -36,8 +38,9 @@ extension SQLParser {
         return token.text == "pg_catalog" || token.text == "information_schema" ? 2 : 0
     }
 
-    /// Whether the current token starts `OPERATOR(…)` or a symbol for `LIKE`, after an operand.
+    /// Whether the current token starts `OPERATOR(…)`, `~ ANY` or a symbol for `LIKE`, after an operand.
     var isAtSpelledOperator: Bool {
+        if self.isAt(anyOf: Self.matchSymbols), self.isAt(anyOf: Self.quantifiers, 1) { return true }
         guard self.isAt("operator", "(") else { return self.isAtLikeSymbol }
         return self.peek(2 + self.systemPrefix(at: 2)).kind == .symbol
     }
@@ -56,10 +59,10 @@ extension SQLParser {
         let written = self.advance().text
         let function = !isLike ? nil : self.advance().text == "~" ? "like" : "ilike"
         if isWrapped { try self.expect(")") }
-        let symbol = function ?? ["!=": "<>", "==": "=", "**": "^"][written] ?? written
-        let isNegated = isLike && written == "!~"
+        let symbol = function ?? ["!=": "<>", "==": "=", "**": "^", "!~": "~", "!~*": "~*"][written] ?? written
+        let isNegated = written.hasPrefix("!~")
         let result: ExpressionSyntax
-        if isLike || level == .comparison, self.isAt(anyOf: ["any", "some", "all"]) {
+        if Self.matchSymbols.contains(written) || level == .comparison, self.isAt(anyOf: Self.quantifiers) {
             result = try self.quantifiedList(
                 left,
                 symbol,
