@@ -154,7 +154,7 @@ class Catalog(WithCatalog):
     def test_a_materialized_view_warns_of_what_does_not_stay_current(self):
         self.sql.run(f"""CREATE TABLE log (id INT, total INT, note TEXT) WITH (path = '{self.path}', follow = true);
             CREATE MATERIALIZED VIEW v AS SELECT id FROM log JOIN orders USING (id) WHERE to_timestamp(id) < now() -- all
-            ORDER BY id; CREATE MATERIALIZED VIEW w AS SELECT id FROM v ORDER BY id DESC LIMIT 1""")
+            ORDER BY id; CREATE MATERIALIZED VIEW w AS SELECT id FROM orders ORDER BY id DESC LIMIT 1""")
         self.assertEqual(self.sql.query("TABLE w"), [("2",)])
         for text in ("changes to 'orders'", "as time passes", "ORDER BY", "only with REFRESH"):
             self.assertEqual(sum(text in notice.message for notice in self.sql.notices), 1, text)
