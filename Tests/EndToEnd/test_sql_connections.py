@@ -97,6 +97,10 @@ class SQLConnections(WithConnections):
         result = connection.run(recursion)
         self.assertEqual((result.names, result.rows), (["max"], [("5",)]))
 
+    def test_use_needs_an_existing_schema(self):
+        self.fails("3F000", self.connect().run, "USE nowhere")
+        self.assertEqual(self.connect().value("USE public; SHOW search_path"), "public")
+
     def test_changed_columns_make_drivers_prepare_again(self):
         connection = self.connect()
         connection.run("CREATE TEMP VIEW v AS SELECT 1 AS a; PREPARE p AS TABLE v; CREATE OR REPLACE TEMP VIEW v AS SELECT 'x' AS a")

@@ -155,10 +155,10 @@ class SQLProtocol(harness.WithDirectory):
     def test_cursors_move_forward(self):
         declare = f"DECLARE c NO SCROLL CURSOR FOR {FIVE}"
         self.same(declare, "BEGIN", declare, "FETCH 0 c", "FETCH c", "MOVE FORWARD 1 IN c", "FETCH ABSOLUTE 4 FROM c", "FETCH ALL c",
-                  "FETCH c", f"DECLARE h BINARY CURSOR WITH HOLD FOR {FIVE}", "COMMIT", "FETCH c", "FETCH RELATIVE 2 h", message("D", "Ph"),
-                  parse("FETCH 2 h") + bind() + DESCRIBE + execute(limit=1) + execute(), "CLOSE h", "CLOSE h", f"{declare}; FETCH PRIOR c",
-                  f"{declare}; {declare}", f"BEGIN; SAVEPOINT a; {declare}; ROLLBACK TO a; FETCH c", "ROLLBACK; BEGIN",
-                  parse(declare + " WHERE n > $1") + bind([3]) + execute() + execute("c"))
+                  "FETCH c", f"DECLARE h BINARY CURSOR WITH HOLD FOR {FIVE} FOR READ ONLY", "COMMIT", "FETCH c", "FETCH RELATIVE 2 h",
+                  message("D", "Ph"), parse("FETCH 2 h") + bind() + DESCRIBE + execute(limit=1) + execute(), "CLOSE h", "CLOSE h",
+                  f"{declare}; FETCH PRIOR c", f"{declare}; {declare}", f"BEGIN; SAVEPOINT a; {declare}; ROLLBACK TO a; FETCH c",
+                  "ROLLBACK; BEGIN", parse(declare + " WHERE n > $1") + bind([3]) + execute() + execute("c"))
 
     def test_statements_are_prepared_in_sql(self):
         self.same("PREPARE p (int, text) AS SELECT $1 + 1 AS a, $2 AS b, $3::date AS c", "EXECUTE p (1 + 1, NULL, '2024-01-01')",
@@ -169,6 +169,9 @@ class SQLProtocol(harness.WithDirectory):
         self.same(parse(FIVE + " LIMIT $1", "s") + message("D", "Ss"), "BEGIN", bind([4], "s", "a", [1]) + bind([2], "s", "b"),
                   execute("a", 1), execute("b", 2), execute("a") + execute("b", 2) + execute("b"), bind([1], "s", "a"), "ROLLBACK",
                   bind([3], "s") + execute(limit=1), execute(), parse(FIVE, "s"), message("C", "Ss") + message("C", "Pa") + bind([1], "s"))
+
+    def test_uuid_parameters_keep_their_type(self):
+        self.same(parse("SELECT $1::uuid = ANY($2::uuid[]) AS a") + message("D", "S"))
 
     def test_every_statement_can_be_described(self):
         for text in ["", "-- ping", "BEGIN", "SAVEPOINT a", "SET jit = off;", "SHOW TimeZone", "COMMIT", "SELECT 1;;",

@@ -45,7 +45,8 @@ final class SessionBackend: ConnectionBackend {
             command: statement.command,
             kind: statement.changesCatalog ? .catalogChange : statement.isSubscription ? .subscription : .ordinary,
             parameters: zip(statement.parameters, statement.parameterPostgresTypes).map { field, type in
-                field.narrow == [.uuid] && field.type == .text ? .uuid : type
+                guard field.narrow == [.uuid] else { return type }
+                return field.type == .text ? .uuid : field.type == .list(.text) ? PostgresType.uuid.array ?? type : type
             },
             columns: columns
         ) { parameters throws(QueryError) in try self.open(statement, parameters, described: columns ?? []) }

@@ -99,6 +99,7 @@ extension ConnectionCore {
             }
             for (name, value) in assignments { try self.settings.set(name, to: value, isLocal: isLocal) }
             return tag
+        case .use(let schema): return try self.use(schema)
         case .resetAll:
             self.settings.restore(ConnectionSettings.Values())
             return "RESET"
@@ -109,6 +110,13 @@ extension ConnectionCore {
         case .discard(let isAll): return try self.discard(isAll: isAll)
         case .ignored(let tag): return tag
         }
+    }
+
+    private func use(_ schema: String) throws(QueryError) -> String {
+        // Unlike an entry of the search path, this schema must exist.
+        try self.backend.set("schema", to: schema.filter { $0 != "\"" })
+        try self.settings.set("search_path", to: schema, isLocal: false)
+        return "SET"
     }
 
     private func show(_ name: String?) throws(QueryError) -> [[String]] {

@@ -39,6 +39,7 @@ enum SessionStatement {
     case release(String)
     case rollBack(to: String)
     case set([Assignment], isLocal: Bool, tag: String)
+    case use(String)
     case resetAll
     case show(String?)
     case discard(isAll: Bool)
@@ -116,7 +117,7 @@ extension SQLParser {
             return .ignored(tag: "UNLISTEN")
         case "listen", "notify": throw self.unsupported("notification", "use COPY (SUBSCRIBE view) TO STDOUT")
         case "set": return try self.assignment()
-        case "use": return .set([("search_path", try self.settingValue(isName: true))], isLocal: false, tag: "SET")
+        case "use": return .use(try self.settingValue(isName: true))
         case "reset":
             return self.accept("all") ? .resetAll : .set([(try self.settingName(), nil)], isLocal: false, tag: "RESET")
         case "show" where !self.isAt(anyOf: Self.shownObjects) && !self.isAt("all", "tables"):
@@ -149,8 +150,11 @@ extension SQLParser {
     private func remainder() throws(QueryError) -> EmbeddedQuery {
         guard self.current.kind != .end, !self.isAt(";") else { throw self.unexpected("a query") }
         let start = self.start
-        while self.advance().kind != .end {}
-        return EmbeddedQuery(text: Array(self.bytes[start...]), offset: start)
+        // Every cursor is read-only.
+        while self.current.kind != .end, !(self.isAt("for", "read") && self.peek(2).matches("only")) { self.advance() }
+        let text = Array(self.bytes[start..<self.start])
+        if self.accept("for", "read") { self.advance() }
+        return EmbeddedQuery(text: text, offset: start)
     }
 
     private func transactionModes(prefix: String = "") throws(QueryError) -> [SessionStatement.Assignment] {
