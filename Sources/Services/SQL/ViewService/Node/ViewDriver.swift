@@ -33,6 +33,7 @@ final class ViewDriver {
 
     /// The time since which each copy has been due.
     private var copiesDue: [ViewReconciler.Step: Duration] = [:]
+    private var catchUpCounts: [UInt64: Int] = [:]
     private var sampledAt = Duration.zero
     private(set) var samples: [ViewSample] = []
 
@@ -42,6 +43,10 @@ final class ViewDriver {
 
     /// The time that a copy waits, because a new checkpoint or a returning node usually makes it unnecessary.
     private static let copyDelay = Duration.seconds(3)
+
+    /// The lag at which a replacement is asked to catch up again, which happens at most `catchUpLimit` times.
+    private static let backlogMilliseconds: Int64 = 2_000
+    private static let catchUpLimit = 3
 
     /// The number of identical failures after which a pending generation is not restarted again.
     private static let failureLimit: UInt32 = 4
@@ -108,8 +113,8 @@ final class ViewDriver {
         let jobs = Dictionary(reconciler.jobs.filter { !$0.isRetired }.map { ($0.generation, $0) }) { $1 }
         for view in views {
             guard let pending = view.pending, let job = jobs[pending.id].flatMap({ ledger[$0.id] }) else { continue }
-            let old = view.current.flatMap { $0.isStreaming && !pending.options.allowsPartial ? jobs[$0.id] : nil }
-            reconciler.verdicts[pending.id] = self.verdict(on: job, replacing: old, reconciler.present)
+            let old = view.current.flatMap { $0.isStreaming && pending.isStreaming ? jobs[$0.id] : nil }
+            reconciler.verdicts[pending.id] = self.verdict(on: job, pending.options, replacing: old, reconciler.present)
         }
         let now = SystemWallClock().millisecondsSince1970
         var steps = reconciler.steps(at: now)
@@ -123,6 +128,7 @@ final class ViewDriver {
             self.sampledAt = self.clock.now
             self.samples = views.map { self.manifests.sample(of: $0, jobs, reconciler.present) }
             self.manifests.keepOnly(jobs.values)
+            self.catchUpCounts = self.catchUpCounts.filter { ledger[$0.key] != nil }
         }
         guard !views.isEmpty || !reconciler.jobs.isEmpty else { return nil }
         guard reconciler.slotCount != nil else { return Self.retryMilliseconds }
@@ -132,6 +138,7 @@ final class ViewDriver {
 
     private func verdict(
         on job: JobCatalog.Job,
+        _ options: ViewOptions,
         replacing old: GenerationJob?,
         _ present: [ReplicaID]
     ) -> ViewReconciler.Verdict? {
@@ -144,10 +151,19 @@ final class ViewDriver {
         }
         let ready = ViewReconciler.Verdict.ready(ViewInput(entries: new.manifest.stageWatermarks))
         guard let last = old?.checkpoint else { return ready }
-        guard let before = try? self.manifests.read(last, present) else { return nil }
-        return new.lostInput(since: before).map {
-            .failed("the new rows would be incomplete, because \($0); to accept that, set allow_partial = true")
-        } ?? ready
+        if !options.allowsPartial {
+            guard let before = try? self.manifests.read(last, present) else { return nil }
+            if let loss = new.lostInput(since: before) {
+                return .failed("the new rows would be incomplete, because \(loss); to accept that, set allow_partial = true")
+            }
+        }
+        // The old job keeps the view fresh while the new one reads the input that has arrived during a long build.
+        guard new.manifest.createdAt - (new.coveredAt ?? 0) > Self.backlogMilliseconds else { return ready }
+        guard new.token >= job.program.refreshToken else { return nil }
+        guard self.catchUpCounts[job.id, default: 0] < Self.catchUpLimit else { return ready }
+        self.catchUpCounts[job.id, default: 0] += 1
+        _ = try? self.link.perform(.view(job.id, .refresh))
+        return nil
     }
 
     private func perform(_ step: ViewReconciler.Step, _ catalog: CatalogState, _ ledger: JobCatalog) throws {

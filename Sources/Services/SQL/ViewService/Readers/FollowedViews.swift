@@ -50,6 +50,9 @@ struct FollowedView {
     var retryAt = Duration.zero
     let blobs = FetchedBlobs()
 
+    /// The refresh that a new job must have completed before its rows succeed ``served``.
+    var handover: (job: UInt64, token: UInt64)?
+
     /// The reason why the newest checkpoint is not served, and the time from which reads fail because of it.
     var problem: (error: QueryError, from: Duration)?
 
@@ -165,5 +168,6 @@ struct FollowedViews {
 }
 
 extension QueryError {
+    static let catchingUp = QueryError("not-ready", "its new job has not reached the old one yet")
     static let building = QueryError("not-ready", "it is still being built")
 }

@@ -173,6 +173,9 @@ final class ViewFollower: Sendable {
             case .success(nil):
                 view.loadedRound = before.wantedRound
                 view.note(.building, from: view.served == nil ? now : now + FollowedViews.silenceLimit)
+            case .failure(.catchingUp):
+                view.problem = nil
+                if view.wantedRound == before.wantedRound { view.retryAt = now + .milliseconds(Self.pollMilliseconds) }
             case .failure(let error):
                 let isFinal = error.code == "out-of-memory"
                 if isFinal, view.userCount == 0 { return state.remove(oid) }
@@ -186,11 +189,24 @@ final class ViewFollower: Sendable {
         return true
     }
 
+    /// Returns whether a checkpoint includes all input of the snapshot that is being served.
+    ///
+    /// The last checkpoint of a replaced job may be ahead of its successor, which is therefore asked to catch up.
+    private func hasOvertaken(_ checkpoint: ViewCheckpoint, _ view: FollowedView, _ oid: Int) -> Bool {
+        guard let served = view.served, let job = view.job, job.id != served.job, !job.state.isTerminal else { return true }
+        if let handover = view.handover, handover.job == job.id { return checkpoint.token >= handover.token }
+        if let token = try? self.link.perform(.view(job.id, .refresh)) {
+            self.state.withLock { $0.views[oid]?.handover = (job.id, token) }
+        }
+        return false
+    }
+
     /// Returns the snapshot of a view's newest known checkpoint, or nil if the view has not caught up yet.
     private func load(_ view: FollowedView, _ oid: Int, _ present: [ReplicaID]) throws(QueryError) -> ServedSnapshot? {
         guard let object = view.object, let generation = object.current, let committed = view.job?.checkpoint,
             case let checkpoint = try self.manifests.read(committed, present), checkpoint.isReady
         else { return nil }
+        if generation.isStreaming, !self.hasOvertaken(checkpoint, view, oid) { throw .catchingUp }
         guard self.state.withLock({ $0.reserve(Int(checkpoint.memoryBytes), for: oid, limit: self.memoryBytes) }) else {
             throw QueryError(
                 "out-of-memory",

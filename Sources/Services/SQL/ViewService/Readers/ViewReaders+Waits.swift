@@ -44,7 +44,7 @@ extension ViewReaders {
             // A cancellation that arrives after the promotion has no effect.
             guard catalog[view.key]?.current?.id == generation else { throw error }
         }
-        try self.awaitLoad(of: view, QueryCancellation())
+        do { try self.awaitLoad(of: view, cancellation) } catch { if error != .cancelled { throw error } }
     }
 
     package func refresh(
