@@ -57,6 +57,8 @@ class Tokens(harness.WithCluster):
                     continue
                 roles = ROLES[0 if method == "GET" or pattern.startswith("/v1/sql") else 1 if operation in WRITES else 2:]
                 limited = [f"own-{role}" for role in roles if FOR_LIMITED_TOKENS.fullmatch(operation)]
+                if "/blobs/" in pattern:
+                    roles, limited = ROLES[2:], []
                 names = ["unknown", "old", *ROLES, *(f"own-{role}" for role in ROLES)]
                 expected = {name: 401 if name == "unknown" else name in ["old", *roles, *limited] or 403 for name in names}
                 statuses = {name: self.ask(name, method, path, None if method == "GET" else "{}").status for name in names}

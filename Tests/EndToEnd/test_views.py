@@ -173,6 +173,21 @@ class LongViews(WithViews):
         self.sql.run("REFRESH MATERIALIZED VIEW total")
         self.assertEqual(self.sql.value("TABLE total"), "15")
 
+    def test_a_view_recovers_from_an_outage_that_outlasts_its_restarts(self):
+        server = self.enterContext(Server())
+        server.sql("CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1); CREATE ROLE trusted SUPERUSER LOGIN")
+        self.start("--allow-hosts", f"127.0.0.1:{server.port}")
+        self.sql.run(f"CREATE TABLE t WITH (connector = 'postgres-cdc', url = '{server.url(user='trusted')}', table_name = 'public.t')")
+        self.sql.run("CREATE MATERIALIZED VIEW live AS SELECT sum(id) AS s FROM t")
+        server.sql("ALTER ROLE trusted NOLOGIN")
+        os.kill(nodes.workers_of(self.nodes)[0], signal.SIGKILL)
+        self.until(lambda: not self.rows("TABLE live"), "the view fails")
+        job = self.status("live", "job")
+        self.until(lambda: self.job(job)["runs"] > 1, "the job is tried again")
+        self.refuses("TABLE live", "55000", "not permitted to log in")
+        server.sql("ALTER ROLE trusted LOGIN; INSERT INTO t VALUES (2)")
+        self.until(lambda: self.rows("TABLE live") == [("3",)], "the view recovers")
+
     def test_a_build_reports_progress_and_outlasts_its_client_and_its_node(self):
         self.start()
         self.follow("late", (1, 2))

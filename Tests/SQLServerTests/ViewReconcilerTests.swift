@@ -50,6 +50,7 @@ private struct ModelCluster {
         case .submit(let program, _, _): try self.apply(.submit(program))
         case .change(let key, let change): self.views.apply(change, to: key, newID: "g\(self.index)", at: self.now)
         case .retire(let job): try self.apply(.view(job, .retire))
+        case .retry(let job, _): try self.apply(.view(job, .retry))
         case .release(let job): try self.apply(.view(job, .release))
         case .copy(var checkpoint, let node):
             checkpoint.holders = [node]
@@ -59,7 +60,7 @@ private struct ModelCluster {
 
     mutating func run(_ job: GenerationJob, fails: Bool) throws {
         guard case .done(let epoch) = try self.apply(.begin(job.id)) else { return }
-        if fails { try self.apply(.end(job.id, epoch: epoch, .failed, detail: "")) }
+        if fails { try self.apply(.end(job.id, epoch: epoch, .failed, detail: "{}")) }
         let last = StreamCheckpoint(
             job: job.id,
             stream: "s",
@@ -79,7 +80,9 @@ private struct ModelCluster {
 
     mutating func settle() throws {
         for _ in 0..<20 {
-            for job in self.jobs.generationJobs where job.state == .submitted { try self.run(job, fails: false) }
+            for job in self.jobs.generationJobs where self.jobs[job.id]?.state == .submitted {
+                try self.run(job, fails: false)
+            }
             for step in self.steps() { try self.perform(step) }
         }
     }

@@ -211,7 +211,7 @@ package struct JobDocument: Codable, Sendable {
         self.manager = job.state.isTerminal ? nil : job.manager?.node
         self.workers = job.state.isTerminal || job.workers.isEmpty ? nil : job.workers.map(\.node)
         // A finished job has no checkpoints to resume from.
-        let checkpoints = (job.state == .finished ? [] : job.checkpoints).map { checkpoint in
+        let checkpoints = (job.state == .finished && !job.program.isView ? [] : job.checkpoints).map { checkpoint in
             Checkpoint(stream: checkpoint.stream, number: checkpoint.number, nodes: checkpoint.holders.map(\.node))
         }
         self.checkpoints = checkpoints.isEmpty ? nil : checkpoints

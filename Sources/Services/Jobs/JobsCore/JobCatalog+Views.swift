@@ -8,6 +8,8 @@ package enum ViewJobChange: Hashable, Sendable {
     ///
     /// The outcome is the token that this checkpoint will have.
     case refresh
+    /// Restarts a job that has failed, which its readers regard as failed until it commits a checkpoint.
+    case retry
     /// Cancels a job that no view needs any more.
     case retire
     /// Discards the state of a retired job that has ended, which may then be evicted.
@@ -18,6 +20,7 @@ package enum ViewJobChange: Hashable, Sendable {
     func append(to writer: inout ByteWriter) {
         switch self {
         case .refresh: writer.append(0 as UInt8)
+        case .retry: writer.append(4 as UInt8)
         case .retire: writer.append(1 as UInt8)
         case .release: writer.append(2 as UInt8)
         case .copied(let checkpoint):
@@ -32,6 +35,7 @@ package enum ViewJobChange: Hashable, Sendable {
         case 1: .retire
         case 2: .release
         case 3: StreamCheckpoint(&reader).map { .copied($0) }
+        case 4: .retry
         default: nil
         }
     }
@@ -78,6 +82,11 @@ extension JobSubmission {
     package var holdsView: Bool { self.key != nil && self.isView }
 }
 
+extension JobCatalog.Job {
+    /// Whether the job of a failed view is running again, but has not recovered yet.
+    package var isRetrying: Bool { !self.state.isTerminal && !self.detail.isEmpty && self.program.isView }
+}
+
 /// What the readers of a materialized view need to know about the job of one generation.
 package struct GenerationJob: Hashable, Sendable {
     package let id: UInt64
@@ -105,7 +114,7 @@ extension JobCatalog {
                 id: job.id,
                 generation: String(decoding: key.bytes, as: UTF8.self),
                 epoch: job.epoch,
-                state: job.state,
+                state: job.isRetrying ? .failed : job.state,
                 isRetired: job.isCancelRequested,
                 checkpoint: job.checkpoints.first
             )
@@ -151,7 +160,10 @@ extension JobCatalog {
         case .refresh:
             guard !job.isCancelRequested else { return .refused }
             job.program.refreshToken = Int64(clamping: index)
-            if job.state == .failed { (job.state, job.epoch, job.detail) = (.submitted, index, "") }
+            if job.state == .failed || job.isRetrying { (job.state, job.epoch, job.detail) = (.submitted, index, "") }
+        case .retry:
+            guard job.state == .failed, !job.isCancelRequested else { return .refused }
+            (job.state, job.epoch) = (.submitted, index)
         case .retire:
             // The rows are discarded, so the run is fenced off without a final checkpoint.
             job.isCancelRequested = true

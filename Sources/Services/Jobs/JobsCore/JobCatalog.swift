@@ -107,6 +107,7 @@ package struct JobCatalog: StateMachine {
             guard let place = self.place(id, runningIn: epoch), self.jobs[place].add(checkpoint) else {
                 return .refused
             }
+            if self.jobs[place].isRetrying { self.jobs[place].detail = "" }
             // The job's output becomes visible now, so the predecessor can no longer resume.
             self.confirm(place)
             return .done(id)

@@ -87,7 +87,7 @@ package struct ViewSchedule: Sendable {
 
     private func isDue(_ now: Int64) -> Bool {
         if self.current.token > self.started.token { return true }
-        if !self.isReady, self.current.coveredAt != nil, self.started.coveredAt == nil { return true }
+        if self.current.coveredAt != nil, self.started.coveredAt == nil { return true }
         // A failed checkpoint for which a client is waiting is repeated soon, whatever the freshness.
         let isAwaited = self.current.token > self.committed.token || !self.isReady
         let isUnchanged = self.current.activity == self.committed.activity

@@ -207,6 +207,7 @@ package struct JobsLink: Sendable {
 extension JobCatalog.Job {
     /// The error with which the job has failed.
     package var failure: String? {
-        self.state == .failed ? ProgramResult(json: self.detail)?.failure ?? "its job has failed" : nil
+        self.state == .failed || self.isRetrying
+            ? ProgramResult(json: self.detail)?.failure ?? "its job has failed" : nil
     }
 }

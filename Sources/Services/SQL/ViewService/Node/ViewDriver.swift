@@ -31,8 +31,8 @@ final class ViewDriver {
     /// The secrets of each generation, which may be dropped together with its view, but are needed to drop its slots.
     private var secrets: [String: [String: String]] = [:]
 
-    /// The time since which each copy has been due.
-    private var copiesDue: [ViewReconciler.Step: Duration] = [:]
+    /// The time since which each delayed step has been due.
+    private var dueSince: [ViewReconciler.Step: Duration] = [:]
     private var catchUpCounts: [UInt64: Int] = [:]
     private var sampledAt = Duration.zero
     private(set) var samples: [ViewSample] = []
@@ -43,6 +43,7 @@ final class ViewDriver {
 
     /// The time that a copy waits, because a new checkpoint or a returning node usually makes it unnecessary.
     private static let copyDelay = Duration.seconds(3)
+    private static let retryDelay = Duration.seconds(30)
 
     /// The lag at which a replacement is asked to catch up again, which happens at most `catchUpLimit` times.
     private static let backlogMilliseconds: Int64 = 2_000
@@ -122,7 +123,8 @@ final class ViewDriver {
             reconciler.catalog = try self.readCatalog(self.known?.version ?? 0)
             steps = reconciler.steps(at: now)
         }
-        self.copiesDue = self.copiesDue.filter { steps.contains($0.key) }
+        let due = Set(steps)
+        self.dueSince = self.dueSince.filter { due.contains($0.key) }
         for step in steps { try self.perform(step, reconciler.catalog, ledger) }
         if isChanged || self.clock.now - self.sampledAt >= Self.sampleInterval {
             self.sampledAt = self.clock.now
@@ -146,7 +148,9 @@ final class ViewDriver {
         guard let checkpoint = job.checkpoints.first, let new = try? self.manifests.read(checkpoint, present),
             new.isReady
         else {
-            let repeated = job.restarts.reasons.last { $0.cause == .failure && $0.count >= Self.failureLimit }
+            let repeated = job.restarts.reasons.last {
+                $0.reason.hasPrefix("its program failed") && $0.count >= Self.failureLimit
+            }
             return repeated.map { .failed($0.reason) }
         }
         let ready = ViewReconciler.Verdict.ready(ViewInput(entries: new.manifest.stageWatermarks))
@@ -154,7 +158,9 @@ final class ViewDriver {
         if !options.allowsPartial {
             guard let before = try? self.manifests.read(last, present) else { return nil }
             if let loss = new.lostInput(since: before) {
-                return .failed("the new rows would be incomplete, because \(loss); to accept that, set allow_partial = true")
+                return .failed(
+                    "the new rows would be incomplete, because \(loss); to accept that, set allow_partial = true"
+                )
             }
         }
         // The old job keeps the view fresh while the new one reads the input that has arrived during a long build.
@@ -187,16 +193,23 @@ final class ViewDriver {
             let id = Generation.randomID()
             try self.store.update { $0.apply(change, to: key, newID: id, at: now) }
         case .retire(let job): try self.link.perform(.view(job, .retire))
+        case .retry(let job, _):
+            guard ledger[job]?.state == .failed, self.hasWaited(step, Self.retryDelay) else { return }
+            try self.link.perform(.view(job, .retry))
         case .release(let id):
             guard let job = ledger.generationJobs.first(where: { $0.id == id }), let program = ledger[id]?.program
             else { return }
             self.release(job, program, catalog)
         case .copy(let checkpoint, let node):
-            let since = self.copiesDue[step] ?? self.clock.now
-            self.copiesDue[step] = since
-            guard self.clock.now - since >= Self.copyDelay else { return }
+            guard self.hasWaited(step, Self.copyDelay) else { return }
             self.copies.start(checkpoint.job) { [link] _ in try link.copy(checkpoint, to: node) }
         }
+    }
+
+    private func hasWaited(_ step: ViewReconciler.Step, _ delay: Duration) -> Bool {
+        let since = self.dueSince[step] ?? self.clock.now
+        self.dueSince[step] = since
+        return self.clock.now - since >= delay
     }
 
     private func release(_ job: GenerationJob, _ program: JobSubmission, _ catalog: CatalogState) {

@@ -17,6 +17,8 @@ package struct ViewReconciler {
         case submit(JobSubmission, of: ObjectKey, generation: String)
         case change(ObjectKey, Change)
         case retire(job: UInt64)
+        /// Restarts a failed stream after a pause, because the cause may have been an outage.
+        case retry(job: UInt64, epoch: UInt64)
         /// Drops a retired job's replication slots, and then releases the job.
         case release(job: UInt64)
         case copy(StreamCheckpoint, to: ReplicaID)
@@ -82,6 +84,9 @@ package struct ViewReconciler {
                 var program = JobSubmission(view: view.key.name, generation: generation.id, script: script)
                 program.settings.parallelism = generation.options.parallelism
                 steps.append(.submit(program, of: view.key, generation: generation.id))
+            }
+            if let current = view.current, current.isStreaming, let job = jobs[current.id], job.state == .failed {
+                steps.append(.retry(job: job.id, epoch: job.epoch))
             }
             if let change = self.change(ofPending: view.pending, at: now) { steps.append(.change(view.key, change)) }
         }
