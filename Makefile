@@ -228,6 +228,7 @@ verify:          ## Run the CI checks: all tests, 20 s of simulation, and one pa
 verify-full: DEPTH = 3
 verify-full: lint layers test test-custom verify-binary test-jobs check-sql check-sql-clients check-avro check-sql-memory chaos-sql $(PARTS:%=verify-part-%) ## Run all tests and all long checks on the release build
 	scripts/simulate $(SIMULATE) --first $$(date +%s%N) --seconds $(FRESH_SECONDS) --seeds 1000000
+	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k SQLProcess
 	scripts/test-replacement $(WEIR)
 	scripts/bench-postgres-changes $(WEIR) --filter memory
 	@FUZZ_BUILD=debug FUZZ_SKIP='$(NIGHT_FUZZ)' $(MAKE) --no-print-directory fuzz

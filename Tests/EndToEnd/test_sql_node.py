@@ -185,10 +185,23 @@ class SQLOverHTTP(harness.WithCluster):
 
     def test_a_script_keeps_its_local_files_and_its_own_definitions(self):
         self.assertEqual(self.sql("CREATE TABLE revenue WITH (path = 'orders.csv'); SELECT count(*) AS n FROM revenue"), "n\n4\n")
+        self.sql("CREATE TABLE t (a INT)")
         script = """DROP TABLE IF EXISTS orders; CREATE TABLE orders (customer TEXT); INSERT INTO orders VALUES ('Ada');
             SELECT count(*) AS n FROM orders JOIN revenue USING (customer)"""
         self.assertEqual(self.sql(script), "n\n1\n")
         self.assertEqual(self.rows("SELECT count(*) FROM orders"), [[4]])
+        self.assertIn("--remote", self.sql("SELECT 1 AS n INTO orders; FROM orders, revenue", code=2))
+
+    def test_a_script_can_use_a_stored_secret(self):
+        self.sql("CREATE SECRET login AS 'battery staple'")
+        options = f"connector = 'postgres', url = 'postgresql://{self.node.http}/d', table_name = 't', password = SECRET login"
+        done = subprocess.run([harness.WEIR, "sql", "--server", self.node.http, f"CREATE TABLE p (a INT) WITH ({options}); FROM p"],
+                              env=self.environment, capture_output=True, text=True, timeout=SECONDS)
+        # Only the node has this guard, and it applies after the secret has been resolved.
+        self.assertIn("--allow-hosts", done.stderr)
+
+    def test_the_row_count_of_an_insert_is_reported(self):
+        self.assertEqual(self.post("CREATE TEMP TABLE t (a INT); INSERT INTO t VALUES (1), (2)").json["rowCount"], 2)
 
     def test_the_prompt_keeps_its_session_after_a_cancelled_query(self):
         terminal, inner = pty.openpty()
@@ -208,8 +221,11 @@ class SQLOverHTTP(harness.WithCluster):
         enter("", "")
         enter("SET timezone = 'Asia/Tokyo';\n", ";")
         enter("CREATE TABLE mine AS FROM revenue;\n", ";")
+        # With a second query, a delayed count of the earlier statements cannot satisfy the wait.
+        other = begin(self.node, ENDLESS)
         os.write(terminal, f"{ENDLESS};\n".encode())
-        await_metric(self.node, "running_queries", 1)
+        await_metric(self.node, "running_queries", 2)
+        other.close()
         process.send_signal(signal.SIGINT)
         enter("", "cancelled")
         enter("SELECT count(*), TIMESTAMPTZ '2024-01-01 00:00+00' FROM mine;\n", r"3 \| 2024-01-01 09:00:00\+09")
@@ -226,6 +242,7 @@ class SQLOverHTTP(harness.WithCluster):
         found = serving.eventually(lambda: re.search(r'"address":"([^"]+)"', ask(self.node, "GET", "/v1/services").text),
                                    "it listens", SECONDS)
         address = found[1].removeprefix("http://")
+        serving.eventually(lambda: serving.request(address, "GET", "/Ada").status != 503, "the service has started", SECONDS)
         self.assertEqual(serving.request(address, "GET", "/Ada").json, [{"customer": "Ada", "total": 3.75}])
         self.assertEqual(serving.request(address, "GET", "/A'da").json, [])
 
@@ -296,8 +313,13 @@ class SQLProcess(harness.WithDirectory):
 
         login = rotate("b" * 20)
 
-        self.assertRaises((pgwire.Error, ConnectionError), old.results)
+        self.assertRaises((pgwire.Error, OSError), old.results)
         self.assertEqual(self.connect(node, **login).value("SELECT current_user"), "ada")
+
+    @full
+    def test_the_number_of_sessions_is_limited(self):
+        node = self.start("sessions")
+        self.assertEqual([ask(node, "POST", "/v1/sql/sessions").status for _ in range(257)], [200] * 256 + [429])
 
     @full
     def test_a_saturated_stopped_or_killed_process_disturbs_no_job_and_no_leader(self):

@@ -125,10 +125,7 @@ package struct ControlServer: Sendable {
                 self.connections,
                 keys: KeyService(node: self.node, data: self.data, maps: maps, origins: origins, access: access)
             ),
-            configuration: ApplicationConfiguration(
-                address: .hostname(address.host, port: address.port),
-                serverName: Self.name
-            ),
+            configuration: .init(address: .hostname(address.host, port: address.port), serverName: Self.name),
             onServerRunning: { channel in
                 connections.listen(on: channel)
                 await onRunning(NodeAddress(host: address.host, port: channel.localAddress?.port ?? address.port))

@@ -8,7 +8,7 @@ internal import SQLSyntax
 extension SQLShell {
     /// Reads statements from the terminal and runs them, until the user quits.
     package func interact() -> Status {
-        self.router?.isInteractive = true
+        self.router?.startPrompt(on: self.console)
         do {
             var prompt = Prompt(shell: self, input: try LineEditor(), history: .standard)
             return prompt.run()

@@ -21,7 +21,10 @@ package final class StatementRouter {
 
     /// The local statements whose effects the node's session needs.
     private var history: [StatementOutline] = []
-    var isInteractive = false
+
+    /// Whether all statements of the history are known to have run, which a cancellation leaves open.
+    private var isHistoryExact = true
+    private var isInteractive = false
 
     /// Creates a router.
     ///
@@ -30,7 +33,12 @@ package final class StatementRouter {
         (self.client, self.variables, self.isRemote, self.localOptions) = (client, variables, isRemote, localOptions)
     }
 
-    func run(_ source: SourceFile, in shell: SQLShell, _ cancellation: QueryCancellation, locally: () -> QueryOutcome) -> QueryOutcome {
+    func run(
+        _ source: SourceFile,
+        in shell: SQLShell,
+        _ cancellation: QueryCancellation,
+        locally: () -> QueryOutcome
+    ) -> QueryOutcome {
         let text = QueryText(source, parameters: self.variables)
         if let failure = text.syntaxFailure { return .failed(failure) }
         let statements: [Statement] = QuerySession.statementRanges(in: source.bytes).map {
@@ -38,13 +46,26 @@ package final class StatementRouter {
         }
         let outlines = statements.map(\.outline)
         let mustStore = self.isRemote || outlines.contains(where: \.needsStoredCatalog)
-        let isDeclaration = !self.isInteractive && outlines.allSatisfy(\.isDeclaration)
+        var isDeclaration = !self.isInteractive && outlines.allSatisfy(\.isDeclaration)
+        if isDeclaration, !mustStore, outlines.contains(where: \.isLocalOnly) {
+            shell.console.note(
+                "warning: nothing is stored, because the script has an in-memory table or a relative path"
+            )
+            isDeclaration = false
+        }
         let isListing = self.session == nil && self.history.isEmpty && outlines.allSatisfy(\.listsCatalog)
         if self.session != nil || mustStore || isDeclaration || isListing {
             do {
                 let session = try self.connect(shell, cancellation)
                 if !isListing { self.session = session }
-                return self.send(statements[...], of: text, to: session, stores: mustStore || isDeclaration, shell, cancellation)
+                return self.send(
+                    statements[...],
+                    of: text,
+                    to: session,
+                    stores: mustStore || isDeclaration,
+                    shell,
+                    cancellation
+                )
             } catch {
                 // An older node has no catalog.
                 guard error.status == 404, !mustStore else { return Self.outcome(error, in: text, at: 0..<0) }
@@ -52,14 +73,10 @@ package final class StatementRouter {
             }
         }
         let outcome = locally()
-        var diagnostic: Diagnostic?
-        if case .failed(let failure) = outcome { diagnostic = failure.diagnostic }
-        let rest = statements.drop { $0.range.upperBound <= diagnostic?.range.start ?? .max }
-        for outline in outlines.dropLast(rest.count) {
-            if outline.verb == "drop" { self.history.removeAll { outline.drops(targetOf: $0) } }
-            if outline.hasEffect { self.history.append(outline) }
-        }
-        guard case .failed(let failure) = outcome, failure.isRefusal, Self.missingCodes.contains(diagnostic?.code ?? ""), !rest.isEmpty else { return outcome }
+        let rest = self.record(statements, outcome, shell)
+        guard case .failed(let failure) = outcome, failure.isRefusal, !rest.isEmpty,
+            Self.missingCodes.contains(failure.diagnostic?.code ?? "")
+        else { return outcome }
         do {
             let session = try self.connect(shell, cancellation)
             // A misspelt name leaves the session in this process.
@@ -73,10 +90,36 @@ package final class StatementRouter {
         }
     }
 
+    /// Adds the statements that have run locally to the history, and returns the others.
+    private func record(_ statements: [Statement], _ outcome: QueryOutcome, _ shell: SQLShell) -> ArraySlice<Statement>
+    {
+        var end = Int.max
+        if case .failed(let failure) = outcome { end = failure.diagnostic?.range.start ?? end }
+        let rest = statements.drop { $0.range.upperBound <= end }
+        for (outline, _) in statements.dropLast(rest.count) {
+            if outline.verb == "drop" { self.history.removeAll { outline.drops(targetOf: $0) } }
+            if outline.listsCatalog {
+                shell.console.note("warning: a local session omits stored objects; add --remote")
+            }
+            guard outline.hasEffect else { continue }
+            self.history.append(outline)
+            if case .finished = outcome {} else if end == .max { self.isHistoryExact = false }
+        }
+        return rest
+    }
+
+    func startPrompt(on console: any ShellConsole) {
+        self.isInteractive = true
+        if !self.isRemote { console.note("Tables and views that you create are temporary; --remote stores them.") }
+    }
+
     /// Returns the session on the node, or opens one with the local settings and definitions.
-    private func connect(_ shell: SQLShell, _ cancellation: QueryCancellation) throws(NodeSession.Problem) -> NodeSession {
+    private func connect(
+        _ shell: SQLShell,
+        _ cancellation: QueryCancellation
+    ) throws(NodeSession.Problem) -> NodeSession {
         if let session { return session }
-        guard self.history.allSatisfy({ $0.isRepeatable(after: shell.session) }) else {
+        guard self.isHistoryExact, self.history.allSatisfy({ $0.isRepeatable(after: shell.session) }) else {
             throw .init(detail: "an earlier statement has run locally and cannot be repeated on the node; add --remote")
         }
         let session = try NodeSession(self.client, variables: self.variables)
@@ -89,7 +132,9 @@ package final class StatementRouter {
 
     private static func text(of outline: StatementOutline, stores: Bool, _ shell: SQLShell) -> [UInt8] {
         for path in outline.relativePaths {
-            shell.console.note("warning: the statement runs on the node, so '\(path)' is relative to the node's directory")
+            shell.console.note(
+                "warning: the statement runs on the node, so '\(path)' is relative to the node's directory"
+            )
         }
         var bytes = outline.bytes
         if !stores, let offset = outline.temporaryOffset { bytes.insert(contentsOf: "TEMP ".utf8, at: offset) }
@@ -113,13 +158,15 @@ package final class StatementRouter {
                 if cancellation.isCancelled { break }
                 if problem.sqlstate == "08003" {
                     (self.session, self.history) = (nil, [])
-                    problem.hint = "its settings and temporary objects are lost; the next statement starts a new session"
+                    problem.hint =
+                        "its settings and temporary objects are lost; the next statement starts a new session"
                 } else if problem.sqlstate == "42P17", problem.detail.contains("temporary"), !self.isRemote {
                     problem.hint = "start weir sql with --remote to store all definitions"
                 }
                 let starts = bytes.indices.filter { bytes[$0] & 0xC0 != 0x80 }
                 let offset = { (character: Int) in
-                    range.upperBound - min(range.count, bytes.count - (starts.dropFirst(character).first ?? bytes.count))
+                    range.upperBound
+                        - min(range.count, bytes.count - (starts.dropFirst(character).first ?? bytes.count))
                 }
                 let start: Int = bytes.firstIndex { $0 > 0x20 } ?? 0
                 let first = max(problem.position ?? start + 1, 1) - 1
@@ -129,7 +176,11 @@ package final class StatementRouter {
         return cancellation.isCancelled ? .cancelled : .finished
     }
 
-    private static func outcome(_ problem: NodeSession.Problem, in text: QueryText, at range: Range<Int>) -> QueryOutcome {
+    private static func outcome(
+        _ problem: NodeSession.Problem,
+        in text: QueryText,
+        at range: Range<Int>
+    ) -> QueryOutcome {
         let error = QueryError(problem.code ?? "server", problem.detail, help: problem.hint ?? "", at: range)
         let isRefusal = ["42", "0A"].contains(problem.sqlstate?.prefix(2))
         return .failed(text.remoteFailure(error, at: range.lowerBound, isRefusal: isRefusal))

@@ -5,7 +5,7 @@ import { h } from "./elements.js";
 const SERIES_LIMIT = 6;
 const BARS_LIMIT = 50;
 
-export const isNumeric = ({ type }) => /^(U?\w*INT(EGER)?( UNSIGNED)?|DOUBLE( PRECISION)?|REAL|DECIMAL\([\d, ]+\))$/.test(type);
+export const isNumeric = ({ type }) => /^(INTEGER|BIGINT|DOUBLE|DECIMAL\([\d, ]+\))$/.test(type);
 const isTime = ({ type }) => /^(DATE|TIMESTAMP[A-Z ]*)$/.test(type);
 const number = (text) => (text === null ? NaN : Number(text));
 const percent = (fraction) => `${100 * fraction}%`;
@@ -89,9 +89,12 @@ function lines(rows, x, y, group, axes, page) {
   const marks = ticks(points.map(({ value }) => value).filter(Number.isFinite));
   const across = (at) => (last.at > first.at ? (at - first.at) / (last.at - first.at) : 0.5);
   const down = (value) => (marks.at(-1) - value) / (marks.at(-1) - marks[0]) || 0;
-  // A NULL interrupts the line. `h0` makes an isolated point visible.
-  const path = (own) => own.map(({ at, value }, index) => (Number.isFinite(value)
-    ? `${Number.isFinite(own[index - 1]?.value) ? "L" : "M"}${1_000 * across(at)} ${1_000 * down(value)}h0` : "")).join("");
+  // A NULL interrupts the line. An isolated point is drawn as a short dash.
+  const path = (own) => own.map(({ at, value }, index) => {
+    const [hasPrevious, isDrawn, hasNext] = [-1, 0, 1].map((step) => Number.isFinite(own[index + step]?.value));
+    const place = `${1_000 * across(at)} ${1_000 * down(value)}`;
+    return !isDrawn ? "" : hasPrevious ? `L${place}` : hasNext ? `M${place}` : `M${place}m-6 0h12`;
+  }).join("");
   const current = points.find(({ at }) => at === axes.cursor) ?? last;
   const selected = points.filter(({ at }) => at === current.at);
   const move = (point) => {

@@ -83,13 +83,15 @@ final class CallRun: Sendable {
         let statement = try session.prepare(bytes, cancellation: self.cancellation)
         // A number stays a number if the statement implies no type, and a fraction is not rounded to an integer.
         let types = zip(statement.parameterTypes, parameters).map { inferred, given in
-            inferred == .text || [.integer, .bigint].contains(inferred) && Int32(given.text ?? "0") == nil ? given.type : nil
+            inferred == .text || [.integer, .bigint].contains(inferred) && Int32(given.text ?? "0") == nil
+                ? given.type : nil
         }
         guard types.contains(where: { $0 != nil }) else { return statement }
         return try session.prepare(bytes, parameterTypes: types, cancellation: self.cancellation)
     }
 
-    private func run(_ bytes: [UInt8], isLast: Bool, _ request: SQLRequest, in session: CallSession) throws(QueryError) {
+    private func run(_ bytes: [UInt8], isLast: Bool, _ request: SQLRequest, in session: CallSession) throws(QueryError)
+    {
         let statement = try self.prepare(bytes, request.parameters ?? [], in: session.queries)
         guard !statement.isSubscription else {
             let help = "run COPY (SUBSCRIBE …) TO STDOUT in a PostgreSQL client, or repeat a query"
@@ -111,10 +113,6 @@ final class CallRun: Sendable {
         let given = (request.parameters ?? []).prefix(isLast ? .max : statement.parameterTypes.count)
         let result = try self.open(statement, given.map { .untyped($0.text) }, in: session.queries)
         defer { result.close() }
-        for setting in result.changedSettings where !setting.isLocal {
-            session.hasOnlyQueried = false
-            try session.queries.set(setting.name, to: setting.value)
-        }
         guard isLast else { return try self.drain(result) { _ in true } }
         try self.write(result, of: statement, request, in: session)
     }
@@ -126,11 +124,16 @@ final class CallRun: Sendable {
     ) throws(QueryError) -> StatementResult {
         let admission = statement.needsAdmission ? self.admission : nil
         try admission?.enter(self.cancellation)
-        return try session.open(statement, parameters: parameters, cancellation: self.cancellation) { admission?.leave() }
+        return try session.open(statement, parameters: parameters, cancellation: self.cancellation) {
+            admission?.leave()
+        }
     }
 
     /// Passes batches to `receive` until the result ends or `receive` returns false.
-    private func drain(_ result: StatementResult, _ receive: (ColumnBatch) throws(QueryError) -> Bool) throws(QueryError) {
+    private func drain(
+        _ result: StatementResult,
+        _ receive: (ColumnBatch) throws(QueryError) -> Bool
+    ) throws(QueryError) {
         while true {
             switch try result.next(waitingMilliseconds: 100) {
             case .end: return
@@ -149,9 +152,17 @@ final class CallRun: Sendable {
     ) throws(QueryError) {
         let isDocument = request.format == .json
         guard isDocument || statement.fields != nil else { return try self.drain(result) { _ in true } }
-        var output = ResultOutput(ResultFormat(rawValue: request.format?.rawValue ?? "") ?? .json) { self.body.append($0) }
+        var output = ResultOutput(ResultFormat(rawValue: request.format?.rawValue ?? "") ?? .json) {
+            self.body.append($0)
+        }
         (output.rowLimit, output.widthLimit) = (request.limit, request.width)
-        let writer = try RowWriter(result, in: session.queries, to: output, isList: isDocument, isText: request.values == .text)
+        let writer = try RowWriter(
+            result,
+            in: session.queries,
+            to: output,
+            isList: isDocument,
+            isText: request.values == .text
+        )
         if isDocument {
             let head = JSONValue(["command": .string(statement.command), "columns": Self.columns(writer.fields)])
             self.body.append(text: head.text.dropLast() + ",\"rows\":[")
@@ -166,8 +177,10 @@ final class CallRun: Sendable {
         try writer.finish()
         guard isDocument else { return }
         let tail = JSONValue([
-            "rowCount": .count(min(count, limit)), "truncated": .boolean(count > limit),
-            "readOnly": .boolean(self.reply.changes.isEmpty), "notices": .array(session.notices.take().map { .string($0) }),
+            "rowCount": .count(statement.fields == nil ? Int(result.writtenRows) : min(count, limit)),
+            "truncated": .boolean(count > limit),
+            "readOnly": .boolean(self.reply.changes.isEmpty),
+            "notices": .array(session.notices.take().map { .string($0) }),
         ])
         self.body.append(text: "]," + tail.text.dropFirst() + "\n")
     }
@@ -185,7 +198,9 @@ final class CallRun: Sendable {
                 JSONValue([
                     "name": .string(object.name), "kind": .string(object.kind.rawValue),
                     "columns": Self.columns(object.definition.fields), "definition": .string(object.definition.text),
-                    "dependencies": .array(object.definition.dependencies.compactMap { names[$0.key].map { .string($0) } }),
+                    "dependencies": .array(
+                        object.definition.dependencies.compactMap { names[$0.key].map { .string($0) } }
+                    ),
                 ])
             }
             self.body.append(text: "{\"objects\":\(JSONValue.array(objects).text),\"views\":[")

@@ -60,6 +60,12 @@ package struct StatementOutline {
         self.isSetting || self.verb == "drop" || self.verb == "create" && !self.fillsTable
     }
 
+    /// Whether the statement declares an in-memory table or a relative path, neither of which can be stored.
+    package var isLocalOnly: Bool {
+        !self.relativePaths.isEmpty
+            || self.verb == "create" && self.operands.first == "table" && !self.operands.contains("with")
+    }
+
     package var listsCatalog: Bool { self.verb == "show" || self.readsSystemTable }
 
     /// Whether the statement concerns a kind of object that only the stored catalog has.
@@ -71,7 +77,8 @@ package struct StatementOutline {
 
     /// The offset at which inserting `TEMP` makes the definition temporary, if there is one.
     package var temporaryOffset: Int? {
-        guard self.verb == "create", let noun = self.words.dropFirst().first(where: { !["or", "replace"].contains($0.text) })
+        guard self.verb == "create",
+            let noun = self.words.dropFirst().first(where: { !["or", "replace"].contains($0.text) })
         else { return nil }
         return ["table", "view", "recursive", "function"].contains(noun.text) ? noun.offset : nil
     }
@@ -81,12 +88,15 @@ package struct StatementOutline {
     }
 
     /// Whether the statement changes its session or an external table.
-    package var hasEffect: Bool { self.isSetting || ["create", "insert", "copy"].contains(self.verb) }
+    package var hasEffect: Bool {
+        self.isSetting || ["create", "copy"].contains(self.verb) || self.operands.contains("into")
+    }
 
     /// Returns whether the statement changed only its own session, so that it can be repeated in another one.
     package func isRepeatable(after session: QuerySession) -> Bool {
         if self.verb == "insert" || self.fillsTable { return session.tables[self.target] != nil }
-        return self.verb != "copy" && !["schema", "database"].contains(self.operands.first)
+        return self.verb != "copy" && !self.operands.contains("into")
+            && !["schema", "database"].contains(self.operands.first)
     }
 }
 
