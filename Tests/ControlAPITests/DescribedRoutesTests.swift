@@ -37,7 +37,7 @@ import Testing
     /// Values for path parameters that make every request valid.
     private static let examples = [
         "{id}": "job-999", "{number}": "999", "{group}": "settings", "{key}": "limit", "{map}": "prices",
-        "{queue}": "orders", "{item}": "1-1", "{type}": "cart", "{space}": "map:prices",
+        "{queue}": "orders", "{item}": "1-1", "{type}": "cart", "{space}": "map:prices", "{file}": "blob",
     ]
 
     @Test func `every described request gets a described response`() async throws {
