@@ -39,14 +39,15 @@ class SystemCatalogs(harness.WithDirectory):
         ])
 
     def test_the_information_schema_lists_materialized_views(self):
-        query = "SELECT table_type, column_name FROM information_schema.tables NATURAL JOIN information_schema.columns WHERE table_name = $1"
-        self.assertEqual(self.sql.query(query, "ids"), [("VIEW", "id")])
+        query = "SELECT table_type, column_name FROM information_schema.tables NATURAL JOIN information_schema.columns"
+        self.assertEqual(self.sql.query(query + " WHERE table_name = $1", "ids"), [("VIEW", "id")])
 
     def test_a_stored_view_can_read_the_catalog(self):
         self.assertEqual(self.sql.query("SELECT t FROM types"), [("bigint",)])
 
     def test_columns_keep_their_catalog_types_unless_they_are_cast(self):
-        result = self.sql.run("SELECT oid, typname, typtype, typlen, typtype::text, oid::bigint, typsend FROM pg_type WHERE oid = $1::regtype", "bigint")
+        query = "SELECT oid, typname, typtype, typlen, typtype::text, oid::bigint, typsend FROM pg_type WHERE oid = $1::regtype"
+        result = self.sql.run(query, "bigint")
         self.assertEqual(list(result.types), [OID, NAME, CHAR, SMALLINT, TEXT, BIGINT, TEXT])
         self.assertEqual(result.rows, [("20", "int8", "b", "8", "b", "20", "int8send")])
         self.assertEqual(list(self.sql.run("SELECT amtype FROM pg_am UNION SELECT 'longer'").types), [TEXT])

@@ -33,8 +33,9 @@ extension Binder {
         let marker = columns.last { $0.visibility == .unlisted && $0.name == Self.markerName }?.value
         guard !isCounted else { return marker ?? .always }
         let listed = columns.filter { $0.visibility != .unlisted }
-        let type = SQLType.structure(listed.map { .init($0.name, $0.value.type) })
-        let row = Expression.nested("struct_pack", listed.map(\.value), type)
+        let values = try listed.map(\.value).map(self.aliasName)
+        let type = SQLType.structure(zip(listed, values).map { .init($0.name, $1.type) })
+        let row = Expression.nested("struct_pack", values, type)
         guard let marker else { return row }
         return try .makeConditional([marker, row])
     }
