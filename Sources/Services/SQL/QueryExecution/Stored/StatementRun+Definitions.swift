@@ -130,6 +130,7 @@ extension StatementRun {
             nowMicroseconds: self.draft.nowMicroseconds
         )
         context.clock = { SystemWallClock().millisecondsSince1970 * 1_000 }
+        if let server = self.session.server { context.listStored = { server.listing(of: scope.catalog) } }
         context.warn = { self.notify($0.description) }
         context.evaluate = { _ throws(QueryError) in
             let help = "list the values of PIVOT with IN (…), and write LIMIT and OFFSET as constants"
