@@ -31,7 +31,8 @@ class SystemCatalogs(harness.WithDirectory):
     def test_psql_describes_stored_objects(self):
         commands = [f"--command=\\{name}" for name in ["d", "d orders", "df", "dx", "dT"]]
         address = f"postgresql://weir@127.0.0.1:{self.node.sql_port}/weir"
-        done = subprocess.run([PSQL, "-XAtw", *commands, address], env=postgres_server.ENVIRONMENT, capture_output=True, text=True, timeout=240)
+        done = subprocess.run([PSQL, "-XAtw", *commands, address], env=postgres_server.ENVIRONMENT,
+                              capture_output=True, text=True, timeout=240)
         self.assertEqual(done.stderr, "")
         self.assertEqual(done.stdout.splitlines(), [
             "public|ids|materialized view|weir", "public|orders|table|weir", "public|types|view|weir",
