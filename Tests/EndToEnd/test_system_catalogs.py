@@ -31,7 +31,8 @@ class SystemCatalogs(harness.WithDirectory):
     def test_psql_describes_stored_objects(self):
         commands = [f"--command=\\{name}" for name in ["d", "d orders", "df", "dx", "dT"]]
         address = f"postgresql://weir@127.0.0.1:{self.node.sql_port}/weir"
-        done = subprocess.run([PSQL, "-XAtw", *commands, address], env=postgres_server.ENVIRONMENT, capture_output=True, text=True, timeout=240)
+        done = subprocess.run([PSQL, "-XAtw", *commands, address], env=postgres_server.ENVIRONMENT,
+                              capture_output=True, text=True, timeout=240)
         self.assertEqual(done.stderr, "")
         self.assertEqual(done.stdout.splitlines(), [
             "public|ids|materialized view|weir", "public|orders|table|weir", "public|types|view|weir",
@@ -39,14 +40,15 @@ class SystemCatalogs(harness.WithDirectory):
         ])
 
     def test_the_information_schema_lists_materialized_views(self):
-        query = "SELECT table_type, column_name FROM information_schema.tables NATURAL JOIN information_schema.columns WHERE table_name = $1"
-        self.assertEqual(self.sql.query(query, "ids"), [("VIEW", "id")])
+        query = "SELECT table_type, column_name FROM information_schema.tables NATURAL JOIN information_schema.columns"
+        self.assertEqual(self.sql.query(query + " WHERE table_name = $1", "ids"), [("VIEW", "id")])
 
     def test_a_stored_view_can_read_the_catalog(self):
         self.assertEqual(self.sql.query("SELECT t FROM types"), [("bigint",)])
 
     def test_columns_keep_their_catalog_types_unless_they_are_cast(self):
-        result = self.sql.run("SELECT oid, typname, typtype, typlen, typtype::text, oid::bigint, typsend FROM pg_type WHERE oid = $1::regtype", "bigint")
+        query = "SELECT oid, typname, typtype, typlen, typtype::text, oid::bigint, typsend FROM pg_type WHERE oid = $1::regtype"
+        result = self.sql.run(query, "bigint")
         self.assertEqual(list(result.types), [OID, NAME, CHAR, SMALLINT, TEXT, BIGINT, TEXT])
         self.assertEqual(result.rows, [("20", "int8", "b", "8", "b", "20", "int8send")])
         self.assertEqual(list(self.sql.run("SELECT amtype FROM pg_am UNION SELECT 'longer'").types), [TEXT])
