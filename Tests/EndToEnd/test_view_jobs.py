@@ -120,8 +120,9 @@ class LongViewsOfSources(WithViewJobs):
     def start_nodes(cls):
         cls.bucket = s3server.bucket()
         proxy = cls.enterClassContext(s3server.FaultProxy(cls.bucket.server.endpoint))
+        options = [*nodes.SQL, "--allow-hosts", "127.0.0.1", "--lend-s3-credentials"]
         with unittest.mock.patch.dict(os.environ, proxy.environment()):
-            return nodes.start_cluster(WEIR, cls.directory / "cluster", 1, [*nodes.SQL, "--allow-hosts", "127.0.0.1", "--lend-s3-credentials"])
+            return nodes.start_cluster(WEIR, cls.directory / "cluster", 1, options)
 
     def repeat(self, action):
         """Calls `action` on another thread until the returned function is called."""
@@ -195,8 +196,13 @@ class LongViewsOfSources(WithViewJobs):
         union = "SELECT count(*) AS n FROM (SELECT n FROM m UNION ALL FROM made UNION ALL {})"
         self.assertEqual(self.create("streamed", union.format("SELECT k FROM live")), ["20003"])
         self.assertEqual(self.create("batched", union.format("FROM streamed"), "refresh = '1 h'"), ["20003"])
-        self.assertEqual(self.create("pruned", "WITH unused AS (FROM live) SELECT count(*) FROM made"), ["20000"])
-        self.assertEqual(self.refreshed("pruned"), ["20000"])
+
+    def test_a_stream_keeps_its_rows_after_all_of_its_input_has_ended(self):
+        self.follow("endless")
+        self.lines("ended.jsonl", {"t": "2020-01-01 00:00:00"})
+        self.sql.run(f"CREATE TABLE ended (t TIMESTAMP, WATERMARK FOR t AS t) WITH (path = '{self.directory}/ended.jsonl')")
+        self.assertEqual(self.create("pruned", "WITH unused AS (FROM endless) SELECT count(*) FROM ended"), ["1"])
+        self.assertEqual(self.refreshed("pruned"), ["1"])
 
     def test_an_idle_view_takes_no_checkpoints_but_still_closes_windows(self):
         self.table("quiet", "t TIMESTAMP, WATERMARK FOR t AS t", "format = 'json', idle_after = '8 s'")
