@@ -3,6 +3,7 @@ import ConnectorKit
 import JobExecution
 import Platform
 import SQLBinder
+import Synchronization
 import Testing
 
 @testable import QueryExecution
