@@ -247,7 +247,7 @@ verify-binary: build test-broker sql-tools
 	$(SQL_PYTHON) scripts/check-sql $(WEIR) --suites $(SUITES) --only 'generated|family-.*|tpch|tpcds' --seeds 6-7
 	scripts/check-released $(WEIR)
 	scripts/check-offers $(WEIR)
-	$(if $(WEIR_RELEASED),scripts/upgrade-cluster $(WEIR_RELEASED) $(WEIR))
+	$(if $(WEIR_RELEASED),scripts/upgrade-cluster $(WEIR_RELEASED) $(WEIR) --catalog)
 
 # Each part takes about a minute of processor time in the test build.
 $(PARTS:%=verify-part-%): build test-broker

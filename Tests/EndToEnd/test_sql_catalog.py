@@ -234,6 +234,13 @@ class Catalog(WithCatalog):
         self.weir("submit", self.write("sums.sql", text), "--wait")
         self.assertEqual(self.sql.query("SELECT * FROM sink ORDER BY n"), [("22",), ("42",)])
 
+    def test_a_program_cannot_ignore_what_a_stored_table_adds_to_its_records(self):
+        program = self.write("lossy.fl", '(define-dataflow d (source all (stored-table "lossy")) (sink all (stdout)))')
+        for columns, options, words in [(", n AS 1", "", "computed"), (", WATERMARK FOR t AS t", "", ":time"),
+                                        ("", ", on_error = 'skip'", "on_error")]:
+            self.sql.run(f"CREATE OR REPLACE TABLE lossy (t TIMESTAMP{columns}) WITH (path = '{self.directory}/lossy.jsonl'{options})")
+            self.assertIn(words, self.weir("submit", program, check=False).stderr)
+
     def test_a_submitted_program_uses_stored_objects(self):
         self.sql.run(f"""CREATE VIEW large AS SELECT id, note FROM orders WHERE total > 10; CREATE SECRET s AS '{PASSWORD}';
                          CREATE TABLE sink (n BIGINT) WITH (path = '{self.directory}/joined', format = 'json')""")

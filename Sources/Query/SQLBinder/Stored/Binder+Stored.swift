@@ -53,13 +53,13 @@ extension Binder {
     }
 
     /// Returns the stored table that a statement writes, or nil if the name is not stored.
-    func storedTarget(_ name: Name) throws(QueryError) -> TableDefinition? {
+    func storedTarget(_ name: Name, isWritten: Bool = true) throws(QueryError) -> TableDefinition? {
         try self.lookUp(name).map { found throws(QueryError) in
             var table = try self.definition(of: found, at: name)
             if table.fields.isEmpty, let inferred = found.inferred, !inferred.hasDefaults {
                 table.fields = inferred.fields.map { Field($0.name, $0.type, nested: $0.nested) }
             }
-            return table.writable
+            return isWritten ? table.writable : table
         }
     }
 
@@ -182,8 +182,8 @@ extension BindingContext {
     }
 
     /// Returns the declaration of a stored table, or nil if there is no such relation.
-    package func storedTable(_ name: Name) throws(QueryError) -> TableDefinition? {
-        try Binder(self, source: []).storedTarget(name)
+    package func storedTable(_ name: Name, isWritten: Bool = true) throws(QueryError) -> TableDefinition? {
+        try Binder(self, source: []).storedTarget(name, isWritten: isWritten)
     }
 
     /// Returns the values of options.

@@ -34,6 +34,7 @@ package struct SubmittedSource {
     private var names: MentionedNames
     private var calls: [TableCall] = []
     private var hasQuery = false
+    private var hasEventTime = false
     private var bindsForm = false
 
     package init(_ source: SourceFile, isSQL: Bool) {
@@ -65,6 +66,7 @@ package struct SubmittedSource {
             default: ""
             }
         }
+        if words.contains("time") { self.hasEventTime = true }
         if words.first == "sql" { self.hasQuery = true }
         if words.first == Self.form, items.count > 1, case .string(let name) = items[1].kind {
             let range = items[0].range.start..<items[1].range.end
@@ -90,7 +92,7 @@ package struct SubmittedSource {
         var (bytes, keys) = (self.source.bytes, self.names.keys(in: catalog))
         for call in self.calls.sorted(by: { $0.range.lowerBound > $1.range.lowerBound }) {
             let outcome = DeepStack.run {
-                Result { () throws(QueryError) in try Self.text(of: call, catalog, connectors) }
+                Result { () throws(QueryError) in try self.text(of: call, catalog, connectors) }
             }
             do throws(QueryError) {
                 let lineBreaks = bytes[call.range].filter { $0 == UInt8(ascii: "\n") }
@@ -110,7 +112,20 @@ package struct SubmittedSource {
         .relation(String(call.name.lowercased().trimmingPrefix("public.")))
     }
 
-    private static func text(
+    /// Throws if a program would read other rows than a query of the table returns.
+    private func checkSource(_ table: TableDefinition, _ reference: TableReference) throws(QueryError) {
+        let hasOwnColumns = table.hasComputedColumns || !reference.metadata.isEmpty
+        if hasOwnColumns || reference.options["on_error"] != nil {
+            let subject = hasOwnColumns ? "computed or metadata columns" : "the option on_error"
+            let message = "the table '\(table.name)' has \(subject), which only SQL supports"
+            throw QueryError("unsupported", message, help: "use it in a SQL file, or store a second table without that")
+        }
+        guard reference.watermark != nil, !self.hasEventTime else { return }
+        let message = "the watermark of the table '\(table.name)' does not apply to a program"
+        throw QueryError("unsupported", message, help: "name the event time with :time")
+    }
+
+    private func text(
         of call: TableCall,
         _ catalog: CatalogState,
         _ connectors: any ConnectorResolver
@@ -125,13 +140,15 @@ package struct SubmittedSource {
             parameters: Dictionary(parameters) { $1 },
             nowMicroseconds: 0
         )
-        guard catalog[key]?.kind == .table, let table = try context.storedTable(Name(key.name, at: call.range)),
+        guard catalog[key]?.kind == .table,
+            let table = try context.storedTable(Name(key.name, at: call.range), isWritten: call.isWritten),
             let reference = table.external
         else {
             let help =
                 catalog[key] == nil ? "SHOW TABLES lists them" : "read a view with (sql \"SELECT …\") in a dataflow"
             throw QueryError("unknown-table", "there is no stored table '\(call.name)'", help: help)
         }
+        if !call.isWritten { try self.checkSource(table, reference) }
         let settings = try StreamFormats(formats: formats, connectors: connectors)
             .programCall(reference, fields: table.fields, isWritten: call.isWritten)
         let options = settings.options.filter { !call.options.contains($0.key) }.sorted { $0.key < $1.key }
