@@ -46,6 +46,7 @@ class SQLConnections(WithConnections):
         cls.node = cls.start("node")
 
     def await_metric(self, name, value):
+        """The metrics are reported periodically, so the value may be an earlier one."""
         pattern = re.compile(rf"^weir_sql_{name}\S* {value}$", re.MULTILINE)
         nodes.wait_until(lambda: pattern.search(self.node.request("GET", "/metrics")[1].decode()), f"{name} is {value}", 120)
 
@@ -125,24 +126,23 @@ class SQLConnections(WithConnections):
         self.fails("54000", connection.results)
 
     def test_connections_are_limited_but_can_still_be_cancelled(self):
-        self.await_metric("connections", 0)
+        self.node = self.start("full")
         connections = [self.connect() for _ in range(256)]
         self.fails("53300", self.connect)
         connections[0].start(ENDLESS)
         connections[0].expect("T")
         connections[0].cancel()
         self.fails("57014", connections[0].results)
-        self.doCleanups()
-        self.await_metric("connections", 0)
 
     def test_queued_and_running_queries_can_be_stopped(self):
         running, waiting = self.occupy(4), self.connect()
         self.assertEqual(waiting.value("SELECT 1"), "1")
         self.assertIn("timeout", self.fails("57014", waiting.run, f"SET statement_timeout = 50; {ENDLESS}").message)
-        self.await_metric("queued_queries", 0)
         waiting.start(ENDLESS)
         self.await_metric("queued_queries", 1)
-        waiting.cancel()
+        # A request has no effect until the server has read the statement.
+        while not select.select([waiting.socket], [], [], 0.05)[0]:
+            waiting.cancel()
         self.assertIn("user request", self.fails("57014", waiting.results).message)
         waiting.start("SELECT count(*) FROM generate_series(1, 3)")
         for connection in running:
@@ -165,7 +165,8 @@ class SQLConnections(WithConnections):
         stalled.expect("T")
         other.send(parse("SELECT * FROM generate_series(1, 5000)"), *(bind(portal=name) + execute(name, 1) for name in "abcdef"), SYNC)
         self.assertEqual(len(other.results()), 6)
-        self.await_metric("running_queries", 0)
+        for connection in self.occupy(4):
+            connection.close()
         self.assertEqual(sorted(int(row[0]) for row in stalled.results()[0].values), list(range(1, 8001)))
 
     def test_idle_connections_can_time_out(self):
@@ -190,6 +191,15 @@ class SQLConnections(WithConnections):
         self.assertEqual(connection.run("FETCH ALL c").tag, "FETCH 0")
 
     @slow
+    def test_the_progress_of_a_view_is_sent_while_the_client_waits(self):
+        connection = self.connect()
+        connection.start(f"CREATE MATERIALIZED VIEW endless AS {ENDLESS}")
+        while b"waiting for 'endless'" not in connection.buffer:
+            connection.fill(len(connection.buffer) + 1)
+        connection.cancel()
+        self.fails("57014", connection.results)
+
+    @slow
     def test_a_login_times_out_even_if_bytes_arrive(self):
         connection = self.connect(None)
         connection.send(struct.pack("!i", 100))
@@ -206,8 +216,12 @@ class SQLConnections(WithConnections):
     @slow
     def test_savepoints_and_spilled_results_are_limited(self):
         self.fails("54000", self.connect().run, "BEGIN" + "; SAVEPOINT a" * 4097)
+        self.node = self.start("spill")
         connection = self.connect()
         connection.run("BEGIN; DECLARE c CURSOR FOR SELECT repeat('x', 4000) FROM generate_series(1, 1000000000000)")
+        for count in [3, 4]:
+            connection.run("SELECT 1")
+            self.await_metric("statements_total", count)
         self.await_metric("running_queries", 0)
         self.fails("54000", connection.run, "MOVE ALL c")
 

@@ -83,6 +83,7 @@ final class ClientConnection {
         let backend = SessionBackend(self, user: login.user, role: role)
         let key = (self.control.processID, self.control.secret)
         let core = try ConnectionCore(backend, login: login, isSuperuser: role == .admin, key: key)
+        backend.core = core
         while true {
             self.control.becomeBusy()
             do {

@@ -129,5 +129,17 @@ extension ConnectionControl: RunObserver {
 
     func log(_ level: LogLevel, _ message: String) {
         self.state.withLock { if $0.notices.count < Self.noticesLimit { $0.notices.append((level != .info, message)) } }
+        // A task inherits the value, but runs on another thread.
+        guard unsafe withUnsafeCurrentTask(body: { unsafe $0 == nil }) else { return }
+        if let waiting = WaitingClient.current.get(), waiting.control === self { try? waiting.core.sendNotices() }
     }
+}
+
+// SAFETY: the value is bound on the connection's thread, and only the synchronous calls of that thread read it.
+/// The client for which this thread is working, so that it receives the progress of a long statement immediately.
+struct WaitingClient: @unchecked Sendable {
+    static let current = TaskLocal<WaitingClient?>(wrappedValue: nil)
+
+    let control: ConnectionControl
+    let core: ConnectionCore
 }

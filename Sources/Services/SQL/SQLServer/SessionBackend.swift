@@ -13,6 +13,7 @@ final class SessionBackend: ConnectionBackend {
     private let control: ConnectionControl
     private let admission: QueryAdmission
     private let session: QuerySession
+    weak var core: ConnectionCore?
 
     init(_ connection: ClientConnection, user: String, role: TokenGrant.Role) {
         (self.connection, self.control) = (connection, connection.control)
@@ -49,7 +50,14 @@ final class SessionBackend: ConnectionBackend {
                 return field.type == .text ? .uuid : field.type == .list(.text) ? PostgresType.uuid.array ?? type : type
             },
             columns: columns
-        ) { parameters throws(QueryError) in try self.open(statement, parameters, described: columns ?? []) }
+        ) { parameters throws(QueryError) in
+            func open() throws(QueryError) -> RunningStatement {
+                try self.open(statement, parameters, described: columns ?? [])
+            }
+            guard columns == nil, let core = self.core else { return try open() }
+            let client = WaitingClient(control: self.control, core: core)
+            return try WaitingClient.current.withValue(client) { Result(catching: open) }.get()
+        }
     }
 
     private func open(

@@ -271,8 +271,7 @@ extension ConnectionCore {
                 if batch.count > 0 {
                     try body(batch)
                 } else {
-                    self.forwardNotices()
-                    try self.flush()
+                    try self.sendNotices()
                 }
                 guard source.isSubscription else { continue }
                 // Changes are sent as soon as no more are available.

@@ -316,8 +316,8 @@ package final class ConnectionCore {
 
     func flush() throws(QueryError) {
         guard !self.output.isTooLong else { throw .fatal(.limitExceeded, "a row is larger than 1 GiB") }
+        defer { self.output.count = 0 }
         if self.output.count > 0 { try self.backend.send(self.output.bytes) }
-        self.output.count = 0
     }
 
     func warn(_ state: SQLState, _ message: String) {
@@ -329,6 +329,12 @@ package final class ConnectionCore {
 
     func forwardNotices() {
         for notice in self.backend.takeNotices() { self.warn(notice.isWarning ? .warning : .success, notice.message) }
+    }
+
+    /// Sends the backend's notices now, which the backend may request while it opens a statement.
+    package func sendNotices() throws(QueryError) {
+        self.forwardNotices()
+        try self.flush()
     }
 
     private func report(_ error: QueryError) {
