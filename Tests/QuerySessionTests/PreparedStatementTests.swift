@@ -32,12 +32,19 @@ struct PreparedStatementTests {
         return rows
     }
 
+    private struct Admission: StatementAdmission {
+        let ended: Wakeup
+
+        func enter(_ cancellation: QueryCancellation) {}
+        func leave() { self.ended.signal() }
+    }
+
     /// Opens a result of about 10 MB, and waits until its query has ended without reading it.
     private func unreadResult() throws -> StatementResult {
         let ended = Wakeup()
         let statement = try self.prepare("SELECT i, repeat('x', 500) || i FROM range(20000) t(i)")
         defer { ended.wait() }
-        return try self.session.open(statement, finished: ended.signal)
+        return try self.session.open(statement, admission: Admission(ended: ended))
     }
 
     @Test func `a described statement runs with different values`() throws {

@@ -111,22 +111,15 @@ final class CallRun: Sendable {
             }
         }
         let given = (request.parameters ?? []).prefix(isLast ? .max : statement.parameterTypes.count)
-        let result = try self.open(statement, given.map { .untyped($0.text) }, in: session.queries)
+        let result = try session.queries.open(
+            statement,
+            parameters: given.map { .untyped($0.text) },
+            cancellation: self.cancellation,
+            admission: self.admission
+        )
         defer { result.close() }
         guard isLast else { return try self.drain(result) { _ in true } }
         try self.write(result, of: statement, request, in: session)
-    }
-
-    private func open(
-        _ statement: PreparedStatement,
-        _ parameters: [ParameterValue],
-        in session: QuerySession
-    ) throws(QueryError) -> StatementResult {
-        let admission = statement.needsAdmission ? self.admission : nil
-        try admission?.enter(self.cancellation)
-        return try session.open(statement, parameters: parameters, cancellation: self.cancellation) {
-            admission?.leave()
-        }
     }
 
     /// Passes batches to `receive` until the result ends or `receive` returns false.

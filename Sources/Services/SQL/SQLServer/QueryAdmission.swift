@@ -6,7 +6,7 @@ internal import Synchronization
 /// The queue that limits how many queries run at the same time.
 ///
 /// Each waiting query blocks a thread, so the limits on connections also bound the queue.
-package final class QueryAdmission: Sendable {
+package final class QueryAdmission: StatementAdmission {
     package static let runningLimit = 4
     private static let waitSecondsLimit: Int64 = 30
     private static let cancellationPollMilliseconds: Int64 = 100

@@ -65,13 +65,15 @@ final class SessionBackend: ConnectionBackend {
         _ parameters: [ParameterValue],
         described: [ResultColumn]
     ) throws(QueryError) -> RunningStatement {
-        let (cancellation, admission) = (QueryCancellation(), statement.needsAdmission ? self.admission : nil)
+        let cancellation = QueryCancellation()
         let result = try self.control.run(cancellation, outlivesClient: statement.changesCatalog) {
             () throws(QueryError) in
-            try admission?.enter(cancellation)
-            return try self.session.open(statement, parameters: parameters, cancellation: cancellation) {
-                admission?.leave()
-            }
+            try self.session.open(
+                statement,
+                parameters: parameters,
+                cancellation: cancellation,
+                admission: self.admission
+            )
         }
         let isAsDescribed = result.fields == statement.fields && result.trimmedColumns == statement.trimmedColumns
         let columns = isAsDescribed ? described : statement.columns(result.fields, trimming: result.trimmedColumns)

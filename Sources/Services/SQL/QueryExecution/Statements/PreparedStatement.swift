@@ -31,8 +31,8 @@ package final class PreparedStatement {
     package internal(set) var changesCatalog = false
     package internal(set) var isSubscription = false
 
-    /// Whether the statement runs a job, so that a server should limit how many of its kind run at once.
-    package internal(set) var needsAdmission = false
+    /// Whether the statement is expected to run a job, and therefore waits for admission before it is bound.
+    var needsAdmission = false
 
     /// The plan of a key lookup, with the values that this text has for its literals.
     var lookup: (plan: KeyLookup, literals: [ParameterValue])?
@@ -44,6 +44,25 @@ package final class PreparedStatement {
 
     init(_ text: QueryText, syntax: Statement?, command: String, declaredTypes: [SQLType?]) {
         (self.text, self.syntax, self.command, self.declaredTypes) = (text, syntax, command, declaredTypes)
+    }
+}
+
+/// A limit on the number of statements that run jobs at the same time.
+package protocol StatementAdmission: Sendable {
+    func enter(_ cancellation: QueryCancellation) throws(QueryError)
+
+    /// Reports that the work of an admitted statement has ended, on any thread.
+    func leave()
+}
+
+/// The admission of one execution, which ends unless a background job takes it over.
+struct AdmissionTicket {
+    let admission: (any StatementAdmission)?
+    var held: (any StatementAdmission)?
+
+    mutating func acquire(_ cancellation: QueryCancellation) throws(QueryError) {
+        if self.held == nil { try self.admission?.enter(cancellation) }
+        self.held = self.admission
     }
 }
 

@@ -81,24 +81,24 @@ extension QuerySession {
 
     /// Runs a statement.
     ///
-    /// A query continues in the background, and any other statement is complete when the call returns. `finished` is
-    /// called once, on any thread, when the work has ended or failed.
+    /// A query continues in the background, and any other statement is complete when the call returns.
     package func open(
         _ statement: PreparedStatement,
         parameters: [ParameterValue] = [],
         cancellation: QueryCancellation = QueryCancellation(),
-        finished: @escaping @Sendable () -> Void = {}
+        admission: (any StatementAdmission)? = nil
     ) throws(QueryError) -> StatementResult {
-        var finished: (@Sendable () -> Void)? = finished
-        defer { finished?() }
         let values = try self.values(parameters, for: statement)
         if let (plan, literals) = statement.lookup, try plan.version == self.planVersion(),
             let rows = try plan.rows(parameters: values, literals: literals)
         {
             return StatementResult(statement.fields ?? [], trimming: statement.trimmedColumns, batches: [rows])
         }
+        var ticket = AdmissionTicket(admission: admission)
+        defer { ticket.held?.leave() }
+        if statement.needsAdmission { try ticket.acquire(cancellation) }
         return try self.withRun(statement.text, cancellation) { run throws(QueryError) in
-            try run.open(statement, values, finished: &finished)
+            try run.open(statement, values, &ticket)
         }
     }
 
@@ -156,6 +156,8 @@ extension QuerySession {
         _ body: (StatementRun) throws(QueryError) -> Value
     ) throws(QueryError) -> Value {
         let run = StatementRun(self, text: text, results: .columns, cancellation: cancellation)
-        do { return try run.caller.run { () throws(QueryError) in try body(run) } } catch { throw text.masked(self.advising(error)) }
+        do { return try run.caller.run { () throws(QueryError) in try body(run) } } catch {
+            throw text.masked(self.advising(error))
+        }
     }
 }

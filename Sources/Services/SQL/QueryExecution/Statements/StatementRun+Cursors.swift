@@ -11,11 +11,11 @@ internal import SQLSyntax
 internal import WorkerService
 
 extension StatementRun {
-    /// Runs a prepared statement, and takes `finished` if the work continues in the background.
+    /// Runs a prepared statement, and takes over the ticket if the work continues in the background.
     func open(
         _ statement: PreparedStatement,
         _ values: [ParameterValue],
-        finished: inout (@Sendable () -> Void)?
+        _ ticket: inout AdmissionTicket
     ) throws(QueryError) -> StatementResult {
         let latest = self.session.statements.latest.take()
         guard let syntax = statement.syntax == nil ? try self.onlyStatement() : statement.syntax else {
@@ -35,7 +35,7 @@ extension StatementRun {
             query.fields,
             trimming: query.trimmedColumns,
             batches: rows.map { [$0] } ?? [],
-            rest: rows == nil ? try self.start(draft, finished: &finished) : nil
+            rest: rows == nil ? try self.start(draft, &ticket) : nil
         )
         result.changedSettings = draft.members[0].record.changedSettings
         return result
@@ -98,25 +98,26 @@ extension StatementRun {
         return query
     }
 
-    private func start(_ draft: JobDraft, finished: inout (@Sendable () -> Void)?) throws(QueryError) -> ResultBuffer {
+    private func start(_ draft: JobDraft, _ ticket: inout AdmissionTicket) throws(QueryError) -> ResultBuffer {
+        try ticket.acquire(self.cancellation)
         let spill = JobSpillStore(self.resources(processCount: nil).spill, counters: WorkerCounters())
         let buffer = ResultBuffer(draft.members[0].query.fields, spill: spill, spilled: self.session.statements.spilled)
         let job = try self.plan(draft, receive: buffer.add).makeJob(text: self.text, at: 0)
         let driver = LocalJob(id: JobID(rawValue: job.name), graph: job, threadCount: self.session.options.threadCount)
-        let (text, cancellation, observer, done) = (self.text, self.cancellation, self.session.observer, finished)
+        let (text, cancellation, observer, held) = (self.text, self.cancellation, self.session.observer, ticket.held)
         buffer.whenClosed(driver.cancel)
         do {
             try DetachedThread.start(name: "weir-query") {
                 let summary = cancellation.running(driver.run, cancelJob: driver.cancel)
                 if let warning = summary.skippedRecordsWarning { observer.log(.warning, warning) }
-                done?()
+                held?.leave()
                 buffer.finish(summary.state == .finished ? nil : text.masked(job.error(of: summary)))
             }
         } catch {
             buffer.finish(.cancelled)
             throw QueryError("insufficient-resources", "\(error)", cause: .transient)
         }
-        finished = nil
+        ticket.held = nil
         return buffer
     }
 }
