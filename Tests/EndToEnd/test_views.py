@@ -83,12 +83,17 @@ class Views(WithViews):
 
         self.sql.run(create.format("sum(v * k) AS s"))
         self.assertEqual(self.batch(lines), [("-1", "2", "7"), ("1", "2", "14")])
+        prepared = self.connect()
+        prepared.send(pgwire.parse(lookup), pgwire.SYNC)
+        prepared.results()
         with concurrent.futures.ThreadPoolExecutor() as pool:
             replacement = pool.submit(self.connect().run, create.format("count(*) AS n, min(v) AS m"))
             while not concurrent.futures.wait([replacement], 0.01).done:
                 self.assertIn(self.sql.query(lookup), [[("1", "6")], [("1", "2", "1")]])
             replacement.result()
         self.assertEqual(self.sql.query(lookup), [("1", "2", "1")])
+        prepared.send(pgwire.bind(), pgwire.execute(), pgwire.SYNC)
+        self.assertRaisesRegex(pgwire.Error, "0A000", prepared.results)
         self.assertRaisesRegex(pgwire.Error, "0A000.*columns", self.batch, lines)
 
         job, lines = self.status("totals", "job"), self.connect().copy("COPY (SUBSCRIBE totals) TO STDOUT")

@@ -89,6 +89,7 @@ final class ClientConnection {
                 defer { self.server.record(exchange(&core.counts, with: (0, 0, 0))) }
                 guard try core.process(&self.input) else { return }
             }
+            backend.releaseSnapshots()
             self.control.becomeIdle(limit: core.idleLimit)
             try self.receive()
         }

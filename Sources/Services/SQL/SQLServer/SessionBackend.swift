@@ -31,6 +31,7 @@ final class SessionBackend: ConnectionBackend {
     func startTimer(milliseconds: Int) { self.control.startTimer(milliseconds: milliseconds) }
     func set(_ name: String, to value: String) throws(QueryError) { try self.session.set(name, to: value) }
     func publish(_ settings: [String: String]) { self.session.description.settings = settings }
+    func releaseSnapshots() { self.session.releaseSnapshots() }
     func dropTemporaryObjects() { self.session.dropTemporaryObjects() }
     func takeNotices() -> [(isWarning: Bool, message: String)] { self.control.takeNotices() }
     func sqlState(of error: QueryError) -> String { error.reportedState }

@@ -20,7 +20,7 @@ final class KeyLookup {
 
     /// The ``QuerySession/planVersion`` for which the plan is valid.
     let version: QuerySession.PlanVersion
-    private let current: @Sendable () throws(QueryError) -> (any KeyedTable)?
+    let current: @Sendable () throws(QueryError) -> (any KeyedTable)?
     private let bytes: [UInt8]
     private var key: [(source: Source, field: Field)] = []
     private var literalRanges: [Range<Int>] = []

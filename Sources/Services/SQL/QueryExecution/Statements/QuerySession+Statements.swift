@@ -2,6 +2,7 @@ package import Columns
 internal import ConnectorKit
 internal import Expressions
 internal import FluentSyntax
+internal import QueryPlan
 package import SQLBinder
 internal import SQLSyntax
 
@@ -18,6 +19,11 @@ struct StatementCache {
 
     /// The binding of the statement that was prepared last, which an immediate execution uses.
     var latest: (statement: PreparedStatement, draft: JobDraft, expiry: ContinuousClock.Instant)?
+
+    /// The snapshots with which the last statement was described.
+    ///
+    /// An immediate execution reads them, so that the replacement of a view cannot change its columns in between.
+    var snapshots: [any Table] = []
 }
 
 /// The interface for clients that describe a statement, run it with parameters, and read its rows as columns.
@@ -61,15 +67,24 @@ extension QuerySession {
     ) throws(QueryError) -> PreparedStatement {
         let text = QueryText(SourceFile(name: "<input>", bytes: bytes), parameters: self.options.parameters)
         self.statements.latest = nil
+        self.releaseSnapshots()
         if let cached = try self.cachedLookup(text, parameterTypes) { return cached }
-        return try self.withRun(text, cancellation) { run throws(QueryError) in try run.prepare(parameterTypes) }
+        return try self.withRun(text, cancellation) { run throws(QueryError) in
+            let statement = try run.prepare(parameterTypes)
+            self.statements.snapshots = run.scope.map { Array($0.tables.values) } ?? []
+            return statement
+        }
     }
+
+    /// Makes the next statement read the newest snapshots, which is necessary before waiting for the client.
+    package func releaseSnapshots() { self.statements.snapshots.removeAll(keepingCapacity: true) }
 
     private func cachedLookup(_ text: QueryText, _ types: [SQLType?]) throws(QueryError) -> PreparedStatement? {
         for known in self.statements.lookups.reversed() where known.declaredTypes == types {
             guard let plan = known.lookup?.plan, let literals = plan.literals(in: text.source.bytes),
-                try plan.version == self.planVersion(), !plan.isObsolete
+                try plan.version == self.planVersion(), let snapshot = try? plan.current()
             else { continue }
+            self.statements.snapshots.append(snapshot)
             let copy = PreparedStatement(text, syntax: nil, command: known.command, declaredTypes: types)
             (copy.fields, copy.trimmedColumns, copy.lookup) = (known.fields, known.trimmedColumns, (plan, literals))
             (copy.parameters, copy.parameterPostgresTypes) = (known.parameters, known.parameterPostgresTypes)
@@ -92,6 +107,7 @@ extension QuerySession {
         var finished: (@Sendable () -> Void)? = finished
         defer { finished?() }
         let values = try self.values(parameters, for: statement)
+        defer { self.releaseSnapshots() }
         if let (plan, literals) = statement.lookup, try plan.version == self.planVersion(),
             let rows = try plan.rows(parameters: values, literals: literals)
         {
@@ -156,6 +172,8 @@ extension QuerySession {
         _ body: (StatementRun) throws(QueryError) -> Value
     ) throws(QueryError) -> Value {
         let run = StatementRun(self, text: text, results: .columns, cancellation: cancellation)
-        do { return try run.caller.run { () throws(QueryError) in try body(run) } } catch { throw text.masked(self.advising(error)) }
+        do { return try run.caller.run { () throws(QueryError) in try body(run) } } catch {
+            throw text.masked(self.advising(error))
+        }
     }
 }

@@ -25,8 +25,10 @@ extension StatementRun {
         let (scope, cancellation, observer) = (StoredScope(state), self.cancellation, self.session.observer)
         scope.isAdmin = server.isAdmin
         scope.systemTable = { name throws(QueryError) in try server.views.systemTable(name, in: state) }
+        let described = self.session.statements.snapshots
         scope.viewTable = { [settings = self.session.settings] view throws(QueryError) in
-            try server.views.table(of: settings.applied(to: view), cancellation: cancellation) {
+            if let table = described.first(where: { $0.summary == view.name }) { return table }
+            return try server.views.table(of: settings.applied(to: view), cancellation: cancellation) {
                 observer.log(.warning, $0)
             }
         }
