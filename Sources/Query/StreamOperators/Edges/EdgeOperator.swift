@@ -21,6 +21,9 @@ package final class EdgeOperator {
     package let types: [SQLType]
 
     private let carriesWeights: Bool
+
+    /// Whether the edge only triggers a constant row, for which it may read any source.
+    private let discardsRows: Bool
     private let steps: any BatchConsumer
     private let results: BatchQueue
     private let withheld: WithheldRows?
@@ -60,6 +63,7 @@ package final class EdgeOperator {
             self.types = inputTypes
         }
         self.carriesWeights = edge.updates
+        self.discardsRows = if case .filter([.never], _) = edge.steps.first { true } else { false }
         self.withheld = edge.updates ? context.withheld : nil
         self.results = BatchQueue(weight + inputTypes.map(\.storage), context)
         self.router = EdgeRouter(routing, self.types, carriesWeights: edge.updates, context)
@@ -95,7 +99,7 @@ package final class EdgeOperator {
     /// Accepts at most `ColumnBatch.rowLimit` rows.
     package func take(_ batch: ChangeBatch) throws(QueryError) {
         guard self.carriesWeights else {
-            guard batch.weights == nil else { throw .updatesNotAllowed("an append-only edge") }
+            guard batch.weights == nil || self.discardsRows else { throw .updatesNotAllowed("an append-only edge") }
             return self.input.begin(batch.rows)
         }
         let weights = batch.weights ?? .generated(count: batch.count) { _ in 1 }
