@@ -5,6 +5,7 @@ import random
 import re
 import tempfile
 import unittest
+import uuid
 
 import nodes
 import pgwire
@@ -48,6 +49,23 @@ class ViewLookups(unittest.TestCase):
         self.assertNotEqual(self.sql.query("SELECT i FROM v WHERE a = 1"), [])
         self.sql.run("CREATE TEMP TABLE v (a int, i bigint)")
         self.assertEqual(self.sql.query("SELECT i FROM v WHERE a = 1"), [])
+
+    def test_a_uuid_is_found_in_any_spelling(self):
+        key = uuid.UUID(int=0xABC << 100)
+        self.sql.run(f"CREATE MATERIALIZED VIEW ids AS SELECT '{key}'::uuid AS id")
+        for condition, values, types in [(f"= '{key}'", [], []), (f"= '{str(key).upper()}'", [], []), ("= $1", [key.bytes], []),
+                                         ("= ANY($1)", [f"{{{key.hex}}}"], []), ("|| '' = ANY($1)", [f"{{NULL,{key.hex}}}"], [2951])]:
+            self.assertEqual(self.sql.run(f"SELECT id FROM ids WHERE id {condition}", *values, types=types).rows, [(str(key),)], condition)
+
+    def test_a_large_decimal_parameter_keeps_its_digits(self):
+        self.assertEqual(self.sql.value("SELECT $1::numeric", "12345678901234567890.12"), "12345678901234567890.12")
+
+    def test_a_rollup_follows_changes(self):
+        (self.directory / "changes.jsonl").write_text('{"op": "c", "after": {"id": 1}}\n{"op": "d", "before": {"id": 1}}\n')
+        self.sql.run(f"""CREATE TABLE changes (id int PRIMARY KEY)
+                           WITH (path = '{self.directory}/changes.jsonl', format = 'debezium-json', follow = true);
+                         CREATE MATERIALIZED VIEW rolled AS SELECT id, count(*) FROM changes GROUP BY ROLLUP (id)""")
+        self.assertEqual(self.sql.query("FROM rolled"), [(None, "0")])
 
     def test_skipped_records_are_reported(self):
         (self.directory / "bad.jsonl").write_text('{"a": 1}\n{"a\n')

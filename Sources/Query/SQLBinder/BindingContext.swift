@@ -64,6 +64,9 @@ package final class BindingRecord {
     /// Whether the plan contains values from the session or its catalog, and therefore must not be reused.
     package var readsSession = false
 
+    /// The positions of the result's columns that hold UUIDs in their canonical spelling.
+    package var uuidColumns: [Int] = []
+
     /// The calls of `set_config`, which the caller applies when it executes the statement.
     package var changedSettings: [(name: String, value: String, isLocal: Bool)] = []
 

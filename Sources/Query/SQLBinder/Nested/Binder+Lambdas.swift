@@ -151,6 +151,7 @@ extension Binder {
         let (symbol, range) = (try self.text(of: syntax.operands[1]), self.range(of: syntax))
         var value = self.typedValue(try self.aliasOID(self.expression(syntax.operands[0], scope)))
         let operand = try self.aliasOID(self.listOperand(syntax.operands[2], scope))
+        self.trackParameter(syntax.operands[2], comparedWith: value)
         let isRounded = value.type.isDecimal && operand.type != .null || value.type.isNumeric && operand.type == .json
         var list = try self.list(
             operand,
@@ -164,7 +165,8 @@ extension Binder {
         value = try self.reusable(self.adaptingFields([value, .column(0, element)], syntax.operands)[0], scope)
         if symbol == (isAll ? "<>" : "="), case .bytes(let bytes) = list.literalValue, !bytes.isEmpty {
             let items = ListElements(of: Column(.bytes, [.bytes(bytes)]), element).values.scalars
-            let test = try Expression.makeInList(value, items.map { .literal($0, element) }, at: range)
+            let listed = try Expression.makeInList(value, items.map { .literal($0, element) }, at: range)
+            let test = try self.adaptingLiterals(listed, at: range)
             return isAll ? test.negated : test
         }
         let tests = try self.each(.transform, list) { values throws(QueryError) in

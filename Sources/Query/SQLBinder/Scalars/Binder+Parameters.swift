@@ -54,6 +54,14 @@ extension Binder {
         return .literal(parameters.values[index].value, parameters.values[index].type)
     }
 
+    /// Records that the list of `ANY` or `ALL` has UUIDs, if it is a parameter.
+    func trackParameter(_ list: ExpressionSyntax, comparedWith value: Expression) {
+        guard let index = self.position(of: list), value.columnID.flatMap({ self.narrowTypes[$0] }) == [.uuid] else {
+            return
+        }
+        self.context.positional?.narrow[index] = [.uuid]
+    }
+
     /// Records the details of the types of an operation's parameters that a ``SQLType`` does not have.
     func trackParameters(of syntax: ExpressionSyntax, boundTo value: Expression) {
         guard let parameters = self.context.positional else { return }

@@ -37,6 +37,10 @@ extension Binder {
         switch found.content {
         case .rows(let table):
             relation = self.relation(self.scan(table), named: name.text)
+            for (field, column) in zip(table.fields, relation.plan.columns)
+            where field.narrow == [.uuid] && field.type == .text {
+                (self.narrowTypes[column.id], self.modifiers[column.expression]) = (field.narrow, .providedUUID)
+            }
             relation.columns = Array(relation.columns.prefix(found.fields.count))
         case .definition(let statement):
             if case .createView(_, let columns, let query) = statement.kind {

@@ -40,6 +40,15 @@ enum ParameterDecoder {
                 throw QueryError(state: .invalidText, "the text is not a UUID")
             }
             return .untyped(self.text(uuid: value))
+        case .list(.text) where type?.elementOID == PostgresType.uuid.oid:
+            let list = try ParameterValue.untyped(text).converted(to: .list(.text)).value
+            let items = try ListElements(of: Column(.bytes, [list]), .text).values.scalars.map {
+                item throws(QueryError) in
+                item == .null
+                    ? "NULL"
+                    : TextConversion.text(of: try self.text(TextConversion.text(of: item, .text), .uuid).value, .text)
+            }
+            return .untyped("{" + items.joined(separator: ",") + "}")
         case .list(.json):
             // A cast would turn each quoted element into a JSON string. Both kinds of list have the same encoding.
             let list = try ParameterValue.untyped(text).converted(to: .list(.text)).value

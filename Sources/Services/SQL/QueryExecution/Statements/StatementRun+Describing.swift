@@ -68,6 +68,10 @@ extension StatementRun {
             }
             for (index, range) in parameters.uses where statement.parameters[index].type == .null {
                 guard var type = conversions.types[range] else { continue }
+                // A cast to a decimal first estimates its operand as a double.
+                if type == .double, ["numeric", "decimal", "dec"].contains(parameters.typeNames[index]) {
+                    type = .numeric
+                }
                 type = type.mappingScalars { $0.isDecimal ? .numeric : $0 == .null ? .text : $0 }
                 (statement.parameters[index].type, values[index].type) = (type, type)
                 statement.parameters[index].narrow = parameters.narrow[index] ?? []
