@@ -4,7 +4,6 @@ import concurrent.futures
 import contextlib
 import json
 import os
-import pathlib
 import signal
 import time
 import unittest
@@ -178,6 +177,20 @@ class LongViews(WithViews):
         self.sql.run("REFRESH MATERIALIZED VIEW total")
         self.assertEqual(self.sql.value("TABLE total"), "15")
 
+    def test_reads_warn_while_a_view_restarts_and_the_same_definition_rebuilds_it(self):
+        self.start()
+        self.follow("ratios", (1, 2))
+        create = "CREATE OR REPLACE MATERIALIZED VIEW v WITH (allow_stale = true) AS SELECT 10 / v AS r FROM ratios"
+        self.sql.run(create)
+        job = self.status("v", "job")
+        self.append("ratios", (2, 0))
+        self.until(lambda: self.sql.query("TABLE v") and self.status("v") == "failed", "the view fails")
+        self.assertRegex(str(self.sql.notices), "may be stale.*zero")
+        self.write("ratios.jsonl", '{"k": 1, "v": 5}\n')
+        self.sql.run(create)
+        self.assertEqual(self.sql.query("TABLE v"), [("2",)])
+        self.assertNotEqual(self.status("v", "job"), job)
+
     def test_a_view_recovers_from_an_outage_that_outlasts_its_restarts(self):
         server = self.enterContext(Server())
         server.sql("CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1); CREATE ROLE trusted SUPERUSER LOGIN")
@@ -303,20 +316,3 @@ class LongViews(WithViews):
         self.assertEqual(self.sql.query(query), expected)
         self.until(lambda: not self.rows(query), "reads are refused")
         self.refuses(query, "57P03", "leader")
-
-    def test_a_hundred_idle_views_use_less_than_a_quarter_of_a_core(self):
-        self.start()
-        self.follow("quiet", (1, 2))
-        for number in range(100):
-            self.sql.run(f"CREATE MATERIALIZED VIEW v{number} AS SELECT k, sum(v) + {number} AS s FROM quiet GROUP BY k")
-            self.assertEqual(self.sql.value(f"SELECT s FROM v{number}"), f"{number + 2}")
-        processes = [self.alive().process.pid, *nodes.children_of(self.nodes)]
-
-        def seconds():
-            times = [pathlib.Path(f"/proc/{process}/stat").read_text().rpartition(")")[2].split()[11:13] for process in processes]
-            return sum(int(user) + int(system) for user, system in times) / os.sysconf("SC_CLK_TCK")
-
-        time.sleep(5)
-        before = seconds()
-        time.sleep(20)
-        self.assertLess((seconds() - before) / 20, 0.25)

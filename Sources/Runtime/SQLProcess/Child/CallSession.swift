@@ -22,7 +22,9 @@ final class CallSession: @unchecked Sendable {
         func printLine(_ line: [UInt8]) {}
 
         func log(_ level: LogLevel, _ message: String) {
-            self.messages.withLock { if level != .info, $0.count < Self.countLimit { $0.append(message) } }
+            self.messages.withLock {
+                if level != .info, $0.count < Self.countLimit, !$0.contains(message) { $0.append(message) }
+            }
         }
 
         func take() -> [String] { self.messages.withLock { exchange(&$0, with: []) } }

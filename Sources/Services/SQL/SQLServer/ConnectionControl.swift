@@ -128,7 +128,12 @@ extension ConnectionControl: RunObserver {
     func printLine(_ line: [UInt8]) { self.log(.info, String(decoding: line, as: UTF8.self)) }
 
     func log(_ level: LogLevel, _ message: String) {
-        self.state.withLock { if $0.notices.count < Self.noticesLimit { $0.notices.append((level != .info, message)) } }
+        self.state.withLock { state in
+            // A statement is bound once to describe it and once to run it.
+            guard state.notices.count < Self.noticesLimit, !state.notices.contains(where: { $0.message == message })
+            else { return }
+            state.notices.append((level != .info, message))
+        }
         // A task inherits the value, but runs on another thread.
         guard unsafe withUnsafeCurrentTask(body: { unsafe $0 == nil }) else { return }
         if let waiting = WaitingClient.current.get(), waiting.control === self { try? waiting.core.sendNotices() }

@@ -48,6 +48,11 @@ package struct JobsLink: Sendable {
         self.init(send: { Self.serve($0, on: node, respond: $1) }, isWanted: isWanted)
     }
 
+    /// Returns a link whose calls fail once `isWanted` returns false.
+    package func waiting(while isWanted: @escaping @Sendable () -> Bool) -> JobsLink {
+        JobsLink(send: self.send, isWanted: isWanted)
+    }
+
     private func call(_ tag: Tag, _ body: [UInt8] = []) throws(ClusterError) -> [UInt8] {
         let response = Mutex<[UInt8]?>(nil)
         let wakeup = Wakeup()

@@ -25,6 +25,13 @@ package protocol ViewProvider: Sendable {
         cancellation: QueryCancellation,
         warn: (String) -> Void
     ) throws(QueryError)
+    /// Builds a view again from the start of its input if its job has failed, and otherwise does nothing.
+    func rebuildIfFailed(
+        _ view: StoredObject,
+        cancellation: QueryCancellation,
+        warn: (String) -> Void
+    ) throws(QueryError)
+
     func refresh(_ view: StoredObject, cancellation: QueryCancellation, warn: (String) -> Void) throws(QueryError)
 
     /// Returns the view's rows and then its changes, each after the columns `batch` and `diff`.
@@ -92,7 +99,7 @@ extension QuerySession {
         }
     }
 
-    /// Returns a syntax error with the advice that applies to a connection.
+    /// Returns an error with the advice that applies to a connection.
     func advising(_ error: QueryError) -> QueryError {
         guard self.server != nil, error.code == "unsupported" else { return error }
         var error = error
@@ -101,6 +108,8 @@ extension QuerySession {
             error.help = "change the rows in the system that holds them; materialized views follow their sources"
         case "ALTER": error.help = "repeat the whole definition with CREATE OR REPLACE"
         case "GRANT", "REVOKE": error.help = "set the role of the user's token in the token file"
+        case _ where error.message.hasPrefix("a batch query cannot read '"):
+            error.help = "read it in a materialized view without the option refresh, and then query that view"
         default: break
         }
         return error

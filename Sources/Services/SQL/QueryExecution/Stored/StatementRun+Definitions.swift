@@ -72,6 +72,9 @@ extension StatementRun {
                 if error == CatalogState.outdated, attempt < Self.bindingLimit { continue }
                 throw error
             }
+            if mode == .replace, let view = state[object.key], view.current != nil, view.pending == nil {
+                return try server.views.rebuildIfFailed(view, cancellation: self.cancellation, warn: self.notify)
+            }
             // A refresh that is under way is not the work of this statement.
             guard kind == .materializedView, let view = state[object.key], let pending = view.pending,
                 view.current == nil || mode == .replace && view.definition != pending.definition
@@ -152,6 +155,7 @@ extension StatementRun {
             return
         case .stored(.createView(_, let columns, _, let query)):
             object.definition.fields = try Self.renamed(context.bind(query).query?.fields ?? [], to: columns)
+            for index in context.record.uuidColumns { object.definition.fields[index].narrow = [.uuid] }
         default: return
         }
         try Self.check(object.definition.fields)

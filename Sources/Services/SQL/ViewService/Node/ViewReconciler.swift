@@ -176,7 +176,7 @@ extension CatalogState {
                 }
                 return
             }
-            if pending.definition == current.definition {
+            if pending.definition == current.definition, !current.isStreaming {
                 _ = self.annotate(current.id, of: key, Note.failedRefresh, message)
             }
             _ = self.discard(id, of: key, failure: message)

@@ -56,6 +56,9 @@ struct FollowedView {
     /// The reason why the newest checkpoint is not served, and the time from which reads fail because of it.
     var problem: (error: QueryError, from: Duration)?
 
+    /// The warning about a job that runs but makes no progress, and the time from which a read checks that again.
+    var delay: (warning: String?, checkAt: Duration) = (nil, .zero)
+
     var isBehind: Bool { self.loadedRound < self.wantedRound }
 
     mutating func note(_ error: QueryError, from time: Duration) {
@@ -111,8 +114,8 @@ struct FollowedViews {
         self.views[oid] = view
         let isPlain =
             view.job != nil && view.job?.state != .failed && view.object?.current?.refreshFailure == nil
-            && view.served?.loss == nil
-        let end = self.contactAt + Self.silenceLimit
+            && view.served?.loss == nil && view.delay.warning == nil
+        let end = min(self.contactAt + Self.silenceLimit, view.delay.checkAt)
         view.gate.state.withLock { gate in
             (gate.open, gate.validUntil) = (isPlain ? view.served : nil, min(end, view.problem?.from ?? end))
         }

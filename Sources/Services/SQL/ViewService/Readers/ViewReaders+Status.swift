@@ -1,3 +1,4 @@
+internal import Synchronization
 package import CatalogCore
 package import Columns
 internal import CoreTypes
@@ -7,7 +8,7 @@ internal import JobsCore
 internal import Platform
 internal import QueryPlan
 
-/// The table `weir.views`.
+/// The table `weir.views`, and the warnings about delayed views.
 extension ViewReaders {
     private static let fields = [
         Field("name", .text), Field("state", .text), Field("job", .text), Field("checkpoint_age", .double),
@@ -28,6 +29,40 @@ extension ViewReaders {
         let columns = Self.fields.indices.map { index in Column(Self.fields[index].type.storage, rows.map { $0[index] })
         }
         return MemoryTable(name, Self.fields, [ColumnBatch(columns, count: rows.count)])
+    }
+
+    /// The interval at which the reads of a view check its job, and the time for which they wait for that check.
+    private static let delayCheck = (interval: Duration.seconds(5), timeout: Duration.milliseconds(200))
+
+    /// The delay beyond a view's freshness at which reads carry a warning.
+    private static let delayMilliseconds: Int64 = 15_000
+
+    /// Returns a warning if a view's job has not failed, but is restarting after an error or cannot read its input.
+    func delayWarning(for view: StoredObject, job id: UInt64) -> String? {
+        let (clock, now) = (self.follower.clock, self.follower.clock.now)
+        func record(_ warning: String?, in state: inout FollowedViews) {
+            state.views[view.oid]?.delay = (warning, now + Self.delayCheck.interval)
+            if let followed = state.views[view.oid] { state.store(followed, view.oid) }
+        }
+        let known = self.follower.state.withLock { state in
+            let known = state.views[view.oid]?.delay ?? (warning: nil, checkAt: now)
+            if known.checkAt <= now { record(known.warning, in: &state) }
+            return known
+        }
+        let link = self.follower.link.waiting { clock.now < now + Self.delayCheck.timeout }
+        guard known.checkAt <= now, let current = view.current, current.isStreaming, let job = try? link.job(id),
+            let report = link.progress(of: job)
+        else { return known.warning }
+        let status = report.streams.first.flatMap { StreamStatus(parsing: $0) }
+        var cause = report.situation.hasPrefix("runs") ? status?.retryProblem : job.restarts.reasons.last?.reason
+        if cause == nil, let age = status?.checkpointAge,
+            age > current.options.freshnessMilliseconds + Self.delayMilliseconds
+        {
+            cause = status?.warning ?? "it has not been updated for \(age / 1_000) s"
+        }
+        let warning = cause.map { "the materialized view '\(view.name)' may be stale: \($0)" }
+        self.follower.state.withLock { record(warning, in: &$0) }
+        return warning
     }
 
     private func row(

@@ -80,6 +80,19 @@ extension ViewReaders {
         try self.wait(for: started.generation, of: started.view, cancellation: cancellation, warn: warn)
     }
 
+    package func rebuildIfFailed(
+        _ view: StoredObject,
+        cancellation: QueryCancellation,
+        warn: (String) -> Void
+    ) throws(QueryError) {
+        guard let current = view.current, try self.cluster({ try $0.generations() }).jobs[current.id]?.state == .failed
+        else { return }
+        let (id, now) = (Generation.randomID(), SystemWallClock().millisecondsSince1970)
+        let catalog = try self.store.update { _ = $0.beginRefresh(of: view.key, id: id, at: now) }
+        guard let changed = catalog[view.key], let pending = changed.pending else { return }
+        try self.wait(for: pending.id, of: changed, cancellation: cancellation, warn: warn)
+    }
+
     /// Asks a generation's job once to cover all input, and returns whether it has committed such a checkpoint.
     private func catchUp(
         _ generation: Generation,

@@ -72,7 +72,7 @@ package final class ViewReaders: ViewProvider {
             let waits = isReplaced && reading.served.fields != view.definition.fields
             return waits && self.follower.clock.now < deadline ? nil : reading
         }
-        if let warning { warn(warning) }
+        if let warning = warning ?? self.delayWarning(for: view, job: served.job) { warn(warning) }
         return served
     }
 
@@ -150,7 +150,9 @@ package final class ViewReaders: ViewProvider {
         }
         if let job = followed.job, job.state == .failed, let cause = try self.cluster({ try $0.job(job.id) })?.failure {
             guard view.current?.options.allowsStale == true, followed.problem?.error != .building else {
-                let help = "REFRESH MATERIALIZED VIEW resumes it, and SET allow_stale = true reads its last rows"
+                let help =
+                    "REFRESH MATERIALIZED VIEW resumes it, CREATE OR REPLACE rebuilds it, and "
+                    + "SET allow_stale = true reads its last rows"
                 throw QueryError("not-ready", "\(subject) has failed: \(cause)", help: help)
             }
             warning = "\(subject) is stale, because it has failed: \(cause)"
