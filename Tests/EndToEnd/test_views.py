@@ -199,7 +199,8 @@ class LongViews(WithViews):
         self.sql.run("CREATE MATERIALIZED VIEW waiting AS SELECT count(*) AS n FROM late")
         creator = self.connect()
         creator.start(f"CREATE OR REPLACE MATERIALIZED VIEW waiting WITH (parallelism = 1) AS {ENDLESS}")
-        self.assertIn(b"waiting for 'waiting'", creator.socket.recv(1000))
+        while b"waiting for 'waiting'" not in creator.buffer:
+            creator.fill(len(creator.buffer) + 1)
         creator.close()
         time.sleep(1)
         self.alive().kill()
