@@ -77,7 +77,7 @@ final class RecordCutter {
     private var header: [UInt8] = []
     private var needsHeader = false
     private var joined: UnsafeMutableRawBufferPointer
-    private var joinedCapacity = 64
+    private var joinedCapacity = 0
     private var joinedCount = 0
 
     init(_ ends: RecordEnds) {
