@@ -199,7 +199,7 @@ let query: [Target] = [
     target("Query/SQLSyntax", ["Columns", "CoreTypes"], isCold: true),
     target("Query/QueryPlan", ["Columns", "Expressions"]),
     target("Query/StreamQuery", ["Columns", "Expressions", "QueryPlan"]),
-    target("Query/SQLBinder", ["Columns", "Expressions", "QueryPlan", "SQLSyntax", "StreamQuery"], isCold: true),
+    target("Query/SQLBinder", ["Columns", "Expressions", "QueryPlan", "SQLSyntax", "StreamQuery"]),
     target("Query/StreamPlanning", ["Columns", "Expressions", "QueryPlan", "StreamQuery"], isCold: true),
     target("Query/QueryEngine", ["Columns", "Expressions", "QueryPlan"]),
     target("Query/ViewSnapshots", ["Columns", "Expressions", "QueryEngine", "QueryPlan"]),
