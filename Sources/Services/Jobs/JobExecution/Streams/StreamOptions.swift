@@ -48,6 +48,9 @@ package struct StreamOptions: Sendable {
     /// A warning that was determined before the run started.
     package var note: String?
 
+    /// Whether a source has a watermark, without which no split can hold back event time.
+    package var usesEventTime = true
+
     /// The settings of the materialized view that the stream maintains, if any.
     package var view: ViewStreamOptions?
 

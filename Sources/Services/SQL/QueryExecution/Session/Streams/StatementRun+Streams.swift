@@ -111,6 +111,7 @@ extension StatementRun {
         let endpoints = planned.endpoints(result: result, overwrites: options.settings.overwritesOutput)
         let id = JobID(rawValue: "job-" + String(SystemEntropy().next() >> 32 | 1 << 31, radix: 16))
         let source = self.text.displayed
+        let usesEventTime = draft.inputs.contains { $0.reference.watermark != nil }
         let view = self.text.view.map {
             ViewStreamOptions(
                 freshness: $0.freshness,
@@ -120,7 +121,7 @@ extension StatementRun {
         }
         let make: @Sendable (Int) throws(ConnectorError) -> StreamJob = { incarnation throws(ConnectorError) in
             var run = try options.streaming.options(of: name, options.settings, incarnation: incarnation)
-            (run.warn, run.view) = (warn, view)
+            (run.warn, run.view, run.usesEventTime) = (warn, view, usesEventTime)
             var distribution = distribution
             distribution?.settings.incarnation = incarnation
             return StreamJob(
