@@ -198,6 +198,14 @@ class LongViewsOfSources(WithViewJobs):
         self.assertEqual(self.create("pruned", "WITH unused AS (FROM endless) SELECT count(*) FROM ended"), ["1"])
         self.assertEqual(self.refreshed("pruned"), ["1"])
 
+    def test_a_busy_view_without_a_watermark_is_healthy(self):
+        self.table("busy", "v INT", "format = 'json'")
+        self.create("counted", "SELECT count(*) FROM busy")
+        for _ in range(15):
+            self.lines("busy-1", {"v": 1})
+            time.sleep(1)
+        self.assertNotIn("event time", self.weir("why", "counted").stdout)
+
     def test_an_idle_view_takes_no_checkpoints_but_still_closes_windows(self):
         self.table("quiet", "t TIMESTAMP, WATERMARK FOR t AS t", "format = 'json', idle_after = '8 s'")
         self.lines("quiet-1", {"t": "2020-01-01 00:00:01"})

@@ -23,7 +23,11 @@ struct SQLRoutes {
         router.delete("/v1/sql/sessions/:id") { try await self.relay(.closeSession, $0, $1) }
     }
 
-    private func relay(_ operation: SQLCall.Operation, _ request: Request, _ context: ControlContext) async throws -> Response {
+    private func relay(
+        _ operation: SQLCall.Operation,
+        _ request: Request,
+        _ context: ControlContext
+    ) async throws -> Response {
         let grant = context.caller.grant
         var call = SQLCall(operation, user: grant?.name, isAdmin: grant?.allowsSharedData(.admin) ?? true)
         call.session = context.parameters.get("id")
@@ -43,7 +47,9 @@ struct SQLRoutes {
         context.caller.sqlChanges.withLock { $0 = reply.changes }
         var headers: HTTPFields = [.contentType: reply.contentType, .xContentTypeOptions: "nosniff"]
         if let name = HTTPField.Name(ControlClient.noticeHeader) {
-            headers[values: name] = reply.notices.map { PercentCoding.encode(Array($0.utf8.prefix(Self.noticeBytesLimit))) }
+            headers[values: name] = reply.notices.map {
+                PercentCoding.encode(Array($0.utf8.prefix(Self.noticeBytesLimit)))
+            }
         }
         let content = ResponseBody(contentLength: reply.byteCount) { writer in
             try await writer.write(ByteBuffer(bytes: first))

@@ -40,7 +40,9 @@ final class NodeSession: Sendable {
     private static func check(_ send: () throws -> ControlClient.Reply) throws(Problem) -> ControlClient.Reply {
         let reply: ControlClient.Reply
         do { reply = try send() } catch ClusterError.unknownOutcome {
-            throw Problem(detail: "the connection to the node ended, so the statement's outcome is unknown or incomplete")
+            throw Problem(
+                detail: "the connection to the node ended, so the statement's outcome is unknown or incomplete"
+            )
         } catch {
             throw Problem(detail: "\(error)")
         }
@@ -51,7 +53,9 @@ final class NodeSession: Sendable {
 
     /// Runs one statement and prints its result, and returns false if standard output has failed.
     func run(_ bytes: [UInt8], in shell: SQLShell, cancellation: QueryCancellation) throws(Problem) -> Bool {
-        guard let text = String(validating: bytes, as: UTF8.self) else { throw Problem(detail: "the text is not UTF-8") }
+        guard let text = String(validating: bytes, as: UTF8.self) else {
+            throw Problem(detail: "the text is not UTF-8")
+        }
         let (console, layout) = (shell.console, shell.format == .table ? shell.output : nil)
         let request = JSONValue([
             "sql": .string(text), "session": .string(self.id),
@@ -72,7 +76,12 @@ final class NodeSession: Sendable {
             extendLifetime(watch)
         }
         _ = try Self.check {
-            let reply = try self.client.send(.post, "/v1/sql", body: Array(request.text.utf8), seconds: Self.statementSeconds) {
+            let reply = try self.client.send(
+                .post,
+                "/v1/sql",
+                body: Array(request.text.utf8),
+                seconds: Self.statementSeconds
+            ) {
                 if isWritable.value, !cancellation.isCancelled { isWritable.value = console.writeResults($0) }
             }
             for notice in reply.notices { console.note("warning: \(notice)") }

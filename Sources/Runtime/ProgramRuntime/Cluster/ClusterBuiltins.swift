@@ -50,11 +50,17 @@ struct ClusterBuiltins {
 
     // MARK: Queries
 
-    private func lookUpView(_ arguments: [Value], at range: SourceRange, in arena: inout Arena) throws(EvaluationError) -> Value {
+    private func lookUpView(
+        _ arguments: [Value],
+        at range: SourceRange,
+        in arena: inout Arena
+    ) throws(EvaluationError) -> Value {
         let request = try EvaluationError.locating(at: range) { () throws(EvaluationError.Code) in
             try ViewLookup.request(view: arguments[0], key: arguments[1])
         }
-        guard let access = self.context.membership.access else { throw EvaluationError(ViewLookup.withoutCluster, at: range) }
+        guard let access = self.context.membership.access else {
+            throw EvaluationError(ViewLookup.withoutCluster, at: range)
+        }
         let response = try self.context.askCluster(range) { _ throws(ClusterError) in try access.query(request) }
         do { return try ViewLookup.rows(in: response, &arena) } catch { throw EvaluationError(error, at: range) }
     }

@@ -59,7 +59,7 @@ package final class ProgramSession: Sendable {
     private static let progressMilliseconds: Int64 = 250
 
     /// The longer interval of a materialized view, because a node may run hundreds of them.
-    private static let viewProgressMilliseconds: Int64 = 1_900
+    private static let viewProgressMilliseconds: Int64 = 3_000
 
     /// The timeout for messages from the job manager.
     ///

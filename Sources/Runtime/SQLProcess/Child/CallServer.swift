@@ -139,7 +139,9 @@ final class CallServer: Sendable {
                 state.spare.lastIndex { isPlain && $0.belongs(to: call) }.map { state.spare.remove(at: $0) }
             }
             let session =
-                if let spare { spare } else { try CallSession(for: call, variables: request.variables, self.makeSession) }
+                if let spare { spare } else {
+                    try CallSession(for: call, variables: request.variables, self.makeSession)
+                }
             try run.execute(request, in: session)
             guard isPlain, session.hasOnlyQueried else { return }
             return self.state.withLock { $0.spare = $0.spare.suffix(Self.spareLimit - 1) + [session] }
@@ -147,7 +149,10 @@ final class CallServer: Sendable {
         let session = try self.state.withLock { state throws(SQLProblem) in
             let found = try Self.session(id, of: call, in: state)
             guard found.running == nil else {
-                throw SQLProblem(QueryError("session-busy", "the session is serving another request"), sqlState: "55006")
+                throw SQLProblem(
+                    QueryError("session-busy", "the session is serving another request"),
+                    sqlState: "55006"
+                )
             }
             state.sessions[id]?.running = run
             return found.session

@@ -32,7 +32,8 @@ struct SQLRequest: Decodable {
         guard let text = String(validating: body, as: UTF8.self) else {
             throw SQLProblem(QueryError("invalid-request", "the request is not valid UTF-8"), sqlState: "22021")
         }
-        var request = body.first { $0 > 0x20 } == UInt8(ascii: "{") ? try self.decode(Data(body)) : SQLRequest(sql: text)
+        var request =
+            body.first { $0 > 0x20 } == UInt8(ascii: "{") ? try self.decode(Data(body)) : SQLRequest(sql: text)
         request.format = request.format ?? Format(rawValue: format ?? "json")
         guard request.format != nil else { throw .invalid("the format must be json, jsonl, csv or table") }
         guard request.limit == nil || request.format == .json || request.format == .table else {
@@ -93,7 +94,8 @@ struct SQLRequest: Decodable {
             {
                 let scale = text.drop { $0 != "." }.dropFirst().count
                 self.text = text
-                self.type = Int64(text) != nil ? .bigint : .decimal(precision: text.count(where: \.isNumber), scale: scale)
+                self.type =
+                    Int64(text) != nil ? .bigint : .decimal(precision: text.count(where: \.isNumber), scale: scale)
             } else {
                 (self.text, self.type) = ("\(try container.decode(Double.self))", .double)
             }

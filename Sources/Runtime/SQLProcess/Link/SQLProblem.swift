@@ -39,6 +39,8 @@ struct SQLProblem: Error {
             "length": self.characters.map { .count($0.count) },
         ])
         let body = Array((document.text + "\n").utf8)
-        return (SQLReply(status: self.status.code, contentType: "application/problem+json", byteCount: body.count), body)
+        return (
+            SQLReply(status: self.status.code, contentType: "application/problem+json", byteCount: body.count), body
+        )
     }
 }

@@ -188,8 +188,18 @@ package final class SQLNodeService: NodeService {
 
     package func count(into metrics: inout NodeMetrics) {
         let state = self.state.withLock { $0 }
-        metrics.add("sql_process_up", "Whether the SQL process is running.", .gauge, [("", state.process == nil ? 0 : 1)])
-        metrics.add("sql_process_exits_total", "The number of exits of the SQL process.", .counter, [("", state.exitCount)])
+        metrics.add(
+            "sql_process_up",
+            "Whether the SQL process is running.",
+            .gauge,
+            [("", state.process == nil ? 0 : 1)]
+        )
+        metrics.add(
+            "sql_process_exits_total",
+            "The number of exits of the SQL process.",
+            .counter,
+            [("", state.exitCount)]
+        )
         for (name, subject, _) in SQLHost.metrics {
             guard let value = state.counters.values[name] else { continue }
             metrics.add(name, "The number of \(subject).", name.hasSuffix("_total") ? .counter : .gauge, [("", value)])

@@ -125,7 +125,9 @@ extension JSONValue {
         var fields: [Field] = []
         for column in self.list("columns") {
             let digits = (column.string("type") ?? "").compactMap(\.hexDigitValue)
-            let bytes = (0..<digits.count / 2).map { (index: Int) in UInt8(digits[2 * index] << 4 | digits[2 * index + 1]) }
+            let bytes = (0..<digits.count / 2).map { (index: Int) in
+                UInt8(digits[2 * index] << 4 | digits[2 * index + 1])
+            }
             var reader = MessageReader(bytes)
             guard let name = column.string("name"), var field = try? [Field(from: &reader)],
                 (try? field.readNarrowTypes(from: &reader)) != nil

@@ -76,7 +76,8 @@ extension StreamJob {
         status.warning = self.counters.warning ?? status.deliveryProblem
         status.checkpointProblem = state.checkpointProblem
         // If windows stay open until the input ends, there is no slowest split to report.
-        status.slowestSplit = self.stream.order == .unknown || !self.options.usesEventTime ? nil : self.counters.slowestSplit
+        status.slowestSplit =
+            self.stream.order == .unknown || !self.options.usesEventTime ? nil : self.counters.slowestSplit
         status.inputRecords = self.counters.inputRecords
         status.outputRecords = self.counters.outputRecords
         status.inputPerSecond = state.monitor.inputPerSecond

@@ -163,9 +163,9 @@ final class ViewDriver {
                 )
             }
         }
+        guard new.token >= job.program.refreshToken else { return nil }
         // The old job keeps the view fresh while the new one reads the input that has arrived during a long build.
         guard new.manifest.createdAt - (new.coveredAt ?? 0) > Self.backlogMilliseconds else { return ready }
-        guard new.token >= job.program.refreshToken else { return nil }
         guard self.catchUpCounts[job.id, default: 0] < Self.catchUpLimit else { return ready }
         self.catchUpCounts[job.id, default: 0] += 1
         _ = try? self.link.perform(.view(job.id, .refresh))

@@ -193,7 +193,16 @@ final class ViewFollower: Sendable {
     ///
     /// The last checkpoint of a replaced job may be ahead of its successor, which is therefore asked to catch up.
     private func hasOvertaken(_ checkpoint: ViewCheckpoint, _ view: FollowedView, _ oid: Int) -> Bool {
-        guard let served = view.served, let job = view.job, job.id != served.job, !job.state.isTerminal else { return true }
+        guard let served = view.served, let job = view.job, job.id != served.job, !job.state.isTerminal else {
+            return true
+        }
+        // Any refresh after the promotion will do, so the readers of all nodes wait only for the first one.
+        if let current = view.object?.current, current.id != served.generation,
+            case let promoted = current.originalInput,
+            promoted.coveredAt != nil, checkpoint.token > promoted.token
+        {
+            return true
+        }
         if let handover = view.handover, handover.job == job.id { return checkpoint.token >= handover.token }
         if let token = try? self.link.perform(.view(job.id, .refresh)) {
             self.state.withLock { $0.views[oid]?.handover = (job.id, token) }
