@@ -75,9 +75,7 @@ extension StreamJob {
         status.deliveryProblem = state.deliveryProblem ?? (state.phase == .running ? self.counters.sinkWarning : nil)
         status.warning = self.counters.warning ?? status.deliveryProblem
         status.checkpointProblem = state.checkpointProblem
-        // If windows stay open until the input ends, there is no slowest split to report.
-        status.slowestSplit =
-            self.stream.order == .unknown || !self.options.usesEventTime ? nil : self.counters.slowestSplit
+        if self.tracksEventTime { status.slowestSplit = self.counters.slowestSplit }
         status.inputRecords = self.counters.inputRecords
         status.outputRecords = self.counters.outputRecords
         status.inputPerSecond = state.monitor.inputPerSecond
@@ -182,4 +180,9 @@ extension StreamJob {
         guard let directory = self.options.stateDirectory else { return }
         try? StatusFile(disk: LocalDisk(), directory: directory).write(self.metrics.status)
     }
+}
+
+extension StreamJob {
+    /// Whether a split can hold back event time, which it cannot if windows stay open until the input ends.
+    fileprivate var tracksEventTime: Bool { self.stream.order != .unknown && self.options.usesEventTime }
 }
