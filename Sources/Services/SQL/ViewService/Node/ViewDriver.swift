@@ -34,6 +34,9 @@ final class ViewDriver {
     /// The time since which each delayed step has been due.
     private var dueSince: [ViewReconciler.Step: Duration] = [:]
     private var catchUpCounts: [UInt64: Int] = [:]
+
+    /// For each replacement that is ready, the time and the old job's checkpoint at that time.
+    private var handovers: [UInt64: (since: Duration, checkpoint: StreamCheckpoint)] = [:]
     private var sampledAt = Duration.zero
     private(set) var samples: [ViewSample] = []
 
@@ -48,6 +51,7 @@ final class ViewDriver {
     /// The lag at which a replacement is asked to catch up again, which happens at most `catchUpLimit` times.
     private static let backlogMilliseconds: Int64 = 2_000
     private static let catchUpLimit = 3
+    private static let handoverDelayLimit = Duration.seconds(1)
 
     /// The number of identical failures after which a pending generation is not restarted again.
     private static let failureLimit: UInt32 = 4
@@ -130,6 +134,7 @@ final class ViewDriver {
             self.sampledAt = self.clock.now
             self.samples = views.map { self.manifests.sample(of: $0, jobs, reconciler.present) }
             self.manifests.keepOnly(jobs.values)
+            self.handovers = self.handovers.filter { ledger[$0.key] != nil }
             self.catchUpCounts = self.catchUpCounts.filter { ledger[$0.key] != nil }
         }
         guard !views.isEmpty || !reconciler.jobs.isEmpty else { return nil }
@@ -165,11 +170,20 @@ final class ViewDriver {
         }
         guard new.token >= job.program.refreshToken else { return nil }
         // The old job keeps the view fresh while the new one reads the input that has arrived during a long build.
-        guard new.manifest.createdAt - (new.coveredAt ?? 0) > Self.backlogMilliseconds else { return ready }
+        guard new.manifest.createdAt - (new.coveredAt ?? 0) > Self.backlogMilliseconds else {
+            return self.mayHandOver(from: last, to: job.id) ? ready : nil
+        }
         guard self.catchUpCounts[job.id, default: 0] < Self.catchUpLimit else { return ready }
         self.catchUpCounts[job.id, default: 0] += 1
         _ = try? self.link.perform(.view(job.id, .refresh))
         return nil
+    }
+
+    /// Waits briefly for the old job's next checkpoint, which readers serve until the new job has overtaken it.
+    private func mayHandOver(from last: StreamCheckpoint, to job: UInt64) -> Bool {
+        let start = self.handovers[job] ?? (since: self.clock.now, checkpoint: last)
+        self.handovers[job] = start
+        return last.number != start.checkpoint.number || self.clock.now - start.since >= Self.handoverDelayLimit
     }
 
     private func perform(_ step: ViewReconciler.Step, _ catalog: CatalogState, _ ledger: JobCatalog) throws {
