@@ -213,7 +213,7 @@ NIGHT_FUZZ := Backups History Messages
 
 # The commit selects the part that `make verify` runs, so successive commits cover all parts and a rerun repeats one.
 PARTS := simulation cluster actors data streams savepoints jobs dashboard soak store sql sql-server sql-streams connectors postgres \
-	s3-input s3-output iceberg backups kubernetes views
+	s3-input s3-output iceberg backups kubernetes views view-failures view-sources
 COMMIT_NUMBER := 0x$(shell git rev-parse --short=7 HEAD 2>/dev/null || echo 0)
 PART ?= $(word $(shell echo $$(($(COMMIT_NUMBER) % $(words $(PARTS)) + 1))),$(PARTS))
 
@@ -302,7 +302,12 @@ verify-part-store:
 
 verify-part-views:
 	scripts/chaos-views $(WEIR) --seed 1
-	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k LongViews
+
+verify-part-view-failures:
+	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k test_views.LongViews
+
+verify-part-view-sources:
+	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k LongViewsOfSources
 
 verify-part-postgres:
 	scripts/chaos-postgres $(WEIR) --seed 1

@@ -199,12 +199,12 @@ class LongViewsOfSources(WithViewJobs):
         self.assertEqual(self.refreshed("pruned"), ["1"])
 
     def test_a_busy_view_without_a_watermark_is_healthy(self):
-        self.table("busy", "v INT", "format = 'json'")
-        self.create("counted", "SELECT count(*) FROM busy")
+        self.table("untimed", "v INT", "format = 'json'")
+        self.create("counted", "SELECT count(*) FROM untimed")
         for _ in range(15):
-            self.lines("busy-1", {"v": 1})
+            self.lines("untimed-1", {"v": 1})
             time.sleep(1)
-        self.assertNotIn("event time", self.weir("why", "counted").stdout)
+        self.assertNotIn("has not advanced", self.weir("why", "counted").stdout)
 
     def test_an_idle_view_takes_no_checkpoints_but_still_closes_windows(self):
         self.table("quiet", "t TIMESTAMP, WATERMARK FOR t AS t", "format = 'json', idle_after = '8 s'")

@@ -179,14 +179,14 @@ class LongViews(WithViews):
 
     def test_reads_warn_while_a_view_restarts_and_the_same_definition_rebuilds_it(self):
         self.start()
-        self.follow("ratios", (1, 2))
-        create = "CREATE OR REPLACE MATERIALIZED VIEW v WITH (allow_stale = true) AS SELECT 10 / v AS r FROM ratios"
+        self.follow("divisors", (1, 2))
+        create = "CREATE OR REPLACE MATERIALIZED VIEW v WITH (allow_stale = true) AS SELECT 10 / v AS r FROM divisors"
         self.sql.run(create)
         job = self.status("v", "job")
-        self.append("ratios", (2, 0))
+        self.append("divisors", (2, 0))
         self.until(lambda: self.sql.query("TABLE v") and self.status("v") == "failed", "the view fails")
         self.assertRegex(str(self.sql.notices), "may be stale.*zero")
-        self.write("ratios.jsonl", '{"k": 1, "v": 5}\n')
+        self.write("divisors.jsonl", '{"k": 1, "v": 5}\n')
         self.sql.run(create)
         self.assertEqual(self.sql.query("TABLE v"), [("2",)])
         self.assertNotEqual(self.status("v", "job"), job)
