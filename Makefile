@@ -189,8 +189,9 @@ chaos-postgres: build test-broker ## Kill nodes and PostgreSQL KILLS=200 times u
 	scripts/chaos-postgres $(WEIR) --kills $(KILLS)
 
 .PHONY: chaos-views
-chaos-views: build test-broker ## Kill nodes and replace a materialized view KILLS=200 times while clients read it
-	scripts/chaos-views $(WEIR) --kills $(KILLS)
+chaos-views: build test-broker ## Kill nodes and replace a materialized view KILLS=200 times while pandas and JDBC read it
+	@scripts/setup --sql-clients
+	.build/sql-clients/bin/python scripts/chaos-views $(WEIR) --drivers --kills $(KILLS)
 
 demo-postgres: build ## Start PostgreSQL, pgbench and a job, and show the job's table of totals changing
 	@scripts/setup --postgres
@@ -233,6 +234,7 @@ verify-full: DEPTH = 3
 verify-full: lint layers test test-custom verify-binary test-jobs check-sql check-sql-clients check-avro check-sql-memory chaos-sql $(PARTS:%=verify-part-%) ## Run all tests and all long checks on the release build
 	scripts/simulate $(SIMULATE) --first $$(date +%s%N) --seconds $(FRESH_SECONDS) --seeds 1000000
 	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k SQLProcess
+	@$(MAKE) --no-print-directory -o build chaos-views KILLS=9
 	scripts/test-replacement $(WEIR)
 	scripts/bench-postgres-changes $(WEIR) --filter memory
 	@FUZZ_BUILD=debug FUZZ_SKIP='$(NIGHT_FUZZ)' $(MAKE) --no-print-directory fuzz
