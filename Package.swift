@@ -832,6 +832,7 @@ let fuzzTargets: [Target] =
         fuzz("URL", ["HTTPCore"]),
         fuzz("RaftLog", ["RaftStorage", "RaftCore", "Simulation", "CoreTypes"]),
         fuzz("Data", ["DataCore", "ClusterCore", "CoreTypes"]),
+        fuzz("Jobs", ["JobsCore", "ClusterCore", "CoreTypes"]),
         fuzz("Eventual", ["EventualCore", "EventualService"]),
         fuzz("ActorMessages", ["ActorsCore", "Engine", "FluentSyntax"]),
         fuzz("Services", ["ServingCore", "Engine", "FluentSyntax"]),

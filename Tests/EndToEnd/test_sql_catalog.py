@@ -126,6 +126,19 @@ class Catalog(WithCatalog):
         self.assertIn("weir node --sql", local.stderr)
         self.assertNotIn(PASSWORD, local.stderr)
 
+    def test_secrets_columns_and_scripts_have_size_limits(self):
+        self.sql.run(f"CREATE SECRET largest AS '{'x' * (64 << 10)}'")
+        self.refuses("54000", f"CREATE SECRET larger AS '{'x' * ((64 << 10) + 1)}'")
+        self.refuses("54000", "CREATE VIEW wide AS SELECT " + ", ".join(f"1 AS c{number}" for number in range(1665)), saying="1664")
+        for number in range(5):
+            self.sql.run(f"CREATE VIEW v{number} AS SELECT /* {'x' * (220 << 10)} */ 1 AS c{number}")
+        self.refuses("54000", "CREATE MATERIALIZED VIEW large AS FROM v0, v1, v2, v3, v4", saying="1 MiB")
+
+    def test_the_temporary_objects_of_a_connection_are_limited(self):
+        self.refuses("54000", "CREATE TEMP TABLE large AS SELECT repeat('x', 1 << 20) || i FROM range(70) t(i)", saying="64 MiB")
+        self.sql.run("".join(f"CREATE TEMP VIEW v{number} AS SELECT 1;" for number in range(256)))
+        self.refuses("54000", "CREATE TEMP VIEW more AS SELECT 1", saying="256")
+
     def test_a_materialized_view_is_checked_before_it_is_stored(self):
         self.sql.run(f"CREATE TABLE log (id INT) WITH (path = '{self.path}', follow = true)")
         for rest, word in [("AS SELECT 'é', nope FROM log", "nope"), ("WITH (fresh = '1 s') AS TABLE log", "fresh"),

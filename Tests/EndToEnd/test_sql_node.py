@@ -317,6 +317,13 @@ class SQLProcess(harness.WithDirectory):
         self.assertEqual(self.connect(node, **login).value("SELECT current_user"), "ada")
 
     @full
+    def test_the_size_of_a_response_is_limited(self):
+        node = self.start("large")
+        response = ask(node, "POST", "/v1/sql", "SELECT i, repeat('x', 1000) AS x FROM range(1100000) t(i)")
+        self.assertEqual((response.status, response.json["sqlstate"]), (400, "54000"))
+        self.assertEqual(ask(node, "POST", "/v1/sql", "SELECT 1").status, 200)
+
+    @full
     def test_the_number_of_sessions_is_limited(self):
         node = self.start("sessions")
         self.assertEqual([ask(node, "POST", "/v1/sql/sessions").status for _ in range(257)], [200] * 256 + [429])

@@ -10,7 +10,7 @@ import Testing
 /// Tests of jobs that are replayed on another node after the first node was lost.
 @Suite struct ReplayedProgramTests {
     /// The log as seen by a node that crashes during a given transaction, before it receives the response.
-    private final class DyingLog: DataLog {
+    final class DyingLog: DataLog {
         private let log: LocalDataLog
         private let left: Atomic<Int>
 
