@@ -87,6 +87,9 @@ final class CSVCellReader: CellReader {
             }
         }
         if let start = file.layout.swallowingRecord { self.warnAboutSwallowedLines(at: Int64(start)) }
+        if let name = file.names.first?.lowercased(), name.hasPrefix("<!doctype") || name.hasPrefix("<html") {
+            self.warn(about: "html") { "'\(file.resource)' is read as CSV, but it starts like an HTML page" }
+        }
     }
 
     private static func shown(_ separator: UInt8) -> String {
