@@ -61,5 +61,12 @@ class SystemCatalogs(harness.WithDirectory):
         self.sql.run("SELECT set_config('application_name', $1, false)", "report")
         self.assertEqual(self.sql.value("SELECT setting FROM pg_settings WHERE name = 'application_name'"), "report")
 
+    def test_set_config_takes_effect_only_if_it_is_evaluated(self):
+        self.sql.run("SELECT set_config('my.table', relname, false) FROM pg_class WHERE relkind = 'm'")
+        self.sql.run("SELECT set_config('my.table', 'other', false) WHERE false")
+        self.sql.run("SELECT CASE WHEN oid = 0 THEN set_config('my.table', 'other', false) END FROM pg_am")
+        self.assertEqual(self.sql.error("SELECT set_config('my.table', 'other', false) FROM range(1001)").sqlstate, "54000")
+        self.assertEqual(self.sql.value("SHOW my.table"), "ids")
+
     def test_a_missing_relation_has_its_own_error_code(self):
         self.assertEqual(self.sql.error("SELECT $1::regclass", "absent").sqlstate, "42P01")

@@ -12,6 +12,8 @@ package enum NarrowType: UInt8, Hashable, Sendable {
     case float
     /// A double that was widened from a 32-bit float, and is printed and compared as one.
     case widenedFloat
+    /// `CHAR(n)`, `jsonb`, and text that a database sorts in another order, which only the binder distinguishes.
+    case padded, jsonb, label
 
     /// The values of an integer type.
     package var range: ClosedRange<Int128>? {
@@ -29,7 +31,7 @@ package enum NarrowType: UInt8, Hashable, Sendable {
     /// The type as which queries process the values.
     package var widened: SQLType? {
         switch self {
-        case .wide: nil
+        case .wide, .padded, .jsonb, .label: nil
         case .tinyint, .smallint, .utinyint, .usmallint: .integer
         case .uinteger: .bigint
         case .ubigint: .decimal(precision: 20, scale: 0)

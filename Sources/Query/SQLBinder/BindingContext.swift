@@ -64,11 +64,11 @@ package final class BindingRecord {
     /// Whether the plan contains values from the session or its catalog, and therefore must not be reused.
     package var readsSession = false
 
-    /// The positions of the result's columns that hold UUIDs in their canonical spelling.
-    package var uuidColumns: [Int] = []
+    /// The PostgreSQL types that the result's columns have beyond their ``SQLType``s, by position.
+    package var marks: [Int: NarrowType] = [:]
 
-    /// The calls of `set_config`, which the caller applies when it executes the statement.
-    package var changedSettings: [(name: String, value: String, isLocal: Bool)] = []
+    /// The receiver of the calls of `set_config`, if the statement has any.
+    package var settingChanges: SettingChanges?
 
     package init() {}
 }

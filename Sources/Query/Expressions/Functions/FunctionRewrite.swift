@@ -20,7 +20,7 @@ struct FunctionRewrite: Sendable {
 
     static let all: [String: FunctionRewrite] = Dictionary(
         uniqueKeysWithValues: [
-            PostgresFunctions.rewrites,
+            PostgresFunctions.rewrites, JSONBFunctions.rewrites,
             Self.general, Self.texts, DateParts.rewrites, JSONFunctions.rewrites, FlinkFunctions.rewrites,
         ].joined().map {
             ($0.name, $0)

@@ -2,7 +2,7 @@ internal import Columns
 
 /// The functions that read and build JSON text.
 enum JSONFunctions {
-    static let all: [ScalarFunction] = Self.readers + Self.builders
+    static let all: [ScalarFunction] = Self.readers + Self.builders + JSONBFunctions.all
 
     private static let readers: [ScalarFunction] = [
         ScalarFunction("->", [.json, .text], .json, [.options([1])], .slice(Self.value)),
@@ -140,6 +140,10 @@ enum JSONFunctions {
             output.append(value.count > 0 ? value : Bytes("null"))
         }
         output.append(isObject ? "}" : "]")
+        return self.checkDepth(of: output, row)
+    }
+
+    static func checkDepth(of output: borrowing TextWriter, _ row: Row) -> Bool? {
         // Short text cannot exceed the nesting limit.
         guard output.count > 2 * TextCursor.jsonDepthLimit, !output.isTooLong, !TextCursor.isJSON(output.bytes) else {
             return true

@@ -8,13 +8,10 @@ enum PostgresFunctions {
     private static let conversions: [ScalarFunction] = [
         ScalarFunction("::text", [.any], .text, [], .batch { $0.arguments[0].trimmedText($0.types[0]) }),
         ScalarFunction("::varchar", [.text, .bigint], .text, [.fallible], .slice(Self.fitted)),
-        ScalarFunction(
-            "::uuid",
-            [.text],
-            .text,
-            [.fallible],
-            .text { Self.uuid($0, &$1) ?? $0.fail("this is not a UUID") }
-        ),
+        ScalarFunction("::uuid", [.text], .text, [.fallible], .text(Self.checkedUUID)),
+        // These two convert a column to its declared type, so they keep a primary key unique.
+        ScalarFunction("::UUID", [.text], .text, [.fallible], .text(Self.checkedUUID)),
+        ScalarFunction("::CHAR", [.text], .text, [], .slice(Self.unpadded)),
         ScalarFunction("::uuid?", [.text], .text, [], .text(Self.uuid)),
         ScalarFunction(
             "::time",
@@ -141,6 +138,16 @@ enum PostgresFunctions {
     }
 
     /// Writes the canonical form of a UUID, which may have braces and a hyphen after any group of four digits.
+    private static func unpadded(_ row: Row) -> Bytes? {
+        var text = row.text(0)
+        while text.count > 0, text[text.count - 1] == UInt8(ascii: " ") { text = text[0..<text.count - 1] }
+        return text
+    }
+
+    private static func checkedUUID(_ row: Row, _ output: inout TextWriter) -> Bool? {
+        self.uuid(row, &output) ?? row.fail("this is not a UUID")
+    }
+
     private static func uuid(_ row: Row, _ output: inout TextWriter) -> Bool? {
         var cursor = TextCursor(row.text(0))
         let hasBraces = cursor.take("{")

@@ -4,14 +4,17 @@ internal import Columns
 struct JSONKey {
     static let function = ScalarFunction("::key", [.json], .json, [], .batch { Self.keys(of: $0.arguments[0]) })
 
+    /// Whether a `null` member differs from a missing one, and only the last member with each name counts.
+    private var keepsNulls = false
     private var output = TextWriter()
     private var scratch = TextWriter()
 
     /// A stack with the positions in the output of the members of the open objects.
-    private var members: [Range<Int>] = []
+    private var members: [(name: Range<Int>, end: Int)] = []
 
-    static func keys(of column: Column) -> Column {
+    static func keys(of column: Column, keepsNulls: Bool = false) -> Column {
         var (result, arena, key) = (Column(.bytes, count: column.count), TextArena(), JSONKey())
+        key.keepsNulls = keepsNulls
         let (texts, keys) = (column.texts, result.texts)
         for row in 0..<column.count {
             key.output.count = 0
@@ -50,7 +53,7 @@ struct JSONKey {
         }
     }
 
-    /// Appends an object without its `null` members, which equal missing members in a structure.
+    /// Appends an object in the order of its names; in a structure, a `null` member equals a missing one.
     private mutating func append(object: Bytes) {
         var cursor = TextCursor(object[1..<object.count])
         self.output.append("{")
@@ -60,19 +63,28 @@ struct JSONKey {
             guard cursor.take(":"), let value = cursor.takeJSONValue() else { break }
             cursor.skipJSONSpaces()
             _ = cursor.take(",")
-            guard value[0] != UInt8(ascii: "n") else { continue }
+            guard self.keepsNulls || value[0] != UInt8(ascii: "n") else { continue }
             let offset = self.output.count
             self.append(name)
+            let written = offset..<self.output.count
             self.output.append(":")
             self.append(value)
-            self.members.append(offset..<self.output.count)
+            self.members.append((written, self.output.count))
         }
         let text = self.output.bytes
-        self.members[first...].sort { text[$0].compare(text[$1]) < 0 }
+        let keepsLast = self.keepsNulls
+        func sorted(_ member: (name: Range<Int>, end: Int)) -> Bytes {
+            text[keepsLast ? member.name : member.name.lowerBound..<member.end]
+        }
+        self.members[first...].sort { sorted($0).compare(sorted($1)) < 0 }
         self.scratch.count = 0
-        for member in self.members[first...] {
+        for index in first..<self.members.count {
+            let (name, end) = self.members[index]
+            if keepsLast, index + 1 < self.members.count, text[name].equals(text[self.members[index + 1].name]) {
+                continue
+            }
             if self.scratch.count > 0 { self.scratch.append(",") }
-            self.scratch.append(text[member])
+            self.scratch.append(text[name.lowerBound..<end])
         }
         self.members.removeSubrange(first...)
         self.output.count = start

@@ -11,6 +11,12 @@ extension Binder {
         "abs", "negate", "floor", "ceil", "round", "greatest", "least", "nullif",
     ]
 
+    /// The functions that return `INTEGER` in PostgreSQL, which matters to drivers that return `BIGINT` as a string.
+    private static let integerFunctions: Set = [
+        "ntile", "array_length", "array_upper", "array_position", "cardinality", "json_array_length",
+        "jsonb_array_length",
+    ]
+
     /// Reports the first warning of each kind in a statement.
     func warn(_ warning: QueryError) {
         if self.warningCodes.insert(warning.code).inserted { self.context.warn?(warning) }
@@ -25,6 +31,11 @@ extension Binder {
             case .compare, .isSame, .inList: return try self.adaptingLiterals(value, at: range)
             default: return value
             }
+        }
+        if case .call(let call) = syntax.kind, call.isDistinct { self.nested.needsPostgresKeys = true }
+        if value.type == .json {
+            self.nested.needsPostgresKeys = true
+            self.trackJSONB(value, syntax)
         }
         switch syntax.kind {
         case .number(let text) where value.type == .double:
@@ -82,6 +93,9 @@ extension Binder {
         of name: String,
         at range: Range<Int>
     ) throws(QueryError) -> Expression {
+        if value.type == .bigint, self.hasPostgresArrays, Self.integerFunctions.contains(name) {
+            return try self.converted(value, to: .integer, at: range)
+        }
         guard ["round", "trunc", "floor", "ceil", "ceiling", "sign"].contains(name),
             let type = value.arguments.first?.type
         else { return value }
@@ -218,6 +232,7 @@ extension Binder {
     func printed(_ query: BoundQuery) -> BoundQuery {
         var query = query
         query.postgresTypes = self.system.resultTypes
+        for (position, mark) in self.context.record.marks { query.postgresTypes[position] = PostgresType(marked: mark) }
         if self.dialect == .postgres {
             query.trimmedColumns = query.fields.indices.filter { query.fields[$0].type.hasTrimmedText }
         }

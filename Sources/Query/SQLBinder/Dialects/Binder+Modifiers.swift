@@ -1,4 +1,4 @@
-internal import Columns
+package import Columns
 internal import Expressions
 internal import QueryPlan
 internal import SQLSyntax
@@ -15,6 +15,30 @@ enum TypeModifier: Hashable, Sendable {
     case providedUUID
     /// A number of a database, which only text holds exactly.
     case providedNumber
+    /// A value of a database, such as an enum, that Weir can order only as text.
+    case label
+    case jsonb
+
+    /// Creates the modifier that a connector or a materialized view has recorded in a field.
+    init?(markedIn field: Field) {
+        switch field.type.isNested ? nil : field.narrow.first {
+        case .uuid: self = .providedUUID
+        case .padded: self = .length(.max, isPadded: true)
+        case .label: self = .label
+        case .jsonb: self = .jsonb
+        default: return nil
+        }
+    }
+
+    var mark: NarrowType? {
+        switch self {
+        case .uuid, .providedUUID: .uuid
+        case .length(_, isPadded: true): .padded
+        case .label: .label
+        case .jsonb: .jsonb
+        default: nil
+        }
+    }
 
     init?(_ name: TypeName?, _ type: SQLType) {
         guard let name else { return nil }
@@ -22,6 +46,7 @@ enum TypeModifier: Hashable, Sendable {
         case ("numeric", nil), ("decimal", nil), ("dec", nil):
             guard type.leaves.allSatisfy(\.isDecimal) else { return nil }
             self = .plainNumeric
+        case ("jsonb", nil) where type == .json: self = .jsonb
         case (let word, let size) where type == .text:
             let isPadded = ["char", "character", "bpchar"].contains(word)
             guard word == "uuid" || size != nil || (isPadded && word != "bpchar") else { return nil }
@@ -36,6 +61,16 @@ enum TypeModifier: Hashable, Sendable {
 extension TableDefinition {
     /// Whether an insert depends on parts of the declaration that the fields do not express.
     package var enforcesModifiers: Bool { self.dialect == .postgres && !self.modifiers.isEmpty }
+
+    /// Returns the table's fields with the marks of their declared types.
+    package func marking(_ fields: [Field]) -> [Field] {
+        fields.map { field in
+            guard let mark = self.modifiers[field.name]?.mark else { return field }
+            var field = field
+            field.narrow = self.dialect == .postgres ? [mark] : []
+            return field
+        }
+    }
 }
 
 extension Binder {
@@ -94,18 +129,43 @@ extension Binder {
             return isPadded ? try .makeCall("rtrim", [text], at: range) : text
         case .secondPlaces(let places): return try .makeCall("::time", [value, .bigint(places)], at: range)
         case .uuid: return try .makeCall(isLenient ? "::uuid?" : "::uuid", [value], at: range)
-        case .plainNumeric, .providedUUID, .providedNumber, nil: return value
+        case .plainNumeric, .providedUUID, .providedNumber, .label, .jsonb, nil: return value
         }
     }
 
     /// Records the modifiers that the stored rows of a table are known to satisfy.
     func trackModifiers(of table: TableDefinition, in rows: BoundQuery) {
-        let isEnforced = table.enforcesModifiers && table.external == nil
         for (field, column) in zip(rows.fields, rows.plan.columns) {
-            let modifier = table.modifiers[field.name]
-            guard isEnforced || modifier == .providedUUID || modifier == .providedNumber else { continue }
+            guard let modifier = table.modifiers[field.name],
+                table.enforcesModifiers || [.providedUUID, .providedNumber, .label].contains(modifier)
+            else { continue }
             self.modifiers[column.expression] = modifier
         }
+    }
+
+    func mark(of column: PlanColumn) -> NarrowType? { self.modifiers[column.expression]?.mark }
+
+    /// Converts the `UUID` and `CHAR(n)` columns of an external table to the form in which they are compared.
+    func normalised(_ rows: BoundQuery, of table: TableDefinition, at range: Range<Int>) -> BoundQuery {
+        guard table.enforcesModifiers else { return rows }
+        let values = zip(rows.fields, rows.plan.columns).map { field, column -> Expression in
+            switch table.modifiers[field.name] {
+            case .uuid where field.narrow != [.uuid]:
+                .nested("::UUID", [column.expression], .text, at: self.substituteRange ?? range)
+            case .length(..<Int.max, isPadded: true): .nested("::CHAR", [column.expression], .text)
+            default: column.expression
+            }
+        }
+        let plan = self.replacingColumns(of: rows.plan, with: values)
+        for (old, new) in zip(rows.plan.columns, plan.columns) where old.id != new.id { self.narrowTypes[old.id] = nil }
+        return BoundQuery(plan: plan, fields: rows.fields)
+    }
+
+    func warnIfLabel(_ value: Expression, at range: Range<Int>) {
+        guard !self.modifiers.isEmpty, self.modifiers[value] == .label else { return }
+        let message = "this value is ordered as text, although its type in PostgreSQL may have another order"
+        let help = "order an enum by array_position(ARRAY['low', 'high'], x), or write x || '' to order it as text"
+        self.warn(QueryError("text-order", message, help: help, at: range))
     }
 
     /// Converts the string literals that are compared with a `UUID` or a `CHAR(n)` to the form of such values.

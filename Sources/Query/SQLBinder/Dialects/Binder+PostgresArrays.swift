@@ -28,6 +28,12 @@ extension Binder {
         }
     }
 
+    /// Converts a list of scalars to text such as `{1,NULL}`, or returns nil if the ordinary conversion applies.
+    func arrayText(_ value: Expression, _ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Expression? {
+        guard self.hasPostgresArrays, case .list(let element) = value.type, !element.isNested else { return nil }
+        return try self.builtIn("_array_text", [value], syntax, scope)
+    }
+
     /// Returns the list that `unnest` reads, which in PostgreSQL consists of the elements of all dimensions.
     func unnestedList(_ list: Expression, _ syntax: ExpressionSyntax) -> Expression {
         if case .call(let call) = syntax.kind, call.name.key == "regexp_match_list" { return list }

@@ -4,14 +4,24 @@ internal import QueryPlan
 
 /// The rewriting of comparisons for values that can be equal although their bytes differ.
 ///
-/// These are JSON values of a known shape, and nested values that contain maps, intervals or JSON.
+/// These are JSON values of a known shape or in the PostgreSQL dialect, and nested values that contain maps,
+/// intervals or JSON.
 extension Binder {
-    private func needsKey(_ value: Expression) -> Bool {
-        guard value.type == .json else { return value.type.isNested && value.equalityKey.kind != value.kind }
-        return self.shape(of: value) != nil && self.usesGeneration(2)
+    /// The aggregates whose result shows that PostgreSQL removes duplicates by sorting.
+    private static let listingAggregates: Set = ["array_agg", "string_agg", "json_agg"]
+
+    private func isJSONB(_ value: Expression) -> Bool {
+        value.type == .json && self.dialect == .postgres && self.shape(of: value) == nil
     }
 
-    private func key(_ value: Expression) -> Expression { self.needsKey(value) ? value.equalityKey : value }
+    private func needsKey(_ value: Expression) -> Bool {
+        guard value.type == .json else { return value.type.isNested && value.equalityKey.kind != value.kind }
+        return self.isJSONB(value) || self.shape(of: value) != nil && self.usesGeneration(2)
+    }
+
+    private func key(_ value: Expression) -> Expression {
+        self.isJSONB(value) ? value.jsonbKey : self.needsKey(value) ? value.equalityKey : value
+    }
 
     private func key(_ key: SortKey) -> SortKey {
         key.mapExpression { value in
@@ -26,8 +36,13 @@ extension Binder {
         var result = value
         for index in value.arguments.indices { result.arguments[index] = self.comparingByValue(value.arguments[index]) }
         switch value.kind {
+        case .compare(let test) where test != .equal && test != .notEqual && value.arguments.allSatisfy(self.isJSONB):
+            let keys = result.arguments.map(\.jsonbKey)
+            result.arguments = [.nested("jsonb_cmp", keys, .bigint, at: value.range), .bigint(0)]
         case .compare, .isSame, .inList:
-            if value.arguments.contains(where: self.needsKey) { result.arguments = result.arguments.map(\.equalityKey) }
+            guard value.arguments.contains(where: self.needsKey) else { break }
+            let areJSONB = value.arguments.allSatisfy(self.isJSONB)
+            result.arguments = result.arguments.map { areJSONB ? $0.jsonbKey : $0.equalityKey }
         default: break
         }
         return result
@@ -35,7 +50,9 @@ extension Binder {
 
     /// Returns a plan that compares, groups and sorts by keys; shared plans were rewritten when they were bound.
     func comparingByValue(in plan: LogicalPlan) -> LogicalPlan {
-        guard !self.nestedTypes.isEmpty || self.context.identifiers.neededGeneration > 1 else { return plan }
+        guard
+            !self.nestedTypes.isEmpty || self.nested.needsPostgresKeys || self.context.identifiers.neededGeneration > 1
+        else { return plan }
         return self.withKeys(plan).rewritten { self.comparingByValue($0) }
     }
 
@@ -58,6 +75,9 @@ extension Binder {
     private func withKeys(_ call: AggregateCall) -> AggregateCall {
         var call = call
         let isDistinct = call.isDistinct || call.function == "approx_count_distinct"
+        if isDistinct, call.order.isEmpty, self.dialect == .postgres, Self.listingAggregates.contains(call.function) {
+            call.order = [SortKey(call.arguments[0])]
+        }
         if isDistinct { call.arguments = call.arguments.map(self.key) }
         call.order = call.order.map { call.isDistinct ? $0.mapExpression(self.key) : self.key($0) }
         return call

@@ -23,6 +23,9 @@ struct NestedBinding {
     var isInMacro = false
     var hasListLiteral = false
 
+    /// Whether the statement has JSON values or distinct aggregates, which the PostgreSQL dialect treats specially.
+    var needsPostgresKeys = false
+
     /// The call of `unnest` that most recently returned a structure whose members are to become columns.
     var expandedCall: ExpressionSyntax?
 

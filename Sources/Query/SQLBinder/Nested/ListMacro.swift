@@ -88,6 +88,14 @@ struct ListMacro: Sendable {
         str_to_map(s a b) _last_entries([{'key': regexp_split_to_array(x, b)[1], 'value': CASE WHEN x ~ b \
         THEN regexp_replace(substring(x, length(regexp_split_to_array(x, b)[1]) + 1), b, '') END} \
         FOR x IN regexp_split_to_array(s, a) IF x <> ''])
+        jsonb_exists_any(j l) CASE WHEN j IS NOT NULL THEN len(list_filter(l, x -> jsonb_exists(j, x))) > 0 END
+        jsonb_exists_all(j l) CASE WHEN j IS NOT NULL THEN len(list_filter(l, x -> NOT jsonb_exists(j, x))) = 0 END
+        _json_path(j l) list_reduce(l, (a, x) -> json_extract_path(a, x), j)
+        _json_without(j l) list_reduce(_values(l), (a, x) -> jsonb_delete(a, x), j)
+        _array_text(l) '{' || array_to_string([CASE WHEN x IS NULL THEN 'NULL' ELSE _element_text(concat(x)) END \
+        FOR x IN l], ',') || '}'
+        _element_text(s) CASE WHEN s ~* '^(null)?$|[{},"\\\\\\s]' \
+        THEN '"' || replace(replace(s, '\\', '\\\\'), '"', '\\"') || '"' ELSE s END
         row_to_json array_to_json to_jsonb(a) to_json(a)
         """
 

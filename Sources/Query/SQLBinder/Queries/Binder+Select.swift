@@ -135,6 +135,11 @@ extension Binder {
         if isDistinct { plan = self.distinct(plan) }
         let outputs = plan.columns
         self.trackColumns(outputs, scope.items.map(\.value))
+        for (column, item) in zip(outputs, scope.items) where self.mark(of: column) != nil {
+            // A cast such as that from UUID to TEXT leaves no trace in the expression.
+            guard let name = item.syntax?.typeName, TypeModifier(name, column.type)?.mark == nil else { continue }
+            self.modifiers[column.expression] = nil
+        }
         var keys: [SortKey] = []
         for (position, syntax) in late.order {
             let value =

@@ -126,7 +126,8 @@ extension Binder {
     ) throws(QueryError) -> BoundQuery {
         if let contents { return self.declaring(table.fields, for: self.scan(contents)) }
         if let reference = table.external {
-            let rows = self.declaring(table.fields, for: try self.scan(reference, at: range))
+            let stored = self.normalised(try self.scan(reference, at: range), of: table, at: range)
+            let rows = self.declaring(table.fields, for: stored)
             return self.addingComputedColumns(of: table, to: rows, at: range)
         }
         let columns = table.fields.map { self.makeColumn(for: $0) }
@@ -136,6 +137,9 @@ extension Binder {
     func scan(_ table: any Table) -> BoundQuery {
         let fields = table.fields
         let columns = fields.map { self.makeColumn(for: $0) }
+        for (field, column) in zip(fields, columns) where !field.narrow.isEmpty && field.narrow != [.uuid] {
+            self.modifiers[column.expression] = TypeModifier(markedIn: field)
+        }
         return BoundQuery(
             plan: LogicalPlan(.scan(table, fields: Array(fields.indices)), columns: columns),
             fields: fields

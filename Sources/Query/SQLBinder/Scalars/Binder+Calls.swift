@@ -81,6 +81,9 @@ extension Binder {
         }
         if name.key == "proctime", arguments.isEmpty { return self.runningClock(at: range) }
         if name.key == Expression.watermarkFunction { return try .makeWatermark(arguments, at: range) }
+        for index in arguments.indices where name.key == "concat" || name.key == "concat_ws" {
+            arguments[index] = try self.arrayText(arguments[index], syntax, scope) ?? arguments[index]
+        }
         if let result = try self.listCall(name, arguments, syntax, scope) { return result }
         if !name.key.split(separator: "_").contains("json"), !name.key.hasPrefix("jsonb_"), name.key != "typeof" {
             if let length = try self.containerCall(name, arguments, at: range) { return length }

@@ -163,7 +163,7 @@ extension Binder {
         let range = self.range(of: syntax)
         switch syntax.kind {
         case .chain(let operators):
-            if operators.contains(where: { $0.hasPrefix("->") || $0.hasPrefix("#>") }) {
+            if operators.contains(where: { $0.hasPrefix("->") || $0.hasPrefix("#>") || $0.hasPrefix("?") }) {
                 return try self.chain(operators, operands, syntax, scope)
             }
             let type: SQLType = Expression.Arithmetic(rawValue: operators[0]) == nil ? .text : .double
@@ -184,6 +184,7 @@ extension Binder {
             if let cast = try self.systemCast(operands[0], to: type, isLenient: isLenient, syntax, scope) {
                 return cast
             }
+            if type == .text, let text = try self.arrayText(operands[0], syntax, scope) { return text }
             if let cast = try self.dialectCast(operands[0], to: type, isLenient: isLenient, syntax) { return cast }
             let values = type == .text ? try self.readingFields(operands, syntax.operands, as: .text) : operands
             return try .makeCast(values[0], to: type, isLenient: isLenient, at: range)
@@ -244,7 +245,7 @@ extension Binder {
 
     /// Returns an expression that reads a JSON object's field or a JSON array's element.
     ///
-    /// Array indexes start at 1.
+    /// Array indexes start at 1, except in PostgreSQL's `jsonb`.
     func element(
         _ key: Expression,
         of value: Expression,
@@ -255,7 +256,8 @@ extension Binder {
             let message = "only a nested or JSON value has fields and elements, but this value is \(value.type)"
             throw QueryError("type-mismatch", message, help: "convert text with ::JSON, or use substring", at: range)
         }
-        guard key.type.isInteger else { return try .makeCall("->", [value, key], at: range) }
+        let isJSONB = self.dialect == .postgres && self.modifiers[value] == .jsonb
+        guard key.type.isInteger, !isJSONB else { return try .makeCall("->", [value, key], at: range) }
         if case .int64(let index) = key.literalValue {
             guard index != 0 else { throw .subscriptZero(at: range) }
             return try .makeCall("->", [value, .literal(.int64(index > 0 ? index - 1 : index), key.type)], at: range)
@@ -323,6 +325,10 @@ extension Binder {
             let end =
                 index == operators.count - 1 ? syntax.range.upperBound : syntax.operands[index + 1].range.upperBound
             let range = self.substituteRange ?? syntax.range.lowerBound..<end
+            if let json = try self.jsonOperator(symbol, result, operands[index + 1], syntax, scope) {
+                result = json
+                continue
+            }
             if let list = try self.listOperator(symbol, result, operands[index + 1], syntax, scope) {
                 result = list
                 continue

@@ -36,6 +36,7 @@ extension Binder {
 
     /// Throws if a value is JSON, because JSON text does not sort by value: 10 would precede 9.
     func checkOrderable(_ value: Expression, at range: Range<Int>) throws(QueryError) {
+        self.warnIfLabel(value, at: range)
         guard self.typedValue(value).type.contains(where: { $0 == .json }) else { return }
         throw QueryError(
             "type-mismatch",
@@ -51,6 +52,7 @@ extension Binder {
         isOrdering: Bool,
         at range: Range<Int>
     ) throws(QueryError) -> [Expression] {
+        for value in operands where isOrdering { self.warnIfLabel(value, at: range) }
         guard isOrdering || operands.contains(where: \.type.isNested) else { return operands }
         let values = operands.map(self.typedValue)
         guard values.contains(where: \.type.isNested) else { return operands }

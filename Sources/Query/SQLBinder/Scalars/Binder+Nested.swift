@@ -19,6 +19,7 @@ extension Binder {
     func makeColumn(for field: Field) -> PlanColumn {
         let column = self.makeColumn(field.name, field.type)
         if field.type.isNested { _ = self.usesGeneration(2) }
+        if field.type == .json, self.dialect == .postgres { self.nested.needsPostgresKeys = true }
         self.setNestedType(of: column.expression, to: field.nested)
         return column
     }

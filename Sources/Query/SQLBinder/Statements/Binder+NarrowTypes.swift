@@ -61,11 +61,14 @@ extension Binder {
             }
             isChanged = isChanged || values[index].columnID == nil || (isStored && target.contains { $0 != .wide })
         }
-        // A file or a topic can spell a declared UUID in any way.
+        // In the default dialect, a file or a topic can spell a declared UUID in any way.
         let isCanonical = self.narrowTypes.allSatisfy { id, types in
             !types.contains(.uuid) || [.uuid, .providedUUID].contains(self.modifiers[.column(id, .text)])
         }
-        self.context.record.uuidColumns = fields.indices.filter { isCanonical && fields[$0].narrow == [.uuid] }
+        for (index, column) in rows.plan.columns.enumerated() {
+            let isUUID = isCanonical && column.type == .text && fields[index].narrow == [.uuid]
+            self.context.record.marks[index] = isUUID ? .uuid : self.mark(of: column)
+        }
         guard isChanged, self.usesGeneration(2) else {
             fields = rows.fields
             for index in fields.indices { fields[index].narrow = [] }

@@ -60,7 +60,10 @@ extension Binder {
     /// Turns the narrow types by which a connector marks its columns into modifiers.
     private func applyProvidedTypes(to table: inout TableDefinition, isWritten: Bool) {
         for (index, field) in table.fields.enumerated() {
-            if field.type == .text, field.narrow == [.uuid], !isWritten { table.modifiers[field.name] = .providedUUID }
+            if let modifier = TypeModifier(markedIn: field) {
+                if !isWritten { table.modifiers[field.name] = modifier }
+                if modifier != .providedUUID { table.fields[index].narrow = [] }
+            }
             guard field.narrow == [.float], field.type.leaves[0].isDecimal else { continue }
             table.fields[index].narrow = []
             guard isWritten || table.computed.isEmpty && table.external?.watermark == nil else { continue }

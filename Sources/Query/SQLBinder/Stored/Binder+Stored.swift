@@ -171,8 +171,10 @@ extension Binder {
     func secret(_ name: Name) throws(QueryError) -> String {
         let stored = try QueryError.at(name.range) { () throws(QueryError) in try self.stored?.secret(named: name.key) }
         if let value = stored ?? self.context.parameters["secret." + name.key] { return value }
+        let state =
+            self.stored?.expanding.isEmpty == false ? "does not exist, or is not available here" : "does not exist"
         let help = "create it with CREATE SECRET or, outside a cluster, set it with -D secret.\(name.key)=VALUE"
-        throw QueryError("unknown-secret", "the secret '\(name.text)' does not exist", help: help, at: name.range)
+        throw QueryError("unknown-secret", "the secret '\(name.text)' \(state)", help: help, at: name.range)
     }
 }
 
@@ -182,7 +184,13 @@ extension BindingContext {
         guard case .createView(let creation, let columns, let query) = statement.kind else { return [] }
         var view = ViewDefinition(name: name, columns: columns, query: query, source: statement.source)
         (view.dialect, view.searchPath) = (self.catalog.dialect, self.catalog.environment.existingPath)
-        return try Binder(self, source: statement.source).query(of: view, at: creation.name.range).fields
+        let binder = Binder(self, source: statement.source)
+        let rows = try binder.query(of: view, at: creation.name.range)
+        var fields = rows.fields
+        for (index, column) in rows.plan.columns.enumerated() {
+            fields[index].narrow = binder.mark(of: column).map { [$0] } ?? []
+        }
+        return fields
     }
 
     /// Returns the declaration of a stored table, or nil if there is no such relation.

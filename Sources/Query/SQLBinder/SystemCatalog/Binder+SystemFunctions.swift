@@ -16,6 +16,11 @@ extension Binder {
             ("inet_server_addr inet_client_addr pg_export_snapshot", 0...0, noText),
             ("inet_server_port inet_client_port txid_current", 0...0, noNumber),
             ("pg_postmaster_start_time", 0...0, .literal(.null, .timestamptz)),
+            (
+                "pg_index_column_has_property pg_index_has_property pg_indexam_has_property", 2...3,
+                .literal(.null, .boolean)
+            ),
+            ("pg_blocking_pids", 1...1, .literal(.bytes([]), .list(.integer))),
             ("acldefault", 2...2, .literal(.null, .list(.text))),
             (
                 "pg_type_is_visible pg_function_is_visible pg_collation_is_visible pg_operator_is_visible", 1...1,
@@ -26,7 +31,6 @@ extension Binder {
             ("pg_relation_is_publishable pg_is_other_temp_schema row_security_active", 1...1, .never),
             ("pg_is_in_recovery pg_is_wal_replay_paused", 0...0, .never), ("pg_my_temp_schema", 0...0, .bigint(0)),
             ("pg_advisory_unlock_all", 0...0, .literal(.text(""), .text)),
-            ("pg_tablespace_location", 1...1, .literal(.text(""), .text)),
             ("getdatabaseencoding pg_client_encoding", 0...0, .literal(.text("UTF8"), .text)),
         ]
         return rows.reduce(into: [:]) { all, row in
@@ -174,19 +178,13 @@ extension Binder {
     }
 
     private func changeSetting(_ arguments: [Expression]) throws(QueryError) -> Expression {
-        let (values, range) = (arguments.compactMap { $0.folded().literalValue }, arguments[0].range)
+        let range = arguments[0].range
         guard !self.session.settings.isEmpty, self.activeViews.isEmpty else {
             throw .unsupportedSyntax("set_config in a view or without a connection to a server", "use SET", at: range)
         }
-        guard values.count == arguments.count else {
-            throw .unsupportedSyntax("set_config with arguments that are not constant", "use SET", at: range)
-        }
-        if values[0] != .null {
-            self.context.record.changedSettings.append(
-                (values[0].asText, values[1].asText, values[2] == .boolean(true))
-            )
-        }
-        return arguments[1]
+        let changes = self.context.record.settingChanges ?? SettingChanges()
+        self.context.record.settingChanges = changes
+        return Expression(.external(changes.function), arguments, type: .text)
     }
 
     /// Binds a function that describes the object with a given OID or name.
@@ -232,8 +230,10 @@ extension Binder {
                 let type = PostgresType(oid: UInt32(clamping: values[0].asInteger))
                 return .text(type?.formatted(modifier: values[1].asInteger) ?? (values[0] == .int64(0) ? "-" : "???"))
             }
-        // There are no transactions, so no transaction ID has an age.
-        case ("age", 1) where arguments[0].type == .bigint && self.system.readsTables: return .literal(.null, .integer)
+        // Clients skip the objects with an old transaction ID, so every object is reported as new.
+        case ("age", 1) where arguments[0].type == .bigint && self.system.readsTables:
+            return .literal(.int64(0), .integer)
+        case ("pg_tablespace_location", 1): return try self.computed(name, arguments, .text) { _ in .text("") }
         case ("pg_encoding_to_char", 1):
             return try self.computed(name, self.coerced(arguments, to: .bigint), .text) {
                 .text($0[0] == .int64(6) ? "UTF8" : "")

@@ -102,6 +102,16 @@ package struct PostgresType: Hashable, Sendable {
         }
     }
 
+    /// Returns the type as which clients receive a stored column.
+    package init(_ field: Field) {
+        self = (field.type.isNested ? nil : field.narrow.first).flatMap { Self(marked: $0) } ?? Self(field.type)
+    }
+
+    init?(marked mark: NarrowType) {
+        guard mark == .uuid || mark == .jsonb else { return nil }
+        self = mark == .uuid ? .uuid : .jsonb
+    }
+
     package var element: Self? { Self(oid: self.elementOID) }
 
     package var array: Self? {

@@ -64,7 +64,7 @@ extension SystemObjects {
 
     private func type(_ attribute: Attribute) -> PostgresType {
         let types = self.relations[attribute.relation].systemTypes
-        return types.isEmpty ? PostgresType(self.field(attribute).type) : types[attribute.field]
+        return types.isEmpty ? PostgresType(self.field(attribute)) : types[attribute.field]
     }
 
     private var attributeRows: SystemRows {

@@ -46,7 +46,7 @@ struct SystemObjects: Sendable {
             var relation = ListedRelation(oid: oid, schema: schema, name: name, kind: .table, fields: [])
             switch entry {
             case .table(let table, _):
-                relation.fields = table.fields
+                relation.fields = table.marking(table.fields)
                 for column in table.computed where !table.fields.isEmpty {
                     relation.fields.insert(column.field, at: min(column.position, relation.fields.count))
                 }

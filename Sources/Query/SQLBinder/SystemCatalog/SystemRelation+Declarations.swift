@@ -8,6 +8,9 @@ extension SystemRelation {
             aggmfinalextra:b aggfinalmodify:c aggmfinalmodify:c aggsortop aggtranstype aggtransspace:i aggmtranstype \
             aggmtransspace:i agginitval:t aggminitval:t
         pg_am 2601 oid=2 amname:n=heap amhandler:p amtype:c=t
+        pg_amop 2602 oid amopfamily amoplefttype amoprighttype amopstrategy:s amoppurpose:c amopopr amopmethod \
+            amopsortfamily
+        pg_amproc 2603 oid amprocfamily amproclefttype amprocrighttype amprocnum:s amproc:p
         pg_attrdef 2604 oid adrelid adnum:s adbin:t
         pg_attribute 1249 attrelid attname:n atttypid attstattarget:i=-1 attlen:s attnum:s attndims:i attcacheoff:i=-1 \
             atttypmod:i attbyval:b attalign:c=i attstorage:c attcompression:c attnotnull:b atthasdef:b atthasmissing:b \
@@ -62,6 +65,7 @@ extension SystemRelation {
             partexprs:t
         pg_policies 12018 schemaname:n tablename:n policyname:n permissive:t roles:N cmd:t qual:t with_check:t
         pg_policy 3256 oid polname:n polrelid polcmd:c polpermissive:b polroles:O polqual:t polwithcheck:t
+        pg_prepared_xacts 12090 transaction gid:t prepared:z owner:n database:n
         pg_proc 1255 oid proname:n pronamespace proowner=10 prolang procost:f=1 prorows:f=0 provariadic prosupport:p \
             prokind:c=f prosecdef:b proleakproof:b proisstrict:b proretset:b provolatile:c=i proparallel:c=s \
             pronargs:s pronargdefaults:s=0 prorettype proargtypes:v proallargtypes:O proargmodes:C proargnames:T \
@@ -71,10 +75,12 @@ extension SystemRelation {
         pg_publication_namespace 6237 oid pnpubid pnnspid
         pg_publication_rel 6106 oid prpubid prrelid prqual:t prattrs:S
         pg_range 3541 rngtypid rngsubtype rngmultitypid rngcollation rngsubopc rngcanonical:p rngsubdiff:p
+        pg_replication_slots 12257 slot_name:n plugin:n slot_type:t datoid database:n temporary:b active:b active_pid:i
         pg_rewrite 2618 oid rulename:n ev_class ev_type:c ev_enabled:c is_instead:b ev_qual:t ev_action:t
         pg_roles 12000 rolname:n rolsuper:b rolinherit:b=t rolcreaterole:b rolcreatedb:b rolcanlogin:b=t \
             rolreplication:b rolconnlimit:i=-1 rolpassword:t rolvaliduntil:z rolbypassrls:b rolconfig:T oid
         pg_rules 12023 schemaname:n tablename:n rulename:n definition:t
+        pg_seclabels 12099 objoid classoid objsubid:i objtype:t objnamespace objname:t provider:t label:t
         pg_sequence 2224 seqrelid seqtypid seqstart:l seqincrement:l seqmax:l seqmin:l seqcache:l seqcycle:b
         pg_sequences 12048 schemaname:n sequencename:n sequenceowner:n data_type start_value:l min_value:l max_value:l \
             increment_by:l cycle:b cache_size:l last_value:l
@@ -86,6 +92,7 @@ extension SystemRelation {
         pg_stat_activity 12222 datid=5 datname:n pid:i leader_pid:i usesysid usename:n application_name:t \
             client_addr:t client_hostname:t client_port:i backend_start:z xact_start:z query_start:z state_change:z \
             wait_event_type:t wait_event:t state:t=active backend_xid backend_xmin query_id:l query:t backend_type:t
+        pg_stat_gssapi 12253 pid:i gss_authenticated:b principal:t encrypted:b
         pg_stat_user_tables 12161 relid schemaname:n relname:n seq_scan:l seq_tup_read:l idx_scan:l idx_tup_fetch:l \
             n_tup_ins:l n_tup_upd:l n_tup_del:l n_tup_hot_upd:l n_live_tup:l n_dead_tup:l n_mod_since_analyze:l \
             n_ins_since_vacuum:l last_vacuum:z last_autovacuum:z last_analyze:z last_autoanalyze:z vacuum_count:l \
@@ -113,6 +120,7 @@ extension SystemRelation {
             typnotnull:b typbasetype typtypmod:i=-1 typndims:i=0 typcollation typdefaultbin:t typdefault:t typacl:T
         pg_user 12014 usename:n usesysid usecreatedb:b usesuper:b userepl:b usebypassrls:b passwd:t valuntil:z \
             useconfig:T
+        pg_user_mapping 1418 oid umuser umserver umoptions:T
         pg_user_mappings 12327 umid srvid srvname:n umuser usename:n umoptions:T
         pg_views 12028 schemaname:n viewname:n viewowner:n=weir definition:t
         """

@@ -35,7 +35,7 @@ struct Lexer {
     private static let longSymbols = [
         "#>>", "#>",
         "->>", "!~*", "::", "<=", ">=", "<>", "!=", "==", "=>", ":=", "||", "->", "<<", ">>", "//", "**", "~*", "!~",
-        "@>", "<@", "&&",
+        "@>", "<@", "&&", "?|", "?&",
     ].map { Array($0.utf8) }
     private static let shortSymbols = Array("(),;.+-*/%^<>=[]{}:&|~?@".utf8)
     private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]

@@ -19,7 +19,7 @@ enum Precedence: Comparable {
 extension SQLParser {
     private static let precedences: [String: Precedence] = {
         let levels: [(Precedence, String)] = [
-            (.other, "#> #>>"),
+            (.other, "#> #>> ? ?| ?&"),
             (.or, "or"), (.and, "and"), (.test, "is isnull notnull"), (.comparison, "= == <> != < <= > >="),
             (.membership, "between in like ilike similar not"), (.other, "|| -> ->> & | << >> ~ ~* !~ !~* @> <@ &&"),
             (.sum, "+ -"), (.product, "* / % //"), (.power, "^ **"), (.zone, "at collate"),

@@ -17,6 +17,9 @@ extension SQLParser {
         (Keywords.set("grant revoke vacuum analyze call comment checkpoint"), "remove the statement"),
     ]
 
+    private static let explainOptions = Keywords.set(
+        "analyze analyse verbose costs settings buffers timing summary format"
+    )
     private static let likeHelp = "list the columns and options of the other table"
 
     func statement() throws(QueryError) -> Statement {
@@ -67,11 +70,23 @@ extension SQLParser {
     }
 
     private func explain() throws(QueryError) -> Statement.Kind {
-        let isParenthesised = self.accept("(", "analyze") || self.accept("(", "analyse")
-        if isParenthesised { try self.expect(")") }
-        let isAnalysed = isParenthesised || self.accept("analyze") || self.accept("analyse")
+        var isAnalysed = self.accept("analyze") || self.accept("analyse")
+        if !isAnalysed, self.isAt("("), self.isAt(anyOf: Self.explainOptions, 1) {
+            isAnalysed = try self.parenthesised(self.explainOption).contains(true)
+        }
+        self.accept("verbose")
         guard !self.isAt("explain") else { throw self.unexpected("a query") }
         return .explain(try self.statement(), isAnalysed: isAnalysed)
+    }
+
+    /// Parses an option of `EXPLAIN`, and returns whether it enables `ANALYZE`, the only one that has an effect.
+    private func explainOption() throws(QueryError) -> Bool {
+        guard self.isAt(anyOf: Self.explainOptions) else { throw self.unexpected("an option of EXPLAIN") }
+        let name = self.advance().text
+        guard name != "format" || self.accept("text") else { throw self.unsupported("this format", "use FORMAT TEXT") }
+        if self.accept("false") || self.accept("off") { return false }
+        _ = self.accept("true") || self.accept("on")
+        return name == "analyze" || name == "analyse"
     }
 
     private func queryOrTable() throws(QueryError) -> QuerySyntax {
@@ -81,6 +96,7 @@ extension SQLParser {
 
     private func create() throws(QueryError) -> Statement.Kind {
         let replaces = self.accept("or", "replace")
+        if self.isAt(anyOf: ["local", "global"]), self.isAt(anyOf: ["temp", "temporary"], 1) { self.advance() }
         _ = self.accept("temp") || self.accept("temporary")
         if self.accept("function") { return try self.createFunction(replaces: replaces) }
         if self.accept("index") { return try self.createIndex() }
@@ -130,6 +146,7 @@ extension SQLParser {
             repeat { try self.tableElement(&table) } while self.accept(",") && !self.isAt(")")
             guard self.accept(")") else { throw self.unexpected("',' or ')'") }
         }
+        if self.accept("on", "commit"), !self.accept("preserve", "rows") { throw self.unexpected("PRESERVE ROWS") }
         self.skipComment()
         let partitioning = try self.partitionedBy()
         try self.refuse("like", "CREATE TABLE … LIKE", Self.likeHelp)

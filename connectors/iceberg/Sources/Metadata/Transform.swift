@@ -136,19 +136,4 @@ extension Bytes {
         hash = (hash ^ hash >> 13) &* 0xC2B2_AE35
         return hash ^ hash >> 16
     }
-
-    /// The bits of a UUID in its usual text form, or nil for any other text.
-    var uuid: Int128? {
-        guard self.count == 36 else { return nil }
-        var bits: Int128 = 0
-        for index in 0..<36 {
-            if index == 8 || index == 13 || index == 18 || index == 23 {
-                guard self[index] == UInt8(ascii: "-") else { return nil }
-            } else {
-                guard let digit = TextCursor.hexValue(self[index]) else { return nil }
-                bits = bits &<< 4 | Int128(digit)
-            }
-        }
-        return bits
-    }
 }

@@ -15,6 +15,13 @@ struct PostgresColumn: Hashable, Sendable {
     var field: Field {
         var field = Field(self.name, self.type.sqlType)
         field.narrow = self.type.isWideNumeric ? [.float] : self.type.builtin == .uuid ? [.uuid] : []
+        guard self.type.dimensions == 0 else { return field }
+        switch self.type.builtin {
+        case .character: field.narrow = [.padded]
+        case .jsonb: field.narrow = [.jsonb]
+        case nil where !["name", "\"char\""].contains(self.type.name): field.narrow = [.label]
+        default: break
+        }
         return field
     }
 

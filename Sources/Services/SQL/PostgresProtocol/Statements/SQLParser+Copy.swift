@@ -17,7 +17,8 @@ extension SQLParser {
         if self.isAt("from", "stdin") {
             throw self.unsupported("COPY FROM STDIN", "declare the file with CREATE TABLE … WITH (path = '…')")
         }
-        guard self.accept("to", "stdout") else { return nil }
+        // PHP sends STDIN, which PostgreSQL treats as a synonym.
+        guard self.accept("to", "stdout") || self.accept("to", "stdin") else { return nil }
         self.accept("with")
         var written: [(name: String, values: [String])] = []
         if self.isAt("(") {

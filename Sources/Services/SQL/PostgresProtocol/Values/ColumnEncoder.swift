@@ -88,9 +88,29 @@ struct ColumnEncoder {
         case .text where length == 1:
             let texts = values.texts
             return try Self.map(values) { $1.append(byte: texts[$0].count > 0 ? texts.bytes(at: $0)[0] : 0) }
+        case .text where length == 16: return try Self.uuids(values)
+        case .json where column.announced.oid == PostgresType.jsonb.oid:
+            let texts = values.texts
+            return try Self.map(values) { row, bytes in
+                // The text follows a version number.
+                bytes.append(byte: 1)
+                bytes.append(texts.bytes(at: row))
+            }
         case .bytea: return values
         case .null, .text, .json, .list, .structure, .map: return TextConversion.format(values, column.type)
         }
+    }
+
+    private static func uuids(_ values: Column) throws(QueryError) -> Column {
+        let texts = values.texts
+        var areValid = true
+        let result = try Self.map(values) { row, bytes in
+            guard let bits = texts.bytes(at: row).uuid else { return areValid = false }
+            bytes.append(bigEndian: UInt64(truncatingIfNeeded: bits >> 64))
+            bytes.append(bigEndian: UInt64(truncatingIfNeeded: bits))
+        }
+        guard areValid else { throw QueryError(state: .invalidText, "a value is not a UUID", help: "cast it to TEXT") }
+        return result
     }
 
     /// Returns the low bytes of each 64-bit value in big-endian order, which fit into a view without a buffer.

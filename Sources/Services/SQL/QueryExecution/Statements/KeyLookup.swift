@@ -116,8 +116,8 @@ final class KeyLookup {
             key.append(value.value)
         }
         guard let rows = try self.current()?.rows(withKey: key, limit: InlineQuery.rowLimit),
-            // The binder normalises the spelling of a UUID.
-            rows.count > 0 || !self.key.contains(where: { $0.field.narrow == [.uuid] })
+            // The binder normalises the spelling of a UUID and the padding of a CHAR(n).
+            rows.count > 0 || !self.key.contains(where: { $0.field.narrow == [.uuid] || $0.field.narrow == [.padded] })
         else { return nil }
         return (rows.count > self.limit ? rows[0..<self.limit] : rows).selecting(columns: self.columns)
     }

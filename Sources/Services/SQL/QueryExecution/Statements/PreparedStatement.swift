@@ -89,7 +89,7 @@ package final class StatementResult: RowCursor {
     package let trimmedColumns: [Int]
 
     /// The settings that the statement has changed with `set_config`, which the caller applies.
-    package internal(set) var changedSettings: [(name: String, value: String, isLocal: Bool)] = []
+    package private(set) var changedSettings: [SettingChanges.Change] = []
 
     /// The number of rows that `INSERT` or `COPY` has written.
     package internal(set) var writtenRows: Int64 = 0
@@ -105,6 +105,23 @@ package final class StatementResult: RowCursor {
     package func next(waitingMilliseconds: Int) throws(QueryError) -> CursorStep {
         while let batch = self.batches.popFirst() { if batch.count > 0 { return .rows(batch) } }
         return try self.rest?.next(waitingMilliseconds: waitingMilliseconds) ?? .end
+    }
+
+    /// Waits for the end of a query that calls `set_config`.
+    func collect(_ changes: SettingChanges) throws(QueryError) {
+        while let rest {
+            switch try rest.next(waitingMilliseconds: 1_000) {
+            case .rows(let batch): self.batches.append(batch)
+            case .pending: continue
+            case .end: self.rest.take()?.close()
+            }
+            guard self.batches.reduce(0, { $0 + $1.count }) > SettingChanges.limit else { continue }
+            throw QueryError(
+                "limit-exceeded",
+                "a query with set_config can return at most \(SettingChanges.limit) rows"
+            )
+        }
+        self.changedSettings = changes.all
     }
 
     package func close() {

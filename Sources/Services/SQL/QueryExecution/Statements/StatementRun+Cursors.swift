@@ -37,7 +37,7 @@ extension StatementRun {
             batches: rows.map { [$0] } ?? [],
             rest: rows == nil ? try self.start(draft, &ticket) : nil
         )
-        result.changedSettings = draft.members[0].record.changedSettings
+        if let changes = draft.members[0].record.settingChanges { try result.collect(changes) }
         return result
     }
 
@@ -76,7 +76,9 @@ extension StatementRun {
         to statement: PreparedStatement,
         _ identifiers: PlanIdentifiers
     ) throws(QueryError) -> BoundQuery {
-        guard let expected = statement.fields, expected.map(\.name) == query.fields.map(\.name) else {
+        guard let expected = statement.fields, expected.map(\.name) == query.fields.map(\.name),
+            !statement.parameters.isEmpty || statement.postgresTypes == query.postgresTypes
+        else {
             throw Self.changedColumns
         }
         var (query, columns) = (query, query.plan.columns)

@@ -42,6 +42,9 @@ extension StatementRun {
         guard let syntax else { return statement }
         if let stored {
             statement.fields = stored.isSubscription ? try self.subscriptionFields(syntax) : stored.fields
+            for (position, field) in (statement.fields ?? []).enumerated() {
+                statement.postgresTypes[position] = PostgresType(field)
+            }
             (statement.changesCatalog, statement.isSubscription) = (stored.changesCatalog, stored.isSubscription)
             return statement
         }

@@ -34,7 +34,7 @@ extension StatementRun {
         guard case .columns = self.results, draft.isStream else { return }
         let help =
             draft.targets.isEmpty
-            ? "use CREATE MATERIALIZED VIEW, or SET mode = 'batch' to read a topic up to its present end"
+            ? "use CREATE MATERIALIZED VIEW, or SET mode = 'batch' to read the present rows of a topic or a database"
             : "run it with weir submit"
         throw QueryError("unsupported", "the statement reads an unbounded table, so it would never end", help: help)
     }

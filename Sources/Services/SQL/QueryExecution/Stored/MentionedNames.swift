@@ -28,6 +28,7 @@ struct MentionedNames {
             if token.kind == .open { self.calls.insert(previous) }
             if token.kind == .parameter { self.parameter = self.parameter ?? token.range }
             if isWord, previous == "secret" { self.secrets.insert(word) }
+            if previous == "create", word == "local" || word == "global" { continue }
             if word == "temp" || word == "temporary", ["create", "replace", "into", "drop"].contains(previous) {
                 self.isTemporary = true
             }

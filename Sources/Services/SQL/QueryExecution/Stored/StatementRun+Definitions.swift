@@ -155,7 +155,10 @@ extension StatementRun {
             return
         case .stored(.createView(_, let columns, _, let query)):
             object.definition.fields = try Self.renamed(context.bind(query).query?.fields ?? [], to: columns)
-            for index in context.record.uuidColumns { object.definition.fields[index].narrow = [.uuid] }
+            for (index, field) in object.definition.fields.enumerated() where field.type == .text || field.type == .json
+            {
+                object.definition.fields[index].narrow = context.record.marks[index].map { [$0] } ?? []
+            }
         default: return
         }
         try Self.check(object.definition.fields)
@@ -186,7 +189,7 @@ extension StatementRun {
                 self.notify("the table cannot be read at the moment: \(error)")
             }
         }
-        definition.fields = table.addingComputedFields(to: fields)
+        definition.fields = table.addingComputedFields(to: table.marking(fields))
     }
 
     private static func renamed(_ fields: [Field], to names: [Name]) throws(QueryError) -> [Field] {

@@ -62,6 +62,9 @@ extension StatementRun {
             context.record.results = []
             bound = try attempt()
         }
+        guard statement.isQuery || context.record.settingChanges == nil else {
+            throw QueryError("unsupported", "only SELECT can call set_config", help: "use SET")
+        }
         try self.checkTemporaryLimits(bound, bytes: statement.source.count)
         var reference = bound.target?.reference
         if case .createTable(let table, _) = bound { reference = table.external }

@@ -1,0 +1,53 @@
+internal import Columns
+internal import Expressions
+internal import SQLSyntax
+
+/// PostgreSQL's operators for `jsonb`, which Weir stores as JSON text.
+extension Binder {
+    /// Binds an operator on JSON, or returns nil if it has its ordinary meaning.
+    func jsonOperator(
+        _ symbol: String,
+        _ left: Expression,
+        _ right: Expression,
+        _ syntax: ExpressionSyntax,
+        _ scope: Scope
+    ) throws(QueryError) -> Expression? {
+        guard left.type == .json || right.type == .json || symbol.hasPrefix("?") else { return nil }
+        let range = self.range(of: syntax)
+        func withKeys(_ name: String) throws(QueryError) -> Expression {
+            try self.builtIn(name, [left, self.converted(right, to: .list(.text), at: range)], syntax, scope)
+        }
+        let hasList = self.typedValue(left).type.isList || self.typedValue(right).type.isList
+        switch symbol {
+        case "?": return try .makeCall("jsonb_exists", [left, right], at: range)
+        case "?|": return try withKeys("jsonb_exists_any")
+        case "?&": return try withKeys("jsonb_exists_all")
+        case "@>" where !hasList: return try .makeCall("jsonb_contains", [left, right], at: range)
+        case "<@" where !hasList: return try .makeCall("jsonb_contains", [right, left], at: range)
+        case "#>", "#>>":
+            guard right.stringValue?.contains(where: { $0 == "\"" || $0 == "\\" }) != false else { return nil }
+            let value = try withKeys("_json_path")
+            return symbol == "#>" ? value : try .makeCall("->>", [value, .literal(.text("$"), .text)], at: range)
+        case "-" where self.dialect == .postgres && left.type == .json && right.type != .json:
+            return right.type.isList
+                ? try withKeys("_json_without") : try .makeCall("jsonb_delete", [left, right], at: range)
+        case "||" where self.dialect == .postgres && !hasList:
+            // Text that is not a JSON literal is concatenated as text.
+            guard [left, right].allSatisfy({ $0.type == .json || $0.literalValue != nil }) else { return nil }
+            return try? .makeCall("jsonb_concat", [left, right], at: range)
+        default: return nil
+        }
+    }
+
+    /// Records whether PostgreSQL would give a JSON expression the type `jsonb`.
+    func trackJSONB(_ value: Expression, _ syntax: ExpressionSyntax) {
+        func isJSONB(_ value: Expression) -> Bool {
+            value.type == .json && (self.modifiers[value] == .jsonb || value.arguments.contains(where: isJSONB))
+        }
+        if case .call(let call) = syntax.kind, call.name.key.contains("json") {
+            if call.name.key.contains("jsonb") { self.modifiers[value] = .jsonb }
+        } else if isJSONB(value) {
+            self.modifiers[value] = .jsonb
+        }
+    }
+}
