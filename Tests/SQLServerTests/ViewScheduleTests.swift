@@ -29,6 +29,15 @@ import Testing
         #expect(taken == [false, true, false, true, false, true, true])
     }
 
+    @Test mutating func `a build checkpoints rarely, but soon repeats the checkpoint that completes it`() {
+        let taken = [
+            self.tick(29_000, covered: nil), self.tick(30_000, covered: nil),
+            self.tick(31_000, covered: 30_500, commits: false), self.tick(36_000, covered: 30_500),
+        ]
+
+        #expect(taken == [false, true, true, true])
+    }
+
     @Test mutating func `the changes of an aborted checkpoint cause another one`() {
         let taken = [
             self.tick(1, covered: 0), self.tick(200, covered: 0, activity: 1, commits: false),

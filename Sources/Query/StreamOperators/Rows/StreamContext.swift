@@ -22,6 +22,9 @@ package struct StreamContext {
     /// The receiver of each row of a table that cannot be applied, or nil if such a row fails the job.
     package var skip: ((_ row: ColumnBatch, QueryError) throws(QueryError) -> Void)?
 
+    /// Whether only a checkpoint publishes the results, so that an aggregate gains from holding more changes.
+    package var hasLargeBuffers = false
+
     package init(
         subtask: Int,
         parallelism: Int,

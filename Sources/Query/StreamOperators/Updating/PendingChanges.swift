@@ -83,6 +83,9 @@ extension StreamContext {
     /// The buffer size for distinct values, which is larger so that each page receives several values at a time.
     var distinctBufferBytes: Int { min(self.memoryBytes / 8, 32 << 20) }
 
+    /// The buffer size of an aggregate with ``hasLargeBuffers``, which holds about two million groups.
+    var largeBufferBytes: Int { min(self.memoryBytes / 8, 256 << 20) }
+
     /// The memory reserved for a buffer of ``bufferBytes``, including spare capacity.
     var reservedBytes: Int { 2 * self.bufferBytes }
 }

@@ -15,7 +15,10 @@ package struct ViewSchedule: Sendable {
     }
 
     /// The interval until the view is ready, because no client reads those checkpoints.
-    private static let buildingInterval: Int64 = 5_000
+    private static let buildingInterval: Int64 = 30_000
+
+    /// The interval after a failed checkpoint for which a client is waiting, whatever the freshness.
+    private static let retryInterval: Int64 = 5_000
 
     /// The time after its last checkpoint at which an idle view starts to rest.
     private static let restDelay: Int64 = 5_000
@@ -88,10 +91,12 @@ package struct ViewSchedule: Sendable {
     private func isDue(_ now: Int64) -> Bool {
         if self.current.token > self.started.token { return true }
         if self.current.coveredAt != nil, self.started.coveredAt == nil { return true }
-        // A failed checkpoint for which a client is waiting is repeated soon, whatever the freshness.
+        guard self.isReady || self.current.coveredAt != nil else {
+            return now - self.startedAt >= Self.buildingInterval
+        }
         let isAwaited = self.current.token > self.committed.token || !self.isReady
         let isUnchanged = self.current.activity == self.committed.activity
-        let interval = isAwaited ? Self.buildingInterval : isUnchanged ? self.idleInterval : self.freshness
+        let interval = isAwaited ? Self.retryInterval : isUnchanged ? self.idleInterval : self.freshness
         return now - self.startedAt >= interval
     }
 

@@ -100,6 +100,7 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
             let (withheld, skipped) = (WithheldRows(), self.makeSkippedRows(of: index, outputs))
             var context = self.context(subtask, self.memory.stageBytes[index])
             (context.withheld, context.skip) = (withheld, skipped?.add)
+            context.hasLargeBuffers = self.view != nil
             return QueryStageOperator(
                 stage,
                 try self.makeOperation(of: stage, context),

@@ -52,7 +52,8 @@ final class UpdatingAggregate: ExpiringOperator {
         self.evaluator = try StateEvaluator(self.layout.inputs)
         self.codec = RowCodec([.bigint] + self.layout.slots.flatMap(\.types))
         self.absent = self.codec.encode(ColumnBatch(self.codec.types.map { Column($0.storage, [.null]) }, count: 1))
-        self.bufferBytes = calls.contains(where: \.isDistinct) ? context.distinctBufferBytes : context.bufferBytes
+        let usualBytes = calls.contains(where: \.isDistinct) ? context.distinctBufferBytes : context.bufferBytes
+        self.bufferBytes = context.hasLargeBuffers ? context.largeBufferBytes : usualBytes
         self.state = OperatorState(context, timeToLive: timeToLive, reservedBytes: 2 * self.bufferBytes)
         self.keys = StreamKeys(keys, of: stage.inputTypes[0])
         self.groups = KeyTable(suffixBytes: self.keys.codec.formBytes)
