@@ -114,12 +114,20 @@ class Views(WithViews):
         self.assertIsNone(self.status("never"))
 
         self.sql.run("CREATE MATERIALIZED VIEW doubled WITH (refresh = '1 s') AS SELECT 2 * p AS p FROM prices")
+        self.assertIn("doubled: equal", self.weir("verify", "doubled").stdout)
         path.write_text("v\n1\n")
         self.assertIn("missing: p = 10", self.weir("verify", "prices", check=False).stdout)
         self.sql.run("REFRESH MATERIALIZED VIEW prices")
         self.assertEqual((self.sql.value("TABLE prices"), self.status("prices")), ("10", "ready"))
         self.until(lambda: self.sql.value("TABLE doubled") == "20", "the schedule refreshes the view")
         self.sql.run("DROP MATERIALIZED VIEW prices CASCADE")
+
+    def test_distinct_on_keeps_the_first_row_of_each_key(self):
+        self.follow("bids", (1, 5), (1, 3), (2, 7))
+        self.sql.run("CREATE MATERIALIZED VIEW best AS SELECT DISTINCT ON (k) * FROM bids ORDER BY k, v DESC")
+        self.append("bids", (2, 8))
+        self.sql.run("REFRESH MATERIALIZED VIEW best")
+        self.assertEqual(self.sql.query("FROM best ORDER BY k"), [("1", "5"), ("2", "8")])
 
     def test_a_view_is_refused_until_it_is_built_and_discarded_if_cancelled(self):
         creator = self.connect()
@@ -206,6 +214,39 @@ class LongViews(WithViews):
         server.sql("ALTER ROLE trusted LOGIN; INSERT INTO t VALUES (2)")
         self.until(lambda: self.rows("TABLE live") == [("3",)], "the view recovers")
 
+    def test_reads_warn_of_a_rewritten_column_until_the_view_is_rebuilt(self):
+        server = self.enterContext(Server())
+        server.sql("CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 5); CREATE ROLE trusted SUPERUSER LOGIN")
+        self.start("--allow-hosts", f"127.0.0.1:{server.port}")
+        self.sql.run(f"CREATE TABLE t WITH (connector = 'postgres-cdc', url = '{server.url(user='trusted')}', table_name = 'public.t')")
+        self.sql.run(create := "CREATE OR REPLACE MATERIALIZED VIEW live AS SELECT v FROM t")
+        server.sql("ALTER TABLE t ALTER v TYPE int USING v * 100")
+        self.until(lambda: self.status("live", "error"), "the change is noticed")
+        self.assertIn("missing: v = 500", self.weir("verify", "live", check=False).stdout)
+        self.alive().kill()
+        self.sql = self.connect(self.nodes[0].start())
+        self.sql.run("REFRESH MATERIALIZED VIEW live")
+        self.assertEqual(self.sql.value("TABLE live"), "5")
+        self.assertIn("may be wrong", str(self.sql.notices))
+        self.sql.run(create)
+        self.sql.notices.clear()
+        self.assertEqual((self.sql.value("TABLE live"), self.sql.notices), ("500", []))
+
+    def test_reads_warn_of_an_edited_file_but_not_of_a_rotated_one(self):
+        self.start()
+        for name in "rotated", "overwritten", "edited":
+            self.follow(name, (1, 1))
+            self.sql.run(f"CREATE MATERIALIZED VIEW {name}_rows AS FROM {name}")
+        rotated = (self.directory / "rotated.jsonl").rename(self.directory / "rotated.jsonl.1")
+        self.append("rotated", (2, 2))
+        self.sql.run("REFRESH MATERIALIZED VIEW rotated_rows")
+        rotated.unlink()
+        self.write("overwritten.jsonl", '{"k": 1, "v": 2}\n')
+        self.until(lambda: self.rows("TABLE overwritten_rows") and "overwritten.jsonl' was rewritten" in str(self.sql.notices), "a warning")
+        self.write("draft", '{"k": 1, "v": 2}\n').rename(self.directory / "edited.jsonl")
+        self.until(lambda: self.rows("TABLE edited_rows") and "edited.jsonl' was rewritten" in str(self.sql.notices), "a warning")
+        self.assertIsNone(self.status("rotated_rows", "error"))
+
     def test_a_build_reports_progress_and_outlasts_its_client_and_its_node(self):
         self.start()
         self.follow("late", (1, 2))
@@ -269,7 +310,7 @@ class LongViews(WithViews):
                           "CREATE MATERIALIZED VIEW live AS SELECT sum(id) AS s FROM t",
                           "CREATE MATERIALIZED VIEW copied AS SELECT s FROM live"):
             self.sql.run(statement)
-        self.assertIn("undecided", self.weir("verify", "live", "-D", f"secret.db={server.url()}", check=False).stdout)
+        self.assertIn("live: equal", self.weir("verify", "live", "-D", f"secret.db={server.url()}").stdout)
         self.weir("data", "save", self.directory / "saved")
         self.alive().stop()
         (self.directory / "kept-old.jsonl").unlink()

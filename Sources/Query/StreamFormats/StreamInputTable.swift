@@ -117,6 +117,13 @@ package final class StreamInputTable: StreamTable {
     /// The present contents of a topic as a table for batch queries, or nil for any other table.
     package var snapshot: (any Table)? { self.listing.map { LogTable(self, $0) } }
 
+    /// Opens the table whose changes these are, or returns nil if the connector has no such table.
+    package func openCurrentRows() throws(QueryError) -> (any Table)? {
+        guard !self.streaming.isBounded, self.streaming.changes != .appends else { return nil }
+        let schema = RowSchema(fields: self.fields, primaryKey: self.streaming.primaryKey)
+        return try self.connector.typed?.open(self.sourceSettings, as: schema).table
+    }
+
     package var statistics: TableStatistics { self.stored?.statistics ?? TableStatistics(rowCount: 1_000_000) }
 
     package func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit] {

@@ -89,8 +89,16 @@ struct VerifyCommand: ToolCommand {
         return SourceFile(name: program.name, bytes: Array(program.source.utf8))
     }
 
-    private func verifier(_ options: QueryOptions) -> StreamVerifier {
-        let (place, server) = (self.state ?? self.file, ServerOptions(self.address))
+    private static func job(ofView name: String, _ server: ServerOptions) throws(ServerProblem) -> String {
+        let jobs = try server.reply(.get, "/v1/jobs", as: [JobDocument].self).0
+        if let job = jobs.job(ofView: name) { return job.id }
+        throw ServerProblem(
+            status: .refused,
+            message: "'\(name)' is neither a .sql file, a job nor a materialized view"
+        )
+    }
+
+    private static func verifier(of place: String, _ server: ServerOptions, _ options: QueryOptions) -> StreamVerifier {
         guard ServerOptions.isJob(place) else { return StreamVerifier(directory: place, options: options) }
         let blob: @Sendable (String, Int) throws -> [UInt8] = { file, byteCount in
             try stride(from: 0, to: byteCount, by: BlobDocument.bytesLimit).flatMap {
@@ -99,7 +107,7 @@ struct VerifyCommand: ToolCommand {
         }
         return StreamVerifier(options: options, fetchBlob: blob) { name in
             let reply = try server.reply(.get, "/v1/jobs/\(place)/checkpoints", as: CheckpointsDocument.self).0
-            guard let stored = reply.checkpoints.first(where: { $0.stream == name }) else {
+            guard let stored = reply.checkpoints.first(where: { $0.stream == name || name.isEmpty }) else {
                 let reason = "the job has not taken one yet, has finished, or runs a file with a different name"
                 throw ServerProblem(status: .refused, message: "\(place) has no checkpoint of '\(name)': \(reason)")
             }
@@ -111,15 +119,12 @@ struct VerifyCommand: ToolCommand {
         guard self.isView else { return self.verify(console) }
         var command = self
         do {
-            let jobs = try ServerOptions(self.address).reply(.get, "/v1/jobs", as: [JobDocument].self).0
-            command.file = jobs.job(ofView: self.file)?.id ?? ""
+            command.file = try Self.job(ofView: self.file, ServerOptions(self.address))
         } catch {
             console.note("error: \(error.message)")
             return error.isPassing ? .undecided : .refused
         }
-        guard command.file.isEmpty else { return command.verify(console) }
-        console.note("error: '\(self.file)' is neither a .sql file, a job nor a materialized view")
-        return .refused
+        return command.verify(console)
     }
 
     private func verify(_ console: Console) -> CommandStatus {
@@ -139,7 +144,9 @@ struct VerifyCommand: ToolCommand {
         }
         guard let source, QueryFile.uses(ParameterDefinition.values(self.parameters).keys, in: source, console: console)
         else { return .refused }
-        let verifier = self.verifier(options)
+        let server = ServerOptions(self.address)
+        let verifier = Self.verifier(of: self.state ?? self.file, server, options)
+        options.readViews { [options] in Self.verifier(of: try Self.job(ofView: $0, server), server, options) }
         options.streams = verifier
         var findings = QueryFile.session(options, server: self.address.server, console: console).check(source)
         // A job that reads only bounded files has a checkpoint only if it ran with --mode stream.

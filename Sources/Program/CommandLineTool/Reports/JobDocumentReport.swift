@@ -133,7 +133,7 @@ struct JobDocumentReport {
         let name = PlainText.line(job.name)
         let output = PlainText.line(job.output)
         let records = "\(job.outputRecords) \(job.outputRecords == 1 ? "record" : "records")"
-        var text = "  \(name): \(job.state), \(records) in \(output), \(job.seconds) s"
+        var text = "  \(name): \(job.state), \(records)\(output.isEmpty ? "" : " in " + output), \(job.seconds) s"
         guard let count = job.rejectedRecords, count > 0 else { return text }
         text += "\n  \(name): \(count) \(count == 1 ? "record was" : "records were") rejected, for example:"
         for example in job.rejectedExamples ?? [] { text += "\n    \(PlainText.line(example))" }

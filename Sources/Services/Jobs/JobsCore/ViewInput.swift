@@ -2,6 +2,8 @@
 package struct ViewInput: Hashable, Sendable {
     private static let prefix = "(view)"
     private static let startPrefix = "(view)start:"
+    private static let doubtPrefix = "(view)doubt:"
+    private static let doubtLengthLimit = 400
     private static let countPrefix = "(view)splits:"
 
     /// The number of earlier split counts that are kept for each source.
@@ -21,6 +23,17 @@ package struct ViewInput: Hashable, Sendable {
     package var token: Int64 {
         get { self.entries[Self.prefix + "token"] ?? 0 }
         set { self.entries[Self.prefix + "token"] = newValue }
+    }
+
+    /// The first change to the input that the job could not follow, and because of which its rows may be wrong.
+    package var doubt: String? {
+        self.entries.keys.filter { $0.hasPrefix(Self.doubtPrefix) }.min().map {
+            String($0.dropFirst(Self.doubtPrefix.count))
+        }
+    }
+
+    package mutating func noteDoubt(_ change: String) {
+        if self.doubt == nil { self.entries[Self.doubtPrefix + change.prefix(Self.doubtLengthLimit)] = 1 }
     }
 
     /// Records the position at which a new job starts to read a split, whose title starts with its source and a colon.

@@ -20,6 +20,7 @@ struct ViewSample: Sendable {
     var rowCount: Int64?
     var byteCount: Int64?
     var checkpointAt: Int64?
+    var doubt: String?
 }
 
 /// A cache of the newest manifest of each view's job.
@@ -73,6 +74,7 @@ final class ViewManifests: Sendable {
             (try? self.read(last, present)) ?? self.cached.withLock { $0[last.job]?.checkpoint }
         }
         (sample.rowCount, sample.byteCount) = (found?.rowCount, found?.byteCount)
+        sample.doubt = found?.doubt
         sample.checkpointAt = found?.manifest.createdAt
         if job?.state == .failed || view.pending?.creationFailure != nil {
             sample.state = .failed

@@ -42,6 +42,8 @@ struct FileTracker: Sendable {
         /// Keeps these files open and closes all others.
         case hold([DiskFile])
         case warn(String)
+        /// Reports a path that has new content, although its old content was not rotated.
+        case replaced(String)
         case fail(ConnectorError)
     }
 
@@ -373,6 +375,12 @@ struct FileTracker: Sendable {
 
     private mutating func markGone(_ index: Int) {
         self.files[index].state = .gone
+        let record = self.files[index].record
+        let successors = (self.generations[record.home] ?? []).filter { self.files[$0].state == .present }
+        if record.location == record.home, successors.contains(where: { self.files[$0].record.location == record.home })
+        {
+            self.effects.append(.replaced(record.path))
+        }
         // Older releases kept deleted files in checkpoints. Rotation deletes the oldest first, so if another file of
         // the same log was found, this one was deleted long ago.
         guard self.files[index].isLegacy, self.files[index].file == nil,

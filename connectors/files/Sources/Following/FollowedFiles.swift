@@ -51,6 +51,7 @@ final class FollowedFiles: Sendable {
         /// The number of splits that the readers of this process have received.
         var assignedCount = 0
         var log: (@Sendable (String) -> Void)?
+        var report: (@Sendable (String) -> Void)?
         var unloggedWarning: String?
     }
 
@@ -152,6 +153,8 @@ final class FollowedFiles: Sendable {
 
     func setLog(_ log: @escaping @Sendable (String) -> Void) { self.shared.withLock { $0.log = log } }
 
+    func setReport(_ report: @escaping @Sendable (String) -> Void) { self.shared.withLock { $0.report = report } }
+
     /// The most recent warning that could not be logged.
     ///
     /// A worker process has no log, so it includes this warning in its status reports.
@@ -203,6 +206,10 @@ final class FollowedFiles: Sendable {
             // A file that cannot be kept open is opened by path when it is read.
             case .hold(let files): for file in files { held[file.id] = previous[file.id] ?? (try? SharedFile(file)) }
             case .warn(let text): warnings.append(text)
+            case .replaced(let path):
+                self.shared.withLock { $0.report }?(
+                    "'\(path)' was rewritten, and the rows of both its versions are included"
+                )
             case .fail(let error): failure = failure ?? error
             }
         }

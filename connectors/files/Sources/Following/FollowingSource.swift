@@ -3,7 +3,7 @@ internal import ConnectorKit
 /// The source for `distributed-files` with `:follow true`, whose files grow and appear while the stream runs.
 ///
 /// Each file is a split. Positions are offsets in its content, after decompression and conversion to UTF-8.
-struct FollowingSource: WarningSource {
+struct FollowingSource: WarningSource, ReplaceableSource {
     private let patterns: [String]
     private let ends: RecordEnds
     private let readsFolders: Bool
@@ -37,6 +37,8 @@ struct FollowingSource: WarningSource {
     func recall(_ splits: [StreamSplit]) { self.files.recall(splits, isRead: false) }
 
     func logWarnings(to log: @escaping @Sendable (String) -> Void) { self.files.setLog(log) }
+
+    func reportReplacements(to report: @escaping @Sendable (String) -> Void) { self.files.setReport(report) }
 
     func discoverSplits() throws(ConnectorError) -> [StreamSplit] {
         for pattern in self.patterns { try Self.checkDirectory(of: pattern) }

@@ -79,6 +79,18 @@ package struct PostgresChangesConnector: TableConnector {
         }
     }
 
+    /// Opens the table's current rows.
+    package func open(
+        _ call: ConnectorSettings,
+        as schema: RowSchema
+    ) throws(QueryError) -> (table: any Table, description: [UInt8]) {
+        let (tables, options) = (
+            PostgresConnector(self.context), call.options.filter { $0.key != "slot" && $0.key != "publication" }
+        )
+        let name = tables.declarations[0].name
+        return try tables.open(ConnectorSettings(name: name, arguments: call.arguments, options: options), as: schema)
+    }
+
     private func source(_ call: ConnectorSettings, schema: RowSchema?) throws(ConnectorError) -> ChangeSource? {
         guard try self.accepts(call, as: .streamSource) else { return nil }
         guard call.texts.count == 1 else { throw call.error("it reads one table; combine several with union") }

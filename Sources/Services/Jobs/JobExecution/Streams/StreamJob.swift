@@ -37,6 +37,9 @@ package final class StreamJob: Sendable {
         /// A warning that the restored state was computed with different parameters or definitions.
         var changedDefinitions: String?
 
+        /// The newest change to the input that the stream could not follow.
+        var missedChange: String?
+
         /// Whether a worker process of the stream was lost.
         var hasLostWorker = false
         var processes: [any LaunchedWorker] = []

@@ -32,7 +32,9 @@ extension StreamRunner {
             let stored = self.recovery.start.state?.manifest.fingerprints?[owner] ?? [:]
             source.compare(with: stored) { [weak job = self.job] change in
                 job?.options.warn(JobWarning.wrongResults + change)
-                job?.state.withLock { $0.changedDefinitions = JobWarning.wrongResults + change }
+                job?.state.withLock {
+                    ($0.changedDefinitions, $0.missedChange) = (JobWarning.wrongResults + change, change)
+                }
             }
         }
     }

@@ -60,6 +60,12 @@ extension StreamRunner {
         )
         self.view = (schedule, input)
         self.paceSources(options, isResting: false)
+        for part in self.job.endpoints.sources.parts {
+            (part.source as? any ReplaceableSource)?.reportReplacements { [weak job = self.job] change in
+                job?.options.warn(JobWarning.wrongResults + change)
+                job?.state.withLock { $0.missedChange = change }
+            }
+        }
         self.job.counters.coverage.enable(subtaskCount: self.job.stream.parallelism)
         options.requests.state.withLock { [wakeup = self.job.wakeup] in $0.wakeup = wakeup }
     }
@@ -78,7 +84,7 @@ extension StreamRunner {
             return Self.tickMilliseconds
         }
         let (time, blockCount) = self.job.counters.coverage.read(waking: wasIdle ? self.job.wakeup : nil)
-        var activity = blockCount
+        var activity = blockCount + self.job.state.withLock { $0.missedChange == nil ? 0 : 1 }
         // Event time can also advance without input, and the rows that it releases then reach another stage.
         let stages = self.job.counters.operators.dropFirst()
         if stages.contains(where: { $0.watermark != WatermarkTracker.none }) {
@@ -105,6 +111,7 @@ extension StreamRunner {
         let wall = SystemWallClock().millisecondsSince1970
         if let time = progress.coveredAt { input.coveredAt = wall - (self.job.now - time) }
         input.token = progress.token
+        if let change = self.job.state.withLock({ $0.missedChange }) { input.noteDoubt(change) }
         for part in self.job.endpoints.sources.parts where part.source is any StreamSource {
             let prefix = part.name + ":"
             let count = manifest.splits.count { $0.position > 0 && $0.name.hasPrefix(prefix) }

@@ -390,10 +390,14 @@ extension StatementRun: TableResolver {
         if self.output == nil, let patterns = reference.filePatterns { self.findings.inputs.append(patterns) }
         do throws(QueryError) {
             var description: [UInt8] = []
-            let table = try self.draft.settings.table(reference, self.streamFormats) { reference throws(QueryError) in
+            var table = try self.draft.settings.table(reference, self.streamFormats) { reference throws(QueryError) in
                 let opened = try self.formats.open(reference)
                 description = opened.description
                 return JSONColumnsTable.wrapping(opened.table, generation: self.storedGeneration)
+            }
+            // These jobs run in one process, so no worker has to open the same snapshot.
+            if self.draft.settings.mode == .batch, self.session.server != nil || self.text.view != nil {
+                table = try (table as? StreamInputTable)?.openCurrentRows() ?? table
             }
             self.draft.inputs.append(JobDraft.Input(reference: reference, table: table, description: description))
             return table

@@ -25,7 +25,8 @@ package protocol ViewProvider: Sendable {
         cancellation: QueryCancellation,
         warn: (String) -> Void
     ) throws(QueryError)
-    /// Builds a view again from the start of its input if its job has failed, and otherwise does nothing.
+
+    /// Builds a view again from the start of its input if it has failed or may be wrong, and otherwise does nothing.
     func rebuildIfFailed(
         _ view: StoredObject,
         cancellation: QueryCancellation,

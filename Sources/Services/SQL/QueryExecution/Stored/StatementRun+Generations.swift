@@ -17,6 +17,9 @@ extension StatementRun {
         "allow_partial", "allow_stale", "freshness", "max_size", "order_by", "parallelism", "refresh", "retain",
     ]
 
+    /// The errors for operations that a query over the view can perform, but a stream cannot.
+    private static let streamRefusals = ["unbounded-sort", "missing-watermark", "not-repeatable"]
+
     private static let clockCalls = ["now", "today", "transaction_timestamp", "statement_timestamp", "clock_timestamp"]
     private static let clockWords = [
         "current_date", "current_time", "current_timestamp", "localtime", "localtimestamp",
@@ -44,7 +47,7 @@ extension StatementRun {
         let path = definition.searchPath.map { "\"\($0.replacing("\"", with: "\"\""))\"" }
         if !path.isEmpty { head += "SET search_path = \(path.joined(separator: ", "));\n" }
         let script =
-            head + String(decoding: query.source[query.rangeWithoutOrder], as: UTF8.self) + "\n;"
+            head + String(decoding: query.source[query.rangeWithHint], as: UTF8.self) + "\n;"
             + PinnedObjects.lines(for: definition.dependencies.map(\.key), in: scope.catalog)
         guard script.utf8.count <= JobSubmission.sourceBytesLimit else {
             let limit = JobSubmission.sourceBytesLimit >> 20
@@ -55,6 +58,11 @@ extension StatementRun {
         (generation.options, generation.createdAt) = (options, context.nowMicroseconds / 1_000)
         do { generation.isStreaming = try self.plan(script: Array(script.utf8), scope) } catch {
             var error = scope.masking(error)
+            if !job.isBatch, self.draft.isEndless,
+                Self.streamRefusals.contains(error.code) || error.help.contains("OVER (")
+            {
+                error.help += "; alternatively, compute this part in a plain view that reads the materialized view"
+            }
             let shift = query.range.lowerBound - head.utf8.count
             error.range = error.range.map { ($0.lowerBound + shift..<$0.upperBound + shift).clamped(to: query.range) }
             throw error
@@ -65,7 +73,7 @@ extension StatementRun {
 
     /// Warns about the parts of a view that its author may expect to stay current, but that do not.
     private func explainLimits(of generation: Generation, _ query: Statement, _ scope: StoredScope) {
-        if query.rangeWithoutOrder != query.rangeWithHint {
+        if query.hasIgnoredOrder {
             self.notify("ORDER BY without LIMIT has no effect in a materialized view; sort in the queries that read it")
         }
         guard generation.options.refreshMilliseconds == nil else { return }
@@ -187,22 +195,11 @@ extension StatementRun {
 }
 
 extension Statement {
-    /// The range of a query without a final `ORDER BY` that selects no rows, which a stream could not run.
-    fileprivate var rangeWithoutOrder: Range<Int> {
-        guard case .query(let query) = self.kind, !query.order.isEmpty, query.limit == nil, query.offset == nil else {
-            return self.rangeWithHint
-        }
-        let bytes = Array(self.source[self.range])
-        var (scanner, depth, end) = (LenientScanner(bytes: bytes), 0, self.rangeWithHint.upperBound)
-        var previous = (word: "", start: 0)
-        while let token = scanner.next() {
-            let word = token.kind == .word ? String(decoding: bytes[token.range], as: UTF8.self).lowercased() : ""
-            depth += token.kind == .open ? 1 : token.kind == .close ? -1 : 0
-            if previous.word == "distinct", word == "on" { return self.rangeWithHint }
-            if depth == 0, previous.word == "order", word == "by" { end = previous.start }
-            previous = (word, self.range.lowerBound + token.range.lowerBound)
-        }
-        return self.range.lowerBound..<end
+    /// Whether a query has a final `ORDER BY` that selects no rows.
+    fileprivate var hasIgnoredOrder: Bool {
+        guard case .query(let query) = self.kind else { return false }
+        if case .select(let select) = query.body, !select.distinctOn.isEmpty { return false }
+        return !query.order.isEmpty && query.limit == nil && query.offset == nil
     }
 
     /// The statement's range, including a hint after its last token.

@@ -131,6 +131,11 @@ struct Doubts {
                     if disordered.contains(lowered.query.sources[source].name) {
                         late = lowered.query.sources[source].name
                     }
+                    if !lowered.tables[source].connector.traits.isReplayable {
+                        self.note(
+                            "the table '\(lowered.query.sources[source].name)' may have changed since the checkpoint"
+                        )
+                    }
                     guard lowered.tables[source].sourceSettings.options["follow"] != nil else { continue }
                     self.note("a followed file may have been rotated or truncated since the job read it")
                 }

@@ -11,13 +11,14 @@ extension StreamVerifier: ViewVerifier {
     /// The number of attempts to load a checkpoint before a newer one replaces it.
     private static let loadAttemptLimit = 20
 
-    private func load(_ draft: StreamDraft) throws(QueryError) -> (VerifiedCheckpoint, ViewSnapshot) {
+    fileprivate func load(_ stream: String, _ fields: [Field]) throws(QueryError) -> (VerifiedCheckpoint, ViewSnapshot)
+    {
         let blobs = FetchedBlobs()
         var problem = "the view must be verified on its cluster"
         for _ in 0..<Self.loadAttemptLimit {
-            let checkpoint = try self.newestCheckpoint(draft.name)
+            let checkpoint = try self.newestCheckpoint(stream)
             guard let fetch = self.fetchBlob, let view = ViewCheckpoint(checkpoint.manifest) else { break }
-            do { return (checkpoint, try blobs.load(view, draft.outputs[0].fields, after: nil, fetch: fetch)) } catch {
+            do { return (checkpoint, try blobs.load(view, fields, after: nil, fetch: fetch)) } catch {
                 problem = "\(error)"
             }
         }
@@ -25,14 +26,14 @@ extension StreamVerifier: ViewVerifier {
     }
 
     func verify(view draft: StreamDraft, _ lowered: LoweredQuery) throws(QueryError) {
-        let (checkpoint, snapshot) = try self.load(draft)
+        let (checkpoint, snapshot) = try self.load(draft.name, draft.outputs[0].fields)
         let run = Verification(draft, lowered, checkpoint, options: self.options)
         let verdicts = run.compare([Result { () throws(QueryError) in try NetRows(snapshot, run.budget) }])
         self.results.withLock { $0.append(Report(checkpoint: checkpoint.manifest.number, verdicts: verdicts)) }
     }
 
     package func verify(batchView draft: StreamDraft) throws(QueryError) {
-        let (checkpoint, snapshot) = try self.load(draft)
+        let (checkpoint, snapshot) = try self.load(draft.name, draft.outputs[0].fields)
         let (options, output) = (Verification.halvingMemory(self.options), draft.outputs[0])
         let budget = RowBudget(limitBytes: Int(options.memoryBytes ?? 0))
         let results = Mutex(NetRows(budget))
@@ -48,6 +49,17 @@ extension StreamVerifier: ViewVerifier {
         verdict.reasons = excess.isEmpty ? [] : ["the input may have changed since the view was refreshed"]
         self.results.withLock { [verdict] in
             $0.append(Report(checkpoint: checkpoint.manifest.number, verdicts: [verdict]))
+        }
+    }
+}
+
+extension QueryOptions {
+    /// Makes a batch view read other views from their checkpoints, given a verifier for the job of each name.
+    package mutating func readViews(with verifier: @escaping @Sendable (String) throws -> StreamVerifier) {
+        self.setViewTables { name, fields throws(QueryError) in
+            do { return ViewTable(name, fields, try verifier(name).load("", fields).1) } catch {
+                throw QueryError("no-checkpoint", "cannot read the view '\(name)': \(error)", cause: .transient)
+            }
         }
     }
 }

@@ -161,12 +161,13 @@ struct Verification {
         var disordered: Set<String> = []
     }
 
-    /// Returns the rows that a source had produced as of the checkpoint.
+    /// Returns the rows that a source had produced as of the checkpoint, or the current rows of a view's database.
     private func replay(
         _ source: StreamQuery.Source,
         _ table: StreamInputTable,
         disordered: inout Set<String>
-    ) throws(QueryError) -> MemoryTable {
+    ) throws(QueryError) -> any Table {
+        if self.draft.view != nil, let rows = try table.openCurrentRows() { return rows }
         let prefix = source.name + ":"
         let ends = self.manifest.splits.filter { $0.name.hasPrefix(prefix) }.map {
             (name: String($0.name.dropFirst(prefix.count)), position: $0.position)
@@ -214,7 +215,7 @@ struct Verification {
             identifiers.declarations[ObjectIdentifier(table)]?.key ?? AnyHashable(ObjectIdentifier(table))
         }
         var recomputed = Recomputation(windows: OpenWindows(self.lowered.query, self.manifest))
-        var (tables, shared) = ([AnyHashable: MemoryTable](), [Int: SharedPlan]())
+        var (tables, shared) = ([AnyHashable: any Table](), [Int: SharedPlan]())
         for (source, table) in zip(sources, self.lowered.tables) {
             tables[identity(table)] = try self.replay(source, table, disordered: &recomputed.disordered)
         }

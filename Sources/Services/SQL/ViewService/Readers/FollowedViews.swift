@@ -114,7 +114,7 @@ struct FollowedViews {
         self.views[oid] = view
         let isPlain =
             view.job != nil && view.job?.state != .failed && view.object?.current?.refreshFailure == nil
-            && view.served?.loss == nil && view.delay.warning == nil
+            && view.served?.loss == nil && view.served?.doubt == nil && view.delay.warning == nil
         let end = min(self.contactAt + Self.silenceLimit, view.delay.checkAt)
         view.gate.state.withLock { gate in
             (gate.open, gate.validUntil) = (isPlain ? view.served : nil, min(end, view.problem?.from ?? end))

@@ -29,6 +29,9 @@ final class ServedSnapshot: KeyedTable, SnapshotHolder {
 
     /// A description of the input that was gone when the generation was rebuilt, if there is any.
     let loss: String?
+
+    /// A change to the input that the job could not follow, if there is any.
+    let doubt: String?
     let loadedAt: Duration
     let summary: String
     let fields: [Field]
@@ -37,8 +40,8 @@ final class ServedSnapshot: KeyedTable, SnapshotHolder {
     let current: @Sendable () throws(QueryError) -> (any KeyedTable)?
     private let table: Mutex<ViewTable?>
 
-    init(_ table: ViewTable, generation: String, job: UInt64, loss: String?, loadedAt: Duration) {
-        (self.job, self.loss) = (job, loss)
+    init(_ table: ViewTable, generation: String, job: UInt64, loss: String?, doubt: String?, loadedAt: Duration) {
+        (self.job, self.loss, self.doubt) = (job, loss, doubt)
         (self.generation, self.loadedAt, self.current) = (generation, loadedAt, table.current)
         (self.summary, self.fields) = (table.summary, table.fields)
         (self.statistics, self.keyColumns) = (table.statistics, table.keyColumns)

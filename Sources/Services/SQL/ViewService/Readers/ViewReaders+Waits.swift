@@ -85,7 +85,10 @@ extension ViewReaders {
         cancellation: QueryCancellation,
         warn: (String) -> Void
     ) throws(QueryError) {
-        guard let current = view.current, try self.cluster({ try $0.generations() }).jobs[current.id]?.state == .failed
+        let known = try self.cluster { try $0.generations() }
+        guard let current = view.current,
+            known.jobs[current.id]?.state == .failed
+                || self.follower.manifests.sample(of: view, known.jobs, known.present).doubt != nil
         else { return }
         let (id, now) = (Generation.randomID(), SystemWallClock().millisecondsSince1970)
         let catalog = try self.store.update { _ = $0.beginRefresh(of: view.key, id: id, at: now) }
@@ -165,7 +168,7 @@ extension ViewReaders {
             let restart = job.restarts.reasons.last.map { ", and was restarted because \($0.reason)" } ?? ""
             return "\(name) \(report?.situation ?? "is starting")\(restart)"
         }
-        let lag = status.lagRecords.map { ", and \(Quantity.exact($0)) remain" } ?? ""
+        let lag = status.lagRecords.map { $0 > 0 ? ", and \(Quantity.exact($0)) remain" : "" } ?? ""
         let problem = (status.warning ?? status.retryProblem).map { "; \($0)" } ?? ""
         return "\(name) has read \(Quantity.exact(status.inputRecords ?? 0)) records\(lag)\(problem)"
     }

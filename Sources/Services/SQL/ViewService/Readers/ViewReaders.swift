@@ -148,6 +148,9 @@ package final class ViewReaders: ViewProvider {
         if let loss = followed.served?.loss {
             warning = "\(subject) was rebuilt from incomplete input: \(loss); replace it with allow_partial = true"
         }
+        if let doubt = followed.served?.doubt {
+            warning = "\(subject) may be wrong until CREATE OR REPLACE rebuilds it: \(doubt)"
+        }
         if let job = followed.job, job.state == .failed, let cause = try self.cluster({ try $0.job(job.id) })?.failure {
             guard view.current?.options.allowsStale == true, followed.problem?.error != .building else {
                 let help =

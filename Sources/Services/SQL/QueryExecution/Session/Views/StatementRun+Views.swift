@@ -1,3 +1,4 @@
+internal import CatalogCore
 package import Columns
 internal import Expressions
 internal import FluentSyntax
@@ -8,6 +9,14 @@ internal import SQLBinder
 internal import Storage
 internal import Synchronization
 internal import ViewSnapshots
+
+extension QueryOptions {
+    /// Sets the function that returns the rows of the materialized view with the given name and columns.
+    package mutating func setViewTables(_ table: @escaping @Sendable (String, [Field]) throws(QueryError) -> any Table)
+    {
+        self.viewTables = { view throws(QueryError) in try table(view.name, view.definition.fields) }
+    }
+}
 
 extension QuerySession {
     /// Binds and plans the script of a materialized view without running it.
@@ -31,6 +40,8 @@ extension QuerySession {
 extension StatementRun {
     /// Runs the query of a materialized view, whose rows are stored in checkpoints.
     func run(_ view: ViewJob, _ draft: JobDraft) throws(QueryError) {
+        var draft = draft
+        draft.members[0].query.plan = draft.members[0].query.plan.unsorted
         self.findings.viewFields = draft.members[0].query.fields
         guard draft.settings.stateTimeToLive == nil else {
             throw QueryError(
@@ -110,6 +121,14 @@ extension StatementRun {
 }
 
 extension LogicalPlan {
+    /// The plan without its final sort, which a view does not keep and a stream could not run.
+    fileprivate var unsorted: LogicalPlan {
+        if case .sort = self.operation { return self.input.unsorted }
+        var plan = self
+        if case .project = self.operation { plan.inputs[0] = self.input.unsorted }
+        return plan
+    }
+
     /// The positions of the result's columns that are keys of its outermost `GROUP BY`.
     package var groupingKey: [Int] {
         var (plan, ids) = (self, self.columns.map { Optional($0.id) })

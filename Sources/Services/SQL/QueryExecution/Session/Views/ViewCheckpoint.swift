@@ -44,6 +44,9 @@ package struct ViewCheckpoint: Sendable {
     /// The newest request to catch up that the checkpoint satisfies, or 0.
     package var token: Int64 { self.input.token }
 
+    /// The reason why the rows may be wrong, if there is one.
+    package var doubt: String? { self.input.doubt }
+
     /// Describes the input of an older generation that this ready generation could not read, if there is any.
     package func lostInput(since old: ViewCheckpoint) -> String? { self.input.loss(since: old.input) }
 
