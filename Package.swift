@@ -196,7 +196,7 @@ let query: [Target] = [
         ["CColumnKernels", "CDigests", "Calendars", "Columns", "CoreTypes", "RegularExpressions"]
     ),
     target("Query/TableKit", ["Columns", "ConnectorKit", "CoreTypes", "Units"]),
-    target("Query/SQLSyntax", ["Columns", "CoreTypes"], isCold: true),
+    target("Query/SQLSyntax", ["Columns", "CoreTypes"]),
     target("Query/QueryPlan", ["Columns", "Expressions"]),
     target("Query/StreamQuery", ["Columns", "Expressions", "QueryPlan"]),
     target("Query/SQLBinder", ["Columns", "Expressions", "QueryPlan", "SQLSyntax", "StreamQuery"]),

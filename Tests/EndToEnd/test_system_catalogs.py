@@ -68,5 +68,13 @@ class SystemCatalogs(harness.WithDirectory):
         self.assertEqual(self.sql.error("SELECT set_config('my.table', 'other', false) FROM range(1001)").sqlstate, "54000")
         self.assertEqual(self.sql.value("SHOW my.table"), "ids")
 
+    def test_a_repeated_query_sees_changed_definitions(self):
+        for kind, name in ("", "a"), ("", "b"), ("TEMP", "c"):
+            self.sql.run(f"CREATE OR REPLACE {kind} VIEW changing AS SELECT 1 AS {name}")
+            self.assertEqual([self.sql.run("TABLE changing").names for _ in range(2)], [[name], [name]])
+        self.sql.run("DISCARD TEMP")
+        self.assertEqual(self.sql.run("TABLE changing").names, ["b"])
+        self.sql.run("DROP VIEW changing")
+
     def test_a_missing_relation_has_its_own_error_code(self):
         self.assertEqual(self.sql.error("SELECT $1::regclass", "absent").sqlstate, "42P01")

@@ -13,6 +13,12 @@ struct StatementCache {
 
     var lookups: [PreparedStatement] = []
 
+    /// The number and the length of the cached queries, of which the oldest is replaced.
+    static let describedLimit = (count: 32, textBytes: 8_192)
+
+    /// The recent queries whose description depends only on the catalog, which tools repeat for each table.
+    var described: [(statement: PreparedStatement, version: QuerySession.PlanVersion)] = []
+
     /// The number of statements that may have changed a setting or a temporary object.
     var changeCount = 0
     var spilled = SpilledResults()
@@ -69,6 +75,10 @@ extension QuerySession {
         self.statements.latest = nil
         self.releaseSnapshots()
         if let cached = try self.cachedLookup(text, parameterTypes) { return cached }
+        let known = self.statements.described.last {
+            $0.statement.declaredTypes == parameterTypes && $0.statement.text.source.bytes == bytes
+        }
+        if let known, try known.version == self.planVersion() { return known.statement }
         return try self.withRun(text, cancellation) { run throws(QueryError) in
             let statement = try run.prepare(parameterTypes)
             self.statements.snapshots = run.scope.map { Array($0.tables.values) } ?? []

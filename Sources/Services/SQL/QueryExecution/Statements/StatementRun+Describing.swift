@@ -108,6 +108,7 @@ extension StatementRun {
     private func describeQuery(_ statement: PreparedStatement, _ syntax: Statement) throws(QueryError) {
         var values = statement.parameterTypes.map { ParameterValue(.null, $0) }
         var first: QueryError?
+        let (version, limit) = (try self.session.planVersion(), StatementCache.describedLimit)
         for attempt in 0... {
             let parameters = PositionalParameters(values)
             do {
@@ -118,6 +119,12 @@ extension StatementRun {
                 // A kept binding would hold a view's snapshot in memory for as long as the session is idle.
                 if values.isEmpty, !query.plan.tables.contains(where: { $0 is any KeyedTable }) {
                     self.session.statements.latest = (statement, draft, .now + Self.bindingLifetime)
+                }
+                if draft.inputs.isEmpty, self.scope?.tables.isEmpty != false, draft.members[0].record.results.isEmpty,
+                    self.text.source.bytes.count <= limit.textBytes
+                {
+                    self.session.statements.described =
+                        self.session.statements.described.suffix(limit.count - 1) + [(statement, version)]
                 }
                 return
             } catch {
