@@ -23,6 +23,7 @@ DEFINITIONS = [
     f"CREATE TABLE stock WITH (path = '{HERE}/stock.csv')",
     "CREATE VIEW paid AS SELECT * FROM shop.sales WHERE price > 0",
     "CREATE MATERIALIZED VIEW revenue AS SELECT item, sum(price) AS total FROM paid GROUP BY item",
+    "CREATE MATERIALIZED VIEW places AS SELECT DISTINCT price, rank() OVER (ORDER BY price) FROM paid",
     "CREATE MATERIALIZED VIEW stocked AS SELECT item, amount FROM stock",
     "REFRESH MATERIALIZED VIEW stocked",
 ]
@@ -74,10 +75,11 @@ def check(weir: str, folder: pathlib.Path, expect: Callable[[str, object, object
         expect("the batch view", sql.query("TABLE stocked"), [("pen", "3")])
         expect("the streaming view", sql.query("SELECT * FROM revenue ORDER BY 1"), [*others, ("pen", "3.25")])
         sell(folder, "pen", "0.50")
-        for view in "revenue", "stocked":
+        for view in "revenue", "stocked", "places":
             sql.run(f"REFRESH MATERIALIZED VIEW {view}")
         expect("the refreshed view", sql.query("TABLE stocked"), [("pen", "2")])
         expect("the resumed view", sql.query("SELECT * FROM revenue ORDER BY 1"), [*others, ("pen", "3.75")])
+        expect("the resumed ranks", sql.query("FROM places ORDER BY 1"), [("0.50", "1"), ("1.25", "2"), ("2.00", "5")])
         expect("dropping a dependency", sql.error("DROP VIEW paid").sqlstate, "2BP01")
 
 

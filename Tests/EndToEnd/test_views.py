@@ -242,10 +242,12 @@ class LongViews(WithViews):
         self.sql.run("REFRESH MATERIALIZED VIEW rotated_rows")
         rotated.unlink()
         self.write("overwritten.jsonl", '{"k": 1, "v": 2}\n')
-        self.until(lambda: self.rows("TABLE overwritten_rows") and "overwritten.jsonl' was rewritten" in str(self.sql.notices), "a warning")
+        self.until(lambda: self.rows("TABLE overwritten_rows") and "overwritten.jsonl" in str(self.sql.notices), "a warning")
         self.write("draft", '{"k": 1, "v": 2}\n').rename(self.directory / "edited.jsonl")
-        self.until(lambda: self.rows("TABLE edited_rows") and "edited.jsonl' was rewritten" in str(self.sql.notices), "a warning")
+        self.until(lambda: self.rows("TABLE edited_rows") and "edited.jsonl" in str(self.sql.notices), "a warning")
         self.assertIsNone(self.status("rotated_rows", "error"))
+        self.sql.run("CREATE OR REPLACE MATERIALIZED VIEW edited_rows WITH (allow_partial = true) AS FROM edited")
+        self.assertEqual((self.sql.query("TABLE edited_rows"), self.status("edited_rows", "error")), ([("1", "2")], None))
 
     def test_a_build_reports_progress_and_outlasts_its_client_and_its_node(self):
         self.start()

@@ -142,7 +142,7 @@ package final class StreamInputTable: StreamTable {
         if let stored = self.stored ?? self.snapshot { return stored }
         let reason = self.streaming.isBounded ? "it contains updates and deletions" : "it is unbounded"
         let message = "a batch query cannot read '\(self.streaming.name)': \(reason)"
-        throw QueryError("unsupported", message, help: "run the query with --mode stream")
+        throw QueryError("unsupported", message, help: "run the query with --mode stream, or as a materialized view")
     }
 }
 

@@ -34,6 +34,7 @@ package enum StreamOperators {
         case .firstRow(let keys, let time): return FirstRowOperator(keys: keys, time: time, stage, context)
         case .over(let keys, let time, let calls):
             return try OverOperator(keys: keys, time: time, calls: calls, stage, context)
+        case .recomputedWindow(let specification): return UpdatingWindow(stage, specification, context)
         case .aggregate, .join, .rank, .normalise, .pass, .sink: return try UpdatingOperators.make(stage, context)
         }
     }

@@ -54,6 +54,9 @@ package enum StreamPlanner {
         /// The streaming form of each batch table that can supply the history of a union.
         package var backfills: [ObjectIdentifier: any StreamTable] = [:]
 
+        /// Whether window functions that have no incremental operator are recomputed instead of being refused.
+        package var recomputesWindows = false
+
         /// The value of `state_ttl` in milliseconds.
         package var stateTimeToLive: Int64?
 
@@ -124,6 +127,7 @@ package enum StreamPlanner {
                     (rules.updatesWindows, missingWatermark) = (true, error)
                 case "unproved-key" where !rules.usesLookupKeys: rules.usesLookupKeys = true
                 case "updating-result": throw missingWatermark ?? error
+                case _ where options.recomputesWindows && !rules.recomputesWindows: rules.recomputesWindows = true
                 default: throw error
                 }
             }

@@ -55,6 +55,8 @@ package enum StreamOperation: Sendable {
     case join(StreamJoinStep)
     /// Maintains the top-ranked rows of each key as an updating result.
     case rank(RankStep)
+    /// Appends the results of any window functions, as an updating result; the partition consists of plain columns.
+    case recomputedWindow(WindowSpecification)
     /// Converts the records of an updating source to a consistent sequence of insertions and retractions.
     ///
     /// With `replaces`, a row replaces the stored row of its key, and a retraction deletes it regardless of its non-key

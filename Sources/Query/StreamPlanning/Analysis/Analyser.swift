@@ -28,6 +28,7 @@ final class Node {
         case windowAggregate(key: Int)
         case join(JoinMethod)
         case rank(RankMethod)
+        case recomputedWindow(WindowSpecification)
         case temporalJoin(TemporalMethod)
         case clock(ClockMethod)
     }
@@ -68,6 +69,9 @@ final class Analyser {
 
         /// Whether the primary keys of bounded tables are taken to be unique.
         var usesLookupKeys = false
+
+        /// Whether the partitions of a window function are recomputed if event time does not order it.
+        var recomputesWindows = false
     }
 
     let rules: Rules
@@ -165,7 +169,14 @@ final class Analyser {
             facts = .derived(from: [input.facts], by: code.label)
         case .timeWindow(let windowing): try self.addWindow(plan, windowing, to: &facts, place)
         case .aggregate(let keys, let calls): return try self.aggregate(plan, keys, calls, over: input, place)
-        case .window(let specification): try self.addOver(plan, specification, to: &facts, place)
+        case .window(let specification):
+            do { try self.addOver(plan, specification, to: &facts, place) } catch {
+                guard self.rules.recomputesWindows else { throw error }
+                let (subject, help) = ("a window function", "order it by ascending event time")
+                facts.keepTimes(of: [], after: subject)
+                facts.cause = facts.cause ?? Facts.Cause(subject: subject, help: help, range: place.range)
+                return Node(plan, [input], place, .recomputedWindow(specification), facts)
+            }
         case .sort(let order) where order.first.map { !$0.isDescending && facts.time(of: $0.expression) != nil } == true:
             let time = try self.eventTime(order[0].expression, facts, for: "ORDER BY", place)
             guard !time.isNullable else { throw Self.nullableTime(of: "ORDER BY", at: place.range) }

@@ -338,6 +338,27 @@ extension Lowering {
         return self.addStage(outline, [(flow, keys)], layout: flow.layout + calls.map(\.0), node)
     }
 
+    func recomputedWindow(_ node: Node, _ window: WindowSpecification, needed: Set<Int>) -> Flow {
+        self.checkRepeatable(window.expressions, over: node)
+        let read = needed.union(Self.ids(window.expressions))
+        var flow = self.flow(node.input, needed: read)
+        let keys = self.project(&flow, values: window.partition, keeping: read)
+        let (bind, added) = (self.binding(to: flow.layout), node.plan.addedColumns)
+        let bound = WindowSpecification(
+            partition: keys.map { .column($0, flow.layout[$0].type) },
+            order: window.order.map { $0.mapExpression(bind) },
+            calls: window.calls.map { $0.mapExpressions(bind) }
+        )
+        let label = "recompute " + self.analyser.text(added.map(\.expression))
+        var outline = Outline("recompute", .recomputedWindow(bound), label: label)
+        (outline.keys, outline.growth) = (window.partition, "it keeps all rows and their results")
+        let calls = window.calls.map { self.lineage.text($0) }.joined(separator: ", ")
+        outline.shape =
+            "\(keys.count) keys; order [\(self.lineage.text(window.order))]; calls [\(calls)]; rows "
+            + self.describe(flow, keys: keys)
+        return self.addStage(outline, [(flow, keys)], layout: flow.layout + added, node)
+    }
+
     func rank(_ node: Node, _ method: RankMethod, needed: Set<Int>) -> Flow {
         let values = method.partition + method.order.map(\.expression) + method.ties
         self.checkRepeatable(values, over: node.input)

@@ -242,6 +242,7 @@ final class Lowering {
             return flow
         case .join(let method): return self.join(node, method, needed: needed)
         case .rank(let method): return self.rank(node, method, needed: needed)
+        case .recomputedWindow(let window): return self.recomputedWindow(node, window, needed: needed)
         case .temporalJoin(let method): return self.temporalJoin(node, method, needed: needed)
         case .clock(let method): return self.clock(node, method, needed: needed)
         case .plain: break

@@ -78,6 +78,7 @@ struct PlannedStreamQuery: PlannedStream {
         }
         var options = StreamPlanner.Options(stateTimeToLive: draft.stateTimeToLive, generation: draft.generation)
         options.backfills = draft.backfills
+        options.recomputesWindows = draft.view != nil
         return try StreamPlanner.plan(roots, identifiers: draft.identifiers, options: options)
     }
 

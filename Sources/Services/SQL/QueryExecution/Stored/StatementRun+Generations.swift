@@ -59,7 +59,7 @@ extension StatementRun {
         do { generation.isStreaming = try self.plan(script: Array(script.utf8), scope) } catch {
             var error = scope.masking(error)
             if !job.isBatch, self.draft.isEndless,
-                Self.streamRefusals.contains(error.code) || error.help.contains("OVER (")
+                Self.streamRefusals.contains(error.code)
             {
                 error.help += "; alternatively, compute this part in a plain view that reads the materialized view"
             }

@@ -155,6 +155,7 @@ extension StreamOperation {
         switch self {
         case .aggregate(_, let calls), .windowAggregate(_, _, _, let calls): calls
         case .over(_, _, let calls): calls.map(\.call)
+        case .recomputedWindow(let window): window.calls.map(\.call)
         default: []
         }
     }

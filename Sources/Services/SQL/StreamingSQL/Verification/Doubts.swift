@@ -114,9 +114,13 @@ struct Doubts {
         while let index = pending.popLast() {
             guard seen.insert(index).inserted else { continue }
             usesEventTime = usesEventTime || stages[index].operation.usesEventTime
-            if case .over(_, _, let calls) = stages[index].operation,
-                calls.contains(where: { $0.unit == .rows || !Self.unorderedNames.contains($0.call.function) })
-            {
+            let calls: [WindowCall] =
+                switch stages[index].operation {
+                case .over(_, _, let calls): calls
+                case .recomputedWindow(let window): window.calls
+                default: []
+                }
+            if calls.contains(where: { $0.unit == .rows || !Self.unorderedNames.contains($0.call.function) }) {
                 self.note("the result of a window function may depend on the order of rows with equal times")
             }
             if stages[index].isVersioned {
