@@ -95,4 +95,5 @@ class SQLTypes(harness.WithDirectory):
     def test_optional_words_that_tools_send_are_accepted(self):
         self.sql.run("CREATE LOCAL TEMPORARY TABLE scratch (a INT) ON COMMIT PRESERVE ROWS; INSERT INTO scratch VALUES (1)")
         self.assertEqual(list(self.sql.copy("COPY scratch TO STDIN")), [b"1\n"])
-        self.assertEqual(self.sql.query("EXPLAIN (ANALYZE false, VERBOSE, FORMAT TEXT) TABLE scratch"), self.sql.query("EXPLAIN TABLE scratch"))
+        plan = self.sql.query("EXPLAIN (ANALYZE false, VERBOSE, FORMAT TEXT) TABLE scratch")
+        self.assertEqual(plan, self.sql.query("EXPLAIN TABLE scratch"))

@@ -235,7 +235,7 @@ class LongViews(WithViews):
     def test_reads_warn_of_an_edited_file_but_not_of_a_rotated_one(self):
         self.start()
         for name in "rotated", "overwritten", "edited":
-            self.follow(name, (1, 1))
+            self.follow(name, (len(name), 1))
             self.sql.run(f"CREATE MATERIALIZED VIEW {name}_rows AS FROM {name}")
         rotated = (self.directory / "rotated.jsonl").rename(self.directory / "rotated.jsonl.1")
         self.append("rotated", (2, 2))
@@ -243,11 +243,11 @@ class LongViews(WithViews):
         rotated.unlink()
         self.write("overwritten.jsonl", '{"k": 1, "v": 2}\n')
         self.until(lambda: self.rows("TABLE overwritten_rows") and "overwritten.jsonl" in str(self.sql.notices), "a warning")
-        self.write("draft", '{"k": 1, "v": 2}\n').rename(self.directory / "edited.jsonl")
+        self.write("draft", '{"k": 1, "v": 3}\n').rename(self.directory / "edited.jsonl")
         self.until(lambda: self.rows("TABLE edited_rows") and "edited.jsonl" in str(self.sql.notices), "a warning")
         self.assertIsNone(self.status("rotated_rows", "error"))
         self.sql.run("CREATE OR REPLACE MATERIALIZED VIEW edited_rows WITH (allow_partial = true) AS FROM edited")
-        self.assertEqual((self.sql.query("TABLE edited_rows"), self.status("edited_rows", "error")), ([("1", "2")], None))
+        self.assertEqual((self.sql.query("TABLE edited_rows"), self.status("edited_rows", "error")), ([("1", "3")], None))
 
     def test_a_build_reports_progress_and_outlasts_its_client_and_its_node(self):
         self.start()
