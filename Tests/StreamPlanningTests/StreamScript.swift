@@ -237,6 +237,8 @@ struct PlanChecker {
             return (keys, types, updates || (join.kind != .inner && join.kind != .semi), true)
         case .windowRank(let rank, _): return ([rank.keys], input + (rank.outputsRank ? [.bigint] : []), false, false)
         case .rank(let rank): return ([rank.keys], input + (rank.outputsRank ? [.bigint] : []), true, true)
+        case .recomputedWindow(let window):
+            return ([window.partition.compactMap(\.columnID)], input + window.calls.map(\.call.type), true, true)
         case .firstRow(let keys, _): return ([keys], input, false, false)
         case .over(let keys, _, let calls):
             try self.check(calls.flatMap(\.expressions), input)
