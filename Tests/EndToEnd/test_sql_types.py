@@ -9,6 +9,7 @@ import postgres_server
 
 UUID = "A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11"
 COLUMNS = "id uuid PRIMARY KEY, code char(4), meta jsonb"
+SCALARS = r'null true false 1 1.0 -2.5 -25e-1 9 10 0.1E+2 1e-02 0.010 -0.0 0 "a" "\u0061" "a!" "a\"" "1"'.split()
 RELATIONS = ["file", "plain", "batch", "live", "remote", "captured"]
 
 
@@ -16,7 +17,7 @@ def document(chance, depth=2):
     """Returns JSON text with arbitrary spaces, orders, spellings and repeated keys."""
     kind = chance.randrange(3) if depth else 0
     if not kind:
-        return chance.choice(["null", "true", "false", "1", "1.0", "-2.5", "9", "10", '"a"', r'"\u0061"', '"a b"', r'"a\""', '"1"'])
+        return chance.choice(SCALARS)
     parts = [(f'"{chance.choice("ab1")}": ' if kind == 2 else "") + document(chance, depth - 1) for _ in range(chance.randrange(4))]
     return " [{"[kind] + chance.choice([",", " , "]).join(parts) + " ]}"[kind]
 
@@ -45,6 +46,7 @@ class SQLTypes(harness.WithDirectory):
         queries = [("SELECT id, meta, meta[0], id::text, meta::json FROM {}",), (f"SELECT id FROM {{}} WHERE id = '{UUID}'",),
                    ("SELECT id FROM {} WHERE id = $1", UUID.replace("-", "")), ("SELECT id FROM {} WHERE code = $1", "ab  "),
                    ("SELECT id FROM {} WHERE meta = $1 AND meta @> $2 AND meta #>> $3 = '5'", "[ 5.0 ]", "5", "{0}"),
+                   ("SELECT id FROM {} WHERE id BETWEEN $1 AND $1", UUID), (f"SELECT id FROM {{}} WHERE id BETWEEN id AND '{UUID}'",),
                    ("SELECT atttypid FROM pg_attribute WHERE attrelid = '{}'::regclass AND attname IN ('id', 'meta') ORDER BY 1",)]
         for query, *values in queries:
             expected = self.postgres.run(query.format("t"), *values, binary=True)
@@ -71,7 +73,7 @@ class SQLTypes(harness.WithDirectory):
         chance = random.Random(1)
         rows = ", ".join(f"({number}, '{document(chance)}')" for number in range(70))
         pairs, containers = "FROM d x(i, a), d y(k, b)", "jsonb_typeof(a) IN ('array', 'object')"
-        queries = [f"SELECT json_build_array(a = b, a <> b, a @> b, a <@ b, a || b) {pairs} ORDER BY i, k",
+        queries = [f"SELECT json_build_array(a = b, a <> b, a @> b, a <@ b, a || b, nullif(a, b), a[0] || b, a[0] @> b) {pairs} ORDER BY i, k",
                    f"SELECT json_build_array(a < b, a >= b, b BETWEEN a AND '9') {pairs} WHERE NOT {containers} ORDER BY i, k",
                    "SELECT json_build_array(a ? 'a', a ? '1', a ?| ARRAY['a', 'b'], a ?& '{a,b}', a #> ARRAY['1', 'a']) FROM d ORDER BY i",
                    f"SELECT json_build_array(a - 'a', a - ARRAY['b', '1']) FROM d WHERE {containers} ORDER BY i",
@@ -84,6 +86,9 @@ class SQLTypes(harness.WithDirectory):
             with self.subTest(query):
                 for (found,), (expected,) in zip(self.sql.query(query), self.postgres.query(query), strict=True):
                     self.assertEqual(json.loads(found), json.loads(expected))
+
+    def test_the_work_of_a_containment_test_is_limited(self):
+        self.assertEqual(self.sql.error("SELECT j @> j FROM (SELECT jsonb_agg(i) AS j FROM range(100000) t(i)) s").sqlstate, "54000")
 
     def test_arrays_have_the_same_text_and_order(self):
         for query in [r"""SELECT ARRAY['a', '', 'Null', NULL, 'b c', 'd"', 'e\', '{', 'é']::text, ARRAY[true]::text, NULL::int[]::text""",

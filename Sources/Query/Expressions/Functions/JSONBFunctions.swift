@@ -31,6 +31,9 @@ enum JSONBFunctions {
             }
         }
 
+    /// The number of bytes that one test for containment may examine, since it compares all pairs of elements.
+    private static let searchedBytesLimit = 256 << 20
+
     /// The kinds of values, in their sort order.
     private enum Kind: Comparable {
         case null, string, number, boolean, array, object
@@ -64,19 +67,23 @@ enum JSONBFunctions {
 
     private static func contains(_ row: Row) -> Bool? {
         // Only the outermost array can contain a scalar.
-        Kind(row.text(0)) == .array && Kind(row.text(1)) < .array
-            ? self.exists(row) : self.includes(row.text(0), row.text(1))
+        if Kind(row.text(0)) == .array, Kind(row.text(1)) < .array { return self.exists(row) }
+        var budget = self.searchedBytesLimit
+        let isFound = self.includes(row.text(0), row.text(1), &budget)
+        return budget > 0 ? isFound : row.fail("the arrays are too large to be compared", code: "limit-exceeded")
     }
 
-    private static func includes(_ whole: Bytes, _ part: Bytes) -> Bool {
+    private static func includes(_ whole: Bytes, _ part: Bytes, _ budget: inout Int) -> Bool {
+        budget -= whole.count + part.count
+        guard budget > 0 else { return false }
         let kind = Kind(part)
         guard kind >= .array, Kind(whole) == kind else { return whole.equals(part) }
         // The members of both objects have the same order, so the search continues after each match.
         var candidates = Entries(whole)
         return Entries(part).allSatisfy { key, value in
-            guard kind == .object else { return Entries(whole).contains { self.includes($0.value, value) } }
+            guard kind == .object else { return Entries(whole).contains { self.includes($0.value, value, &budget) } }
             while let entry = candidates.next() {
-                if entry.key.equals(key) { return self.includes(entry.value, value) }
+                if entry.key.equals(key) { return self.includes(entry.value, value, &budget) }
             }
             return false
         }

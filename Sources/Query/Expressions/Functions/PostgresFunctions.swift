@@ -9,9 +9,9 @@ enum PostgresFunctions {
         ScalarFunction("::text", [.any], .text, [], .batch { $0.arguments[0].trimmedText($0.types[0]) }),
         ScalarFunction("::varchar", [.text, .bigint], .text, [.fallible], .slice(Self.fitted)),
         ScalarFunction("::uuid", [.text], .text, [.fallible], .text(Self.checkedUUID)),
-        // These two convert a column to its declared type, so they keep a primary key unique.
-        ScalarFunction("::UUID", [.text], .text, [.fallible], .text(Self.checkedUUID)),
-        ScalarFunction("::CHAR", [.text], .text, [], .slice(Self.unpadded)),
+        // Only the binder calls these, to convert a column to its declared type, so they keep a primary key unique.
+        ScalarFunction("UUID", [.text], .text, [.fallible], .text(Self.checkedUUID)),
+        ScalarFunction("CHAR", [.text], .text, [], .slice(Self.unpadded)),
         ScalarFunction("::uuid?", [.text], .text, [], .text(Self.uuid)),
         ScalarFunction(
             "::time",

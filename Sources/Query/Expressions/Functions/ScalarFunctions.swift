@@ -6,7 +6,7 @@ package enum ScalarFunctions {
     /// The names of all functions, in alphabetical order and without operators.
     package static let names: [String] = Set(
         Array(Self.functions.keys) + Array(Self.aliases.keys) + Array(FunctionRewrite.all.keys)
-    ).filter { $0.first?.isLetter == true }.sorted()
+    ).filter { $0.first?.isLowercase == true }.sorted()
 
     /// The overloads of each function, by canonical name.
     ///

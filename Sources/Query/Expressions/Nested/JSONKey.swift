@@ -4,6 +4,9 @@ internal import Columns
 struct JSONKey {
     static let function = ScalarFunction("::key", [.json], .json, [], .batch { Self.keys(of: $0.arguments[0]) })
 
+    /// The largest exponent that is written out, which covers all doubles.
+    private static let exponentLimit: Int64 = 400
+
     /// Whether a `null` member differs from a missing one, and only the last member with each name counts.
     private var keepsNulls = false
     private var output = TextWriter()
@@ -43,6 +46,7 @@ struct JSONKey {
             self.scratch.append(unescaping: value)
             self.output.append(jsonString: self.scratch.bytes)
         default:
+            if self.keepsNulls, self.append(number: value) { return }
             var (cursor, end) = (TextCursor(value), value.count)
             _ = cursor.take("-")
             if cursor.takeDigits().count > 0, cursor.take("."), cursor.takeDigits().count > 0, cursor.isAtEnd {
@@ -51,6 +55,31 @@ struct JSONKey {
             }
             self.output.append(value[0..<end])
         }
+    }
+
+    /// Appends a number without an exponent or needless zeros, or returns false for any other value.
+    private mutating func append(number: Bytes) -> Bool {
+        var cursor = TextCursor(number)
+        let (isNegative, whole) = (cursor.take("-"), cursor.takeDigits())
+        let fraction = cursor.take(".") ? cursor.takeDigits() : whole[0..<0]
+        var point = whole.count
+        if cursor.take("e") || cursor.take("E") {
+            let sign = cursor.take("+") || !cursor.take("-") ? 1 : -1
+            guard let exponent = cursor.takeNumber(limit: 18), exponent <= Self.exponentLimit else { return false }
+            point += sign * Int(exponent)
+        }
+        guard whole.count > 0, cursor.isAtEnd else { return false }
+        let (all, zero) = (0..<whole.count + fraction.count, UInt8(ascii: "0"))
+        func digit(_ place: Int) -> UInt8 {
+            !all.contains(place) ? zero : place < whole.count ? whole[place] : fraction[place - whole.count]
+        }
+        let (first, last) = (all.first { digit($0) != zero }, all.last { digit($0) != zero })
+        if isNegative, first != nil { self.output.append("-") }
+        for place in min(first ?? .max, point - 1)...max(last ?? .min, point - 1) {
+            if place == point { self.output.append(".") }
+            self.output.append(byte: digit(place))
+        }
+        return true
     }
 
     /// Appends an object in the order of its names; in a structure, a `null` member equals a missing one.

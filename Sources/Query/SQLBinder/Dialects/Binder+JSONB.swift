@@ -4,6 +4,17 @@ internal import SQLSyntax
 
 /// PostgreSQL's operators for `jsonb`, which Weir stores as JSON text.
 extension Binder {
+    /// Returns whether the operators take fields and elements as JSON, instead of reading them as text or numbers.
+    func keepsJSON(_ operators: [String], _ operands: [Expression], _ syntax: ExpressionSyntax) -> Bool {
+        if operators.contains(where: { symbol in ["->", "#>", "?", "@>", "<@"].contains(where: symbol.hasPrefix) }) {
+            return true
+        }
+        guard self.dialect == .postgres, operators[0] == "-" || operators[0] == "||" else { return false }
+        return zip(operands, syntax.operands).contains { value, operand in
+            if case .element = operand.kind { self.modifiers[value] == .jsonb } else { false }
+        }
+    }
+
     /// Binds an operator on JSON, or returns nil if it has its ordinary meaning.
     func jsonOperator(
         _ symbol: String,

@@ -151,8 +151,8 @@ extension Binder {
         let values = zip(rows.fields, rows.plan.columns).map { field, column -> Expression in
             switch table.modifiers[field.name] {
             case .uuid where field.narrow != [.uuid]:
-                .nested("::UUID", [column.expression], .text, at: self.substituteRange ?? range)
-            case .length(..<Int.max, isPadded: true): .nested("::CHAR", [column.expression], .text)
+                .nested("UUID", [column.expression], .text, at: self.substituteRange ?? range)
+            case .length(..<Int.max, isPadded: true): .nested("CHAR", [column.expression], .text)
             default: column.expression
             }
         }

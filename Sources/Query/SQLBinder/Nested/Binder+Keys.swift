@@ -39,6 +39,8 @@ extension Binder {
         case .compare(let test) where test != .equal && test != .notEqual && value.arguments.allSatisfy(self.isJSONB):
             let keys = result.arguments.map(\.jsonbKey)
             result.arguments = [.nested("jsonb_cmp", keys, .bigint, at: value.range), .bigint(0)]
+        case .call("nullif") where value.arguments.allSatisfy(self.isJSONB):
+            result.arguments = result.arguments.map(\.jsonbKey)
         case .compare, .isSame, .inList:
             guard value.arguments.contains(where: self.needsKey) else { break }
             let areJSONB = value.arguments.allSatisfy(self.isJSONB)

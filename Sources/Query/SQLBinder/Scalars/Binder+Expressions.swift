@@ -163,7 +163,7 @@ extension Binder {
         let range = self.range(of: syntax)
         switch syntax.kind {
         case .chain(let operators):
-            if operators.contains(where: { $0.hasPrefix("->") || $0.hasPrefix("#>") || $0.hasPrefix("?") }) {
+            if self.keepsJSON(operators, operands, syntax) {
                 return try self.chain(operators, operands, syntax, scope)
             }
             let type: SQLType = Expression.Arithmetic(rawValue: operators[0]) == nil ? .text : .double
@@ -213,8 +213,8 @@ extension Binder {
         let value = try self.reusable(operands[0], scope)
         func test(_ lower: Expression, _ upper: Expression) throws(QueryError) -> Expression {
             .all([
-                try .makeComparison(.greaterOrEqual, value, lower, at: range),
-                try .makeComparison(.lessOrEqual, value, upper, at: range),
+                try self.adaptingLiterals(.makeComparison(.greaterOrEqual, value, lower, at: range), at: range),
+                try self.adaptingLiterals(.makeComparison(.lessOrEqual, value, upper, at: range), at: range),
             ])
         }
         guard isSymmetric else { return try test(operands[1], operands[2]) }

@@ -193,7 +193,7 @@ extension Expression {
     var injectedColumn: Int? {
         switch self.kind {
         case .column(let id): return id
-        case .call("::UUID"), .call("::CHAR"): return self.arguments[0].injectedColumn
+        case .call("UUID"), .call("CHAR"): return self.arguments[0].injectedColumn
         case .cast(isLenient: false):
             let source = self.arguments[0].type
             let isExact = source.isInteger || source.isDecimal
