@@ -165,7 +165,7 @@ private final class StreamModel {
 }
 
 @Suite struct BucketModelTests {
-    @Test(arguments: Seeds.first(25))
+    @Test(arguments: Seeds.first(40))
     func `a stream publishes each checkpointed row once despite kills, lost replies and zombies`(seed: UInt64) throws {
         let (history, model) = (History(seed: seed), StreamModel())
         var seen: Set<UInt8> = []

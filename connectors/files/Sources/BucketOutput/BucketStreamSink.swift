@@ -251,6 +251,8 @@ final class BucketStreamSink: FileStreamSink, RemoteSink, ReadableSink {
         self.state.withLock { state in
             guard state.published != nil else { return }
             do throws(ConnectorError) {
+                // Any run may have begun to merge an earlier run's parts, and must not abort those uploads below.
+                try self.finishMerge(&state)
                 if self.options.rollAfter != nil { try self.roll(&state) }
             } catch {
                 self.warn?("some rows in '\(self.summary)' stay hidden until the stream resumes: \(error.message)")
