@@ -26,6 +26,9 @@ package struct BindingContext {
     /// A function that receives the warnings about a statement.
     package var warn: ((QueryError) -> Void)?
 
+    /// A function that receives the calls of `set_config` while the query runs, or nil if they are not allowed.
+    package var changeSetting: (@Sendable (SettingChange) throws(QueryError) -> Void)?
+
     /// A function that lists the stored objects for the system catalogs.
     package var listStored: () throws(QueryError) -> StoredListing = { StoredListing() }
 
@@ -67,8 +70,8 @@ package final class BindingRecord {
     /// The PostgreSQL types that the result's columns have beyond their ``SQLType``s, by position.
     package var marks: [Int: NarrowType] = [:]
 
-    /// The receiver of the calls of `set_config`, if the statement has any.
-    package var settingChanges: SettingChanges?
+    /// Whether the statement calls `set_config`.
+    package var changesSettings = false
 
     package init() {}
 }

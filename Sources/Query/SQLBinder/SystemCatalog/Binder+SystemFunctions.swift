@@ -179,12 +179,24 @@ extension Binder {
 
     private func changeSetting(_ arguments: [Expression]) throws(QueryError) -> Expression {
         let range = arguments[0].range
-        guard !self.session.settings.isEmpty, self.activeViews.isEmpty else {
-            throw .unsupportedSyntax("set_config in a view or without a connection to a server", "use SET", at: range)
+        guard let change = self.context.changeSetting, !self.session.settings.isEmpty, self.activeViews.isEmpty else {
+            throw .unsupportedSyntax(
+                "set_config in a view, outside SELECT or without a connection to a server",
+                "use SET",
+                at: range
+            )
         }
-        let changes = self.context.record.settingChanges ?? SettingChanges()
-        self.context.record.settingChanges = changes
-        return Expression(.external(changes.function), arguments, type: .text)
+        self.context.record.changesSettings = true
+        let function = ExternalFunction("set_config", isVolatile: true) {
+            { batch throws(QueryError) in
+                let (names, values, flags) = (batch.columns[0], batch.columns[1], batch.columns[2])
+                for row in 0..<batch.count {
+                    try change((names[row].asText, values[row].asText, flags[row] == .boolean(true)))
+                }
+                return values
+            }
+        }
+        return Expression(.external(function), arguments, type: .text)
     }
 
     /// Binds a function that describes the object with a given OID or name.

@@ -13,6 +13,9 @@ package struct SessionDescription: Sendable {
     package init() {}
 }
 
+/// The arguments of a call of `set_config`.
+package typealias SettingChange = (name: String, value: String, isLocal: Bool)
+
 /// The objects of the stored catalog.
 package struct StoredListing: Sendable {
     package var relations: [ListedRelation] = []

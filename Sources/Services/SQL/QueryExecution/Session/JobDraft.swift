@@ -32,6 +32,7 @@ struct JobDraft {
     }
 
     let identifiers = PlanIdentifiers()
+    let settingChanges = SettingChanges()
     var nowMicroseconds = SystemWallClock().millisecondsSince1970 * 1_000
     var settings = QuerySettings()
     var members: [Member] = []

@@ -89,7 +89,7 @@ package final class StatementResult: RowCursor {
     package let trimmedColumns: [Int]
 
     /// The settings that the statement has changed with `set_config`, which the caller applies.
-    package private(set) var changedSettings: [SettingChanges.Change] = []
+    package private(set) var changedSettings: [SettingChange] = []
 
     /// The number of rows that `INSERT` or `COPY` has written.
     package internal(set) var writtenRows: Int64 = 0

@@ -37,7 +37,7 @@ extension StatementRun {
             batches: rows.map { [$0] } ?? [],
             rest: rows == nil ? try self.start(draft, &ticket) : nil
         )
-        if let changes = draft.members[0].record.settingChanges { try result.collect(changes) }
+        if draft.members[0].record.changesSettings { try result.collect(draft.settingChanges) }
         return result
     }
 

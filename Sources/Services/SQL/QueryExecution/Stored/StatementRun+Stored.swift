@@ -42,6 +42,7 @@ extension StatementRun {
         func attempt() throws(QueryError) -> BoundStatement {
             var context = context
             context.catalog = self.session.catalog
+            if statement.isQuery { context.changeSetting = self.draft.settingChanges.add }
             if let server = self.session.server, let state = self.scope?.catalog {
                 context.listStored = { server.listing(of: state) }
             }
@@ -61,9 +62,6 @@ extension StatementRun {
             self.use(latest, of: server)
             context.record.results = []
             bound = try attempt()
-        }
-        guard statement.isQuery || context.record.settingChanges == nil else {
-            throw QueryError("unsupported", "only SELECT can call set_config", help: "use SET")
         }
         try self.checkTemporaryLimits(bound, bytes: statement.source.count)
         var reference = bound.target?.reference
