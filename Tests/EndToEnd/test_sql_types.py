@@ -73,7 +73,8 @@ class SQLTypes(harness.WithDirectory):
         chance = random.Random(1)
         rows = ", ".join(f"({number}, '{document(chance)}')" for number in range(70))
         pairs, containers = "FROM d x(i, a), d y(k, b)", "jsonb_typeof(a) IN ('array', 'object')"
-        queries = [f"SELECT json_build_array(a = b, a <> b, a @> b, a <@ b, a || b, nullif(a, b), a[0] || b, a[0] @> b) {pairs} ORDER BY i, k",
+        queries = [f"SELECT json_build_array(a = b, a <> b, a @> b, a <@ b, a || b, nullif(a, b), a[0] || b, a[0] @> b) "
+                   f"{pairs} ORDER BY i, k",
                    f"SELECT json_build_array(a < b, a >= b, b BETWEEN a AND '9') {pairs} WHERE NOT {containers} ORDER BY i, k",
                    "SELECT json_build_array(a ? 'a', a ? '1', a ?| ARRAY['a', 'b'], a ?& '{a,b}', a #> ARRAY['1', 'a']) FROM d ORDER BY i",
                    f"SELECT json_build_array(a - 'a', a - ARRAY['b', '1']) FROM d WHERE {containers} ORDER BY i",
