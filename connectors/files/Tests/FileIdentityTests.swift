@@ -55,6 +55,28 @@ import Testing
         try FileManager.default.moveItem(atPath: self.directory.file(from), toPath: self.directory.file(to))
     }
 
+    @Test(
+        arguments: [
+            ("q1.csv.bak", 1), ("q1.csv~", 1), ("q1.csv.~1~", 1), ("q1 copy.csv", 1),
+            ("q1.csv.1", 0), ("q1-20260101.csv", 0), ("q1.csv.old", 0),
+        ],
+        [false, true]
+    )
+    func `a backup indicates an edit, but a rotation does not`(copy: (name: String, count: Int), restarts: Bool) throws
+    {
+        let path = self.directory.file("q1.csv")
+        try "a\nb\n".write(toFile: path, atomically: false, encoding: .utf8)
+        var run = FollowingRun(path)
+        _ = try run.settle()
+
+        try self.rename("q1.csv", copy.name)
+        try "a\nc\n".write(toFile: path, atomically: false, encoding: .utf8)
+        if restarts { run = FollowingRun(path, from: run.checkpoint, in: run.environment) }
+
+        #expect(try run.settle() == ["a", "c"])
+        #expect(run.environment.replacements.count == copy.count)
+    }
+
     @Test func `files with the same inode number on two devices are different files`() {
         let (first, second) = (FileID(device: 1, inode: 2), FileID(device: 2, inode: 2))
         var tracker = FileTracker(FileTracker.Configuration(summary: "disk*/app.log"))

@@ -8,6 +8,7 @@ import Synchronization
 final class FollowingEnvironment: Sendable {
     private let milliseconds = Mutex<Int64>(0)
     private let logged = Mutex<[String]>([])
+    private let reported = Mutex<[String]>([])
     private let epoch: Int64
 
     /// Creates the environment.
@@ -20,6 +21,7 @@ final class FollowingEnvironment: Sendable {
     var now: Int64 { self.milliseconds.withLock { $0 } }
     var wallTime: Int64 { (self.epoch * 1_000 + self.now) * 1_000_000 }
     var warnings: [String] { self.logged.withLock { $0 } }
+    var replacements: [String] { self.reported.withLock { $0 } }
 
     func pass(_ milliseconds: Int64) { self.milliseconds.withLock { $0 += milliseconds } }
 
@@ -33,6 +35,7 @@ final class FollowingEnvironment: Sendable {
             clock: FollowedFiles.Clock(now: { self.now }, wallTime: { self.wallTime })
         )
         files.setLog { warning in self.logged.withLock { $0.append(warning) } }
+        files.setReport { text in self.reported.withLock { $0.append(text) } }
         return files
     }
 }

@@ -41,6 +41,7 @@ import Testing
         let losses = warnings.count { $0.contains(" lost") && $0.contains(".log") }
         if losses < Set(missing.values).count { return "\(missing.count) lines are lost silently" }
         if history.destroyed.isEmpty, !isAmbiguous, !warnings.isEmpty { return "an ordinary rotation has a warning" }
+        if history.destroyed.isEmpty, !isAmbiguous { return history.environment.replacements.first }
         return nil
     }
 }

@@ -284,6 +284,7 @@ struct FileTracker: Sendable {
     private mutating func move(_ index: Int, to file: DiskFile, _ scan: Scan, _ disk: some FileInspector) {
         self.files[index].file = file
         let location = disk.target(of: file.path)
+        self.files[index].isBackup = self.files[index].record.isBackup(at: location)
         guard location != self.files[index].record.location else { return }
         self.files[index].record.location = location
         self.files[index].record.isActive = location == self.files[index].record.home && !self.files[index].isFinal
@@ -355,6 +356,7 @@ struct FileTracker: Sendable {
     private mutating func expire(_ scan: Scan) {
         for index in self.files.indices {
             let quiet = scan.now - (self.files[index].changedAt ?? scan.now)
+            if self.files[index].isBackup, quiet >= Self.settleMilliseconds { self.reportReplacement(of: index) }
             switch self.files[index].state {
             case .present where self.files[index].record.isActive && quiet >= Self.rotationMilliseconds:
                 let record = self.files[index].record
@@ -373,14 +375,18 @@ struct FileTracker: Sendable {
         }
     }
 
+    private mutating func reportReplacement(of index: Int) {
+        let record = self.files[index].record
+        let present = (self.generations[record.home] ?? []).filter { self.files[$0].state == .present }
+        guard present.contains(where: { self.files[$0].record.location == record.home }) else { return }
+        self.files[index].isBackup = false
+        self.effects.append(.replaced(record.path))
+    }
+
     private mutating func markGone(_ index: Int) {
         self.files[index].state = .gone
-        let record = self.files[index].record
-        let successors = (self.generations[record.home] ?? []).filter { self.files[$0].state == .present }
-        if record.location == record.home, successors.contains(where: { self.files[$0].record.location == record.home })
-        {
-            self.effects.append(.replaced(record.path))
-        }
+        if self.files[index].record.location == self.files[index].record.home { self.reportReplacement(of: index) }
+        self.files[index].isBackup = false
         // Older releases kept deleted files in checkpoints. Rotation deletes the oldest first, so if another file of
         // the same log was found, this one was deleted long ago.
         guard self.files[index].isLegacy, self.files[index].file == nil,
