@@ -83,6 +83,7 @@ extension StreamQuery.Stage {
         case .aggregate(let keys, _), .normalise(let keys, _), .sink(_, .upsert(let keys)): keys
         case .sink(_, .changes(let keys)): keys ?? Array(self.types.indices)
         case .rank(let step): step.keys
+        case .recomputedWindow(let window): window.partition.compactMap(\.columnID)
         case .join(let step): step.keys.map { input == 0 ? $0.left : $0.right }
         default: []
         }
@@ -129,7 +130,7 @@ final class Harness {
                 batch: Self.context(self.spill, memoryBytes: self.memoryBytes),
                 makeScratchFile: self.makeScratchFile
             )
-            return try UpdatingOperators.make(self.stage, context)
+            return try StreamOperators.make(self.stage, context)
         }
     }
 

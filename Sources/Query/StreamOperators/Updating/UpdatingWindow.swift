@@ -25,7 +25,9 @@ final class UpdatingWindow: ExpiringOperator {
     private var due = 0..<0
 
     /// The size of a partition's input or result above which the job fails, because both are copied several times.
-    private var partitionBytesLimit: Int { self.context.memoryBytes / 16 }
+    ///
+    /// It leaves room for the small partitions that are recomputed in the same step.
+    private var partitionBytesLimit: Int { max(self.context.memoryBytes / 16, 8 * PendingChanges.stepBytesLimit) }
 
     init(_ stage: StreamQuery.Stage, _ specification: WindowSpecification, _ context: StreamContext) {
         (self.specification, self.context) = (specification, context)
