@@ -181,6 +181,7 @@ final class Analyser {
             let time = try self.eventTime(order[0].expression, facts, for: "ORDER BY", place)
             guard !time.isNullable else { throw Self.nullableTime(of: "ORDER BY", at: place.range) }
             facts.keepTimes(of: [time.group], after: "ORDER BY")
+        case .sort where self.rules.recomputesWindows && self.ignoresInputOrder: return input
         default:
             throw QueryError(
                 "unbounded-sort",
@@ -190,6 +191,24 @@ final class Analyser {
             )
         }
         return Node(plan, [input], place, .plain, facts)
+    }
+
+    /// Whether no operator takes the order of its rows from a subquery, so that a view need not sort any subquery.
+    private var ignoresInputOrder: Bool {
+        let unordered: Set = ["count", "count_if", "sum", "avg", "min", "max", "bool_and", "bool_or"]
+        func ignoresOrder(_ plan: LogicalPlan) -> Bool {
+            let isUnaffected =
+                switch plan.operation {
+                case .aggregate(_, let calls): calls.allSatisfy { unordered.contains($0.function) || !$0.order.isEmpty }
+                case .window(let window):
+                    !window.order.isEmpty
+                        || window.calls.allSatisfy { unordered.contains($0.call.function) && $0.unit != .rows }
+                case .limit: if case .sort = plan.input.operation { true } else { false }
+                default: true
+                }
+            return isUnaffected && plan.inputs.allSatisfy(ignoresOrder)
+        }
+        return (self.rewritten.roots + self.rewritten.definitions.values).allSatisfy(ignoresOrder)
     }
 
     static func nullableTime(of subject: String, at range: Range<Int>?) -> QueryError {
