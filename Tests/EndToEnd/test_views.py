@@ -129,6 +129,15 @@ class Views(WithViews):
         self.sql.run("REFRESH MATERIALIZED VIEW best")
         self.assertEqual(self.sql.query("FROM best ORDER BY k"), [("1", "5"), ("2", "8")])
 
+    def test_a_subquery_may_be_sorted_unless_the_result_depends_on_that(self):
+        self.follow("offers", (1, 5), (1, 3), (2, 7))
+        self.sql.run("CREATE VIEW highest AS SELECT DISTINCT ON (k) * FROM offers ORDER BY k, v DESC")
+        self.sql.run("CREATE MATERIALIZED VIEW pairs AS SELECT sum(a.v), count(*) FROM highest a JOIN highest b USING (k)")
+        self.append("offers", (2, 8))
+        self.assertEqual(self.sql.query("REFRESH MATERIALIZED VIEW pairs; TABLE pairs"), [("13", "2")])
+        for values in "array_agg(v)", "v, row_number() OVER ()", "sum(v) OVER (ROWS 1 PRECEDING)", "DISTINCT ON (v) k":
+            self.refuses(f"CREATE MATERIALIZED VIEW listed AS SELECT {values} FROM highest", "0A000", "cannot be sorted")
+
     def test_a_view_is_refused_until_it_is_built_and_discarded_if_cancelled(self):
         creator = self.connect()
         creator.start(f"CREATE MATERIALIZED VIEW slow AS {ENDLESS}")
@@ -248,6 +257,9 @@ class LongViews(WithViews):
         self.assertIsNone(self.status("rotated_rows", "error"))
         self.sql.run("CREATE OR REPLACE MATERIALIZED VIEW edited_rows WITH (allow_partial = true) AS FROM edited")
         self.assertEqual((self.sql.query("TABLE edited_rows"), self.status("edited_rows", "error")), ([("1", "3")], None))
+        self.sql.notices.clear()
+        self.write("edited.jsonl", '{"k": 1, "v": 4}\n')
+        self.until(lambda: self.rows("TABLE edited_rows") and "edited.jsonl" in str(self.sql.notices), "another warning")
 
     def test_a_build_reports_progress_and_outlasts_its_client_and_its_node(self):
         self.start()

@@ -57,8 +57,8 @@ import Testing
 
     @Test(
         arguments: [
-            ("q1.csv.bak", 1), ("q1.csv~", 1), ("q1.csv.~1~", 1), ("q1 copy.csv", 1),
-            ("q1.csv.1", 0), ("q1-20260101.csv", 0), ("q1.csv.old", 0),
+            ("q1.csv.bak", 1), ("q1.csv~", 1), ("q1.csv.~1~", 1), ("q1 copy.csv", 1), ("q1.csv.old", 1),
+            ("q1.csv.1", 0), ("q1-20260101.csv", 0), ("q1.csv.done", 0),
         ],
         [false, true]
     )
@@ -75,6 +75,30 @@ import Testing
 
         #expect(try run.settle() == ["a", "c"])
         #expect(run.environment.replacements.count == copy.count)
+    }
+
+    @Test(
+        arguments: [
+            ("y\n", "", false, 1), ("y\n", "z\n", false, 1), ("y\n", "", true, 1),
+            ("x\n", "", false, 0), ("x\n", "z\n", false, 0), ("x\n", "z\n", true, 0),
+        ],
+        [false, true]
+    )
+    func `an edit outside the fingerprint is reported`(
+        edit: (middle: String, end: String, restarts: Bool, count: Int),
+        replacesInode: Bool
+    ) throws {
+        let (path, line) = (self.directory.file("a.csv"), String(repeating: "a", count: 5_000) + "\n")
+        try (line + "x\n" + line).write(toFile: path, atomically: false, encoding: .utf8)
+        try FileManager.default.setAttributes([.modificationDate: Date(timeIntervalSinceNow: -60)], ofItemAtPath: path)
+        var run = FollowingRun(path)
+        _ = try run.settle()
+
+        try (line + edit.middle + line + edit.end).write(toFile: path, atomically: replacesInode, encoding: .utf8)
+        if edit.restarts { run = FollowingRun(path, from: run.checkpoint, in: run.environment) }
+        _ = try run.settle()
+
+        #expect(run.environment.replacements.count == edit.count)
     }
 
     @Test func `files with the same inode number on two devices are different files`() {

@@ -36,6 +36,7 @@ struct FileTracker: Sendable {
         ///
         /// Worker processes only track the splits that are assigned to them.
         let createsSplits: Bool
+        var checksEdits = false
     }
 
     enum Effect {
@@ -44,6 +45,8 @@ struct FileTracker: Sendable {
         case warn(String)
         /// Reports a path that has new content, although its old content was not rotated.
         case replaced(String)
+        /// Reports a path whose existing content may have changed, and is not read again.
+        case edited(String)
         case fail(ConnectorError)
     }
 
@@ -133,6 +136,7 @@ struct FileTracker: Sendable {
             self.locateFiles(scan, disk)
             self.findSuccessors(scan, disk)
             self.admitFiles(scan, disk)
+            if scan.checksEdits { self.checkEdits(scan, disk) }
             self.expire(scan)
             self.effects.append(.hold(self.filesToHold()))
         }
@@ -341,6 +345,7 @@ struct FileTracker: Sendable {
         }
         self.files[index] = new
         self.move(index, to: file, scan, disk)
+        self.noteChange(of: index, from: old.record.stamp, disk)
     }
 
     mutating func watch(_ index: Int, _ scan: Scan) {
@@ -356,7 +361,6 @@ struct FileTracker: Sendable {
     private mutating func expire(_ scan: Scan) {
         for index in self.files.indices {
             let quiet = scan.now - (self.files[index].changedAt ?? scan.now)
-            if self.files[index].isBackup, quiet >= Self.settleMilliseconds { self.reportReplacement(of: index) }
             switch self.files[index].state {
             case .present where self.files[index].record.isActive && quiet >= Self.rotationMilliseconds:
                 let record = self.files[index].record
@@ -375,18 +379,9 @@ struct FileTracker: Sendable {
         }
     }
 
-    private mutating func reportReplacement(of index: Int) {
-        let record = self.files[index].record
-        let present = (self.generations[record.home] ?? []).filter { self.files[$0].state == .present }
-        guard present.contains(where: { self.files[$0].record.location == record.home }) else { return }
-        self.files[index].isBackup = false
-        self.effects.append(.replaced(record.path))
-    }
-
     private mutating func markGone(_ index: Int) {
         self.files[index].state = .gone
-        if self.files[index].record.location == self.files[index].record.home { self.reportReplacement(of: index) }
-        self.files[index].isBackup = false
+        if self.files[index].record.isAtHome || self.files[index].isBackup { self.reportReplacement(of: index) }
         // Older releases kept deleted files in checkpoints. Rotation deletes the oldest first, so if another file of
         // the same log was found, this one was deleted long ago.
         guard self.files[index].isLegacy, self.files[index].file == nil,

@@ -196,7 +196,9 @@ final class FollowedFiles: Sendable {
             defer { (shared.inputs, shared.isScanRequested) = ([], false) }
             return (shared.inputs, shared.createsSplits, shared.snapshot.held)
         }
-        let scan = FileTracker.Scan(matched: matched, now: now, wallTime: wallTime, createsSplits: createsSplits)
+        let report = self.shared.withLock { $0.report }
+        var scan = FileTracker.Scan(matched: matched, now: now, wallTime: wallTime, createsSplits: createsSplits)
+        scan.checksEdits = report != nil
         let disk = DiskInspector(held: previous, encoding: self.encoding)
         var held: [FileID: SharedFile] = [:]
         var warnings: [String] = []
@@ -206,10 +208,8 @@ final class FollowedFiles: Sendable {
             // A file that cannot be kept open is opened by path when it is read.
             case .hold(let files): for file in files { held[file.id] = previous[file.id] ?? (try? SharedFile(file)) }
             case .warn(let text): warnings.append(text)
-            case .replaced(let path):
-                self.shared.withLock { $0.report }?(
-                    "'\(path)' was rewritten, and the rows of both its versions are included"
-                )
+            case .replaced(let path): report?("'\(path)' was rewritten, and the rows of both its versions are included")
+            case .edited(let path): report?("'\(path)' was modified, but only appended rows are read")
             case .fail(let error): failure = failure ?? error
             }
         }

@@ -57,6 +57,10 @@ struct TrackedFile: Sendable {
     /// Whether the content has moved to a backup, and a new file at its old path remains to be reported.
     var isBackup = false
 
+    /// Whether the file was modified without growing, and there was no `digest` of its whole content to compare.
+    var mayBeEdited = false
+    var digest: ByteDigest?
+
     /// Whether the split is assigned to a reader in this process.
     ///
     /// `drainedVersion` is the last version that the reader has read to the end.
@@ -120,16 +124,5 @@ extension FileRecord {
         // Compression can also renumber a file, as from app.log.1 to app.log.2.gz.
         let previous = RotatedName(current)
         return name.isCompressed && previous.hasSuffix && previous.origins.contains { name.derives(from: $0.name) }
-    }
-
-    /// Returns whether a path looks like an editor's backup of this file, because no rotation would produce its name.
-    func isBackup(at path: String) -> Bool {
-        guard path != self.home else { return false }
-        let (name, original) = (PathParts(path).name, PathParts(self.home).name)
-        let rotated = RotatedName(name)
-        let isRotated =
-            name == original || rotated.isCompressed || name.filter(\.isNumber) != original.filter(\.isNumber)
-            || [".old", ".tmp", ".done", ".processed"].contains(where: name.hasSuffix)
-        return !isRotated || name.hasSuffix("~")
     }
 }

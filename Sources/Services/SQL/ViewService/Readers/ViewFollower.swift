@@ -243,7 +243,7 @@ final class ViewFollower: Sendable {
             generation: generation.id,
             job: committed.job,
             loss: loss,
-            doubt: generation.options.allowsPartial ? nil : checkpoint.doubt,
+            doubt: checkpoint.doubt,
             loadedAt: self.clock.now
         )
     }

@@ -94,7 +94,7 @@ extension ViewReaders {
         return [
             text(view.name), text(sample.state.rawValue), text(sample.job.map(JobName.text)),
             age.map(Scalar.double) ?? .null, number(status?.lagRecords), number(sample.byteCount),
-            text(error ?? generation?.refreshFailure ?? view.failure?.message ?? sample.doubt),
+            text(error ?? generation?.refreshFailure ?? sample.doubt ?? view.failure?.message),
             text(generation?.isStreaming == true ? "streaming" : "batch"), number(sample.rowCount),
             text(pending.map(JobName.text)),
         ]

@@ -1,0 +1,64 @@
+/// The detection of edits, which a materialized view reports because it cannot retract the rows of a file.
+extension FileTracker {
+    /// The size up to which a file is hashed whole, which is also the number of bytes that one scan may hash.
+    private static let hashedBytesLimit: Int64 = 4 << 20
+
+    /// Checks whether a file has changed between its head and its anchor, both of which still match.
+    mutating func noteChange(of index: Int, from old: FileStamp, _ disk: some FileInspector) {
+        let record = self.files[index].record
+        guard let file = self.files[index].file, file.stamp != old else { return }
+        let digest = self.files[index].digest.take()
+        // A truncation leaves a hole at the start, and a rotation copies or compresses the content.
+        let isInPlace = record.isAtHome && record.kind != .compressed && record.head.offset == 0
+        self.files[index].mayBeEdited =
+            isInPlace && digest == nil && file.stamp.size == old.size && old.size > record.head.end
+        guard isInPlace, let digest, let bytes = disk.bytes(of: file, at: 0, count: digest.length) else { return }
+        if bytes.count == digest.length, !digest.matches(bytes) { self.effects.append(.edited(record.path)) }
+    }
+
+    /// Reports the edits of files that have settled, and hashes their content.
+    mutating func checkEdits(_ scan: Scan, _ disk: some FileInspector) {
+        var budget = Self.hashedBytesLimit
+        for index in self.files.indices where self.files[index].isReadable {
+            let tracked = self.files[index]
+            // An append sets the modification time before the size, and a rotation may use a temporary name.
+            guard scan.now - (tracked.changedAt ?? scan.now) >= Self.settleMilliseconds else { continue }
+            if tracked.isBackup { self.reportReplacement(of: index) }
+            if tracked.mayBeEdited {
+                self.files[index].mayBeEdited = false
+                self.effects.append(.edited(tracked.record.path))
+            }
+            guard tracked.digest == nil, tracked.record.kind == .plain, let file = tracked.file,
+                file.stamp.size > tracked.record.head.end, file.stamp.size <= budget, tracked.record.isAtHome
+            else { continue }
+            budget -= file.stamp.size
+            guard let bytes = disk.bytes(of: file, at: 0, count: Int(file.stamp.size)),
+                disk.file(at: file.path)?.stamp == file.stamp
+            else { continue }
+            self.files[index].digest = ByteDigest(of: bytes, at: 0)
+        }
+    }
+
+    mutating func reportReplacement(of index: Int) {
+        let record = self.files[index].record
+        let present = (self.generations[record.home] ?? []).filter { self.files[$0].state == .present }
+        guard present.contains(where: { self.files[$0].record.isAtHome }) else { return }
+        self.files[index].isBackup = false
+        self.effects.append(.replaced(record.path))
+    }
+}
+
+extension FileRecord {
+    var isAtHome: Bool { self.location == self.home }
+
+    /// Returns whether a path looks like an editor's backup of this file, because no rotation would produce its name.
+    func isBackup(at path: String) -> Bool {
+        guard path != self.home else { return false }
+        let (name, original) = (PathParts(path).name, PathParts(self.home).name)
+        let isRotated =
+            name == original || RotatedName(name).isCompressed || name.filter(\.isNumber) != original.filter(\.isNumber)
+            || [".tmp", ".done", ".processed"].contains(where: name.hasSuffix)
+            || name.hasSuffix(".old") && name.split(separator: ".").contains("log")
+        return !isRotated || name.hasSuffix("~")
+    }
+}
