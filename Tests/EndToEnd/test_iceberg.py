@@ -198,16 +198,20 @@ class IcebergTables(lake.WithCatalog):
         count, bucket = 600_000, s3server.bucket()
         self.use(proxy := self.enterContext(s3server.FaultProxy(bucket.server.endpoint)))
         self.catalog.warehouse = bucket.url()
-        self.rows(table("id BIGINT", "partition_by = 'truncate(599990, id)'")
-                  + f"INSERT INTO t FROM range(599990); INSERT INTO t FROM range(599990, {count})")
+        self.rows(table("id BIGINT", "partition_by = 'truncate(100000, id)'") + f"INSERT INTO t FROM range({count})")
+        proxy.requests.clear()
+        self.rows(f"SET mode = 'stream'; {table()} SELECT id FROM t WHERE id % 2 = 2")
+        *_, last = dict.fromkeys(request.path for request in proxy.requests)
         snapshot = self.metadata["current-snapshot-id"]
         sql = f"SET mode = 'stream'; {table()} CREATE TABLE o (id BIGINT) WITH (path = 'a', format = 'json'); INSERT INTO o FROM t"
         lisp = """(define-stream-processor s :source (iceberg-table "shop.t") :time :id :sink (distributed-path "b" :format 'json)
                     (process (lambda (_row) 0) (on-event (lambda (row) (emit row)))))"""
-        proxy.rule = lambda request: "stall" if "599990/" in request.path else None
+        proxy.rule = lambda request: "stall" if request.path == last else None
         for text, folder in [(sql, "a"), (lisp, "b")]:
+            proxy.requests.clear()
             job = self.job(text, *STATE, "--checkpoint-interval", "10ms")
             eventually(lambda folder=folder: any(self.folder.glob(f"{folder}/part-*")), "some rows are written", 60)
+            eventually(lambda: any(request.path == last for request in proxy.requests), "the last file stalls", 60)
             job.kill()
         proxy.rule = lambda request: None
         self.insert(-1)
