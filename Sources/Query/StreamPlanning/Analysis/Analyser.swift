@@ -201,9 +201,14 @@ final class Analyser {
                 switch plan.operation {
                 case .aggregate(_, let calls): calls.allSatisfy { unordered.contains($0.function) || !$0.order.isEmpty }
                 case .window(let window):
-                    !window.order.isEmpty
+                    window.order.count > plan.tieKeyCount
                         || window.calls.allSatisfy { unordered.contains($0.call.function) && $0.unit != .rows }
-                case .limit: if case .sort = plan.input.operation { true } else { false }
+                case .limit:
+                    if case .sort(let keys) = plan.input.operation {
+                        keys.count > plan.input.tieKeyCount
+                    } else {
+                        false
+                    }
                 default: true
                 }
             return isUnaffected && plan.inputs.allSatisfy(ignoresOrder)
