@@ -87,6 +87,15 @@ struct KafkaClient: ~Copyable {
         _ = unsafe rd_kafka_poll(self.handle, milliseconds)
     }
 
+    /// Requests the leaders of the assigned partitions without waiting for the reply.
+    ///
+    /// A client that connected before the assignment would otherwise wait for its periodic scan, for up to a second.
+    func requestLeaders() {
+        var reply: UnsafePointer<rd_kafka_metadata>?
+        guard unsafe rd_kafka_metadata(self.handle, 0, nil, &reply, 0) == RD_KAFKA_RESP_ERR_NO_ERROR else { return }
+        unsafe rd_kafka_metadata_destroy(reply)
+    }
+
     // MARK: - Starting
 
     private static func configured(

@@ -109,6 +109,7 @@ final class KafkaReader: LogReader {
             let names = added.map(\.partition.name).joined(separator: ", ")
             throw failure.error("start reading \(names)", self.configuration)
         }
+        self.client?.requestLeaders()
         for split in added {
             self.numbers[split.partition] = self.splits.count
             self.splits.append(split)

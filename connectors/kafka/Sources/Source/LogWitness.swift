@@ -39,11 +39,13 @@ final class LogWitness: StreamWitness {
             logs[partition] = PartitionProgress(partition, next: split.position, recordTime: split.recordTime)
         }
         guard !logs.isEmpty else { return true }
+        let isNew = self.client == nil
         guard self.connect() else { return false }
         let partitions = Array(logs.keys)
         self.drain()
         defer { self.unassignment = self.client?.startLeaving(partitions) }
         guard self.assign(Array(logs.values)) else { return false }
+        if isNew { self.client?.requestLeaders() }
         let (limit, shortness) = (TimeLimit(Self.timeout), TimeLimit(PartitionProgress.shortnessTimeout))
         while logs.values.contains(where: \.isInDoubt) {
             let short = logs.values.first(where: \.isShort)
