@@ -24,7 +24,7 @@ enum ConsumerProperties {
 
     /// Returns the defaults of a reader for a view, because some brokers delay a fetch even if records arrive meanwhile.
     static func preset(freshness: Int64?) -> [String: String] {
-        guard let freshness, freshness < 1_000 else { return self.preset }
+        guard let freshness, freshness < 500 else { return self.preset }
         return self.preset.merging(["fetch.wait.max.ms": String(freshness / 2)]) { $1 }
     }
 

@@ -48,7 +48,11 @@ final class LeaderMonitor: Sendable {
     var freshness: Int64? { self.pace.withLock { $0.freshness } }
 
     func setPace(freshness: Int64, isResting: Bool) {
-        if self.pace.withLock({ exchange(&$0, with: (freshness, isResting)).isResting }) { self.wakeup.signal() }
+        self.pace.withLock { $0 = (freshness, isResting) }
+        guard !isResting else { return }
+        // Signals must not accumulate during an outage.
+        _ = self.wakeup.wait(timeout: .now())
+        self.wakeup.signal()
     }
 
     /// Sets the partitions of a reader, and starts the thread if necessary.

@@ -6,7 +6,7 @@ internal import Synchronization
 internal import TableKit
 
 /// The snapshot and the later changes of one table.
-struct ChangeSource: FingerprintedSource, ReservingSource, WarningSource {
+struct ChangeSource: FingerprintedSource, PacedSource, ReservingSource, WarningSource {
     let server: PostgresServer
     let table: String
     let slot: String?
@@ -15,6 +15,12 @@ struct ChangeSource: FingerprintedSource, ReservingSource, WarningSource {
     /// The fields that a query reads, or nil for FluentAI records.
     let schema: RowSchema?
     private let monitor = SlotMonitor()
+    let probe = ProbeRequest()
+
+    /// A request to read the end of the log before the next regular probe.
+    final class ProbeRequest: Sendable {
+        let isPending = Atomic(false)
+    }
 
     init(_ call: ConnectorSettings, server: PostgresServer, schema: RowSchema?) {
         self.server = server
@@ -30,6 +36,10 @@ struct ChangeSource: FingerprintedSource, ReservingSource, WarningSource {
     var group: String { "postgres" }
     var retainedBytes: Int64? { self.monitor.retainedBytes }
     var discoveryMilliseconds: Int64 { 2_000 }
+
+    func pace(freshnessMilliseconds: Int64, isResting: Bool) {
+        self.probe.isPending.store(!isResting, ordering: .relaxed)
+    }
 
     func title(ofSplit name: String) -> String { TableBookmark(name)?.table ?? name }
 

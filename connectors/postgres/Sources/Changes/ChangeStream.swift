@@ -60,7 +60,8 @@ struct ChangeStream {
                 try self.send(status)
             }
             guard !isClosed else { return }
-            if now - self.probedAt >= Self.probeInterval { try self.probe() }
+            let isRequested = self.capture.members[0].source.probe.isPending.exchange(false, ordering: .relaxed)
+            if isRequested || now - self.probedAt >= Self.probeInterval { try self.probe() }
             if isFull {
                 self.receiver.channel.wakeup.wait(milliseconds: 100)
                 self.receivedAt = ChangeChannel.now

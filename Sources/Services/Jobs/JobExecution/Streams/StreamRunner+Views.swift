@@ -32,6 +32,9 @@ package struct ViewStreamOptions: Sendable {
     let expiresRows: Bool
     let requests: CatchUpRequests
 
+    /// Whether the freshness is below the default, so that a quick reaction matters more than the cost of idling.
+    var isUrgent: Bool { self.freshness < 500 }
+
     package init(freshness: Int64, expiresRows: Bool, requests: CatchUpRequests) {
         (self.freshness, self.expiresRows, self.requests) = (freshness, expiresRows, requests)
     }
@@ -39,8 +42,8 @@ package struct ViewStreamOptions: Sendable {
 
 /// The support for materialized views, which record when they have caught up and do almost nothing while idle.
 extension StreamRunner {
-    /// The range of the interval between an idle view's ticks, whose minimum exceeds that between two scans of files.
-    private static let idleTickMilliseconds: ClosedRange<Int64> = 520...1_000
+    /// The interval between an idle view's ticks, which always exceeds that between two scans of files.
+    private static let idleTickMilliseconds: (standard: Int64, urgent: Int64) = (1_000, 520)
 
     /// The interval between an idle view's checkpoints, which is shorter if they release the log of a database.
     private static let idleCheckpointMilliseconds: (standard: Int64, releasing: Int64) = (600_000, 30_000)
@@ -75,7 +78,15 @@ extension StreamRunner {
             (part.source as? any PacedSource)?.pace(freshnessMilliseconds: options.freshness, isResting: isResting)
         }
         // A view with a short freshness has no time to connect again.
-        if isResting, options.freshness >= Self.idleTickMilliseconds.upperBound { self.writer?.closeWitnesses() }
+        if isResting, !options.isUrgent { self.writer?.closeWitnesses() }
+    }
+
+    /// Makes the sources check the ends of their input if a refresh or a replacement is waiting for that.
+    func hurrySources() {
+        guard let options = self.job.options.view, let schedule = self.view?.schedule, !schedule.isIdle,
+            options.requests.state.withLock({ $0.token }) > schedule.started.token
+        else { return }
+        self.paceSources(options, isResting: false)
     }
 
     /// Reads the progress of a view, and returns the interval between ticks, which is longer while it is idle.
@@ -102,7 +113,7 @@ extension StreamRunner {
             return state.phase == .running && !state.isStopping
         }
         guard wasIdle, self.view?.schedule.isIdle == true, isRunning else { return Self.tickMilliseconds }
-        return min(max(options.freshness, Self.idleTickMilliseconds.lowerBound), Self.idleTickMilliseconds.upperBound)
+        return options.isUrgent ? Self.idleTickMilliseconds.urgent : Self.idleTickMilliseconds.standard
     }
 
     /// Records in a manifest what the sources had processed before its barrier was requested.

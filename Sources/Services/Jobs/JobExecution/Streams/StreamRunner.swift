@@ -239,6 +239,7 @@ struct StreamRunner {
             if now - tickedAt >= interval {
                 tickedAt = now
                 self.tick(now)
+                self.hurrySources()
             }
             // An event, such as the end of a checkpoint, must not postpone the tick that starts the next checkpoint.
             self.job.wakeup.wait(milliseconds: max(tickedAt + interval - self.job.now, 1))

@@ -18,7 +18,7 @@ package struct ViewJob: Hashable, Sendable {
     package var isBatch = false
 
     /// The checkpoint interval in milliseconds.
-    package var freshness: Int64 = 1_000
+    package var freshness: Int64 = 500
     package var maxBytes: Int64 = 1 << 30
 
     /// The distance from the watermark in milliseconds at which rows are removed.
