@@ -9,6 +9,7 @@ private struct ClockedCluster {
     var store = DataStore()
     var errors: [Int64]
     var down: Set<Int> = []
+    var voters: [UInt32]?
     var usesClocks = true
 
     /// Whether the clocks are read only when the leader polls them, instead of at every step.
@@ -53,7 +54,7 @@ private struct ClockedCluster {
                 )
             }
             let voters = TickPolicy.Voters(
-                self.errors.indices.map { UInt32($0) },
+                self.voters ?? self.errors.indices.map { UInt32($0) },
                 own: self.own,
                 usesClocks: self.usesClocks
             )
@@ -104,6 +105,19 @@ private struct ClockedCluster {
 
         #expect(cluster.store["a/short"] == nil)
         #expect(cluster.store["a/long"] != nil)
+    }
+
+    @Test func `the drift of a former voter does not count when it returns`() throws {
+        var cluster = try Self.started(errors: [0, 0])
+        cluster.voters = [0]
+        try cluster.put("a/x", milliseconds: 5_000)
+        try cluster.run(steps: 3)
+
+        (cluster.errors, cluster.voters) = ([0, 10_000], [1])
+        cluster.elect(1, after: 0)
+        try cluster.run(steps: 3)
+
+        #expect(cluster.store["a/x"] != nil)
     }
 
     @Test func `a deadline passes while the leader is suspended before its next tick`() throws {

@@ -40,6 +40,8 @@ struct StoreClock: Sendable {
     /// record.
     var isEmpty: Bool { self.offsets.isEmpty && self.proposals.isEmpty }
 
+    func hasOffset(outside voters: [UInt32]) -> Bool { !self.offsets.keys.allSatisfy(voters.contains) }
+
     /// Returns whether a reading is consistent with its clock's recorded offset at the given store time.
     ///
     /// If not, the clock is new or has jumped.

@@ -119,13 +119,18 @@ package struct TickPolicy: Sendable {
     }
 
     private func clockTick(for store: DataStore, after elapsed: Int64?, _ voters: Voters, now: Int64) -> DataCommand? {
+        // A tick without readings discards all offsets. If a former voter kept its offset and returned, the drift of its
+        // clock would count as elapsed time.
+        let isReset = store.clock.hasOffset(outside: voters.nodes)
+        let nodes = isReset ? [] : voters.nodes
         let tick = ClockTick(
             previous: store.lastTick,
             milliseconds: elapsed,
             seen: store.changes.newest,
             voterCount: UInt8(voters.nodes.count),
-            readings: voters.nodes.compactMap { $0 == voters.own.node ? voters.own : self.reading(of: $0, at: now) }
+            readings: nodes.compactMap { $0 == voters.own.node ? voters.own : self.reading(of: $0, at: now) }
         )
+        if isReset { return .clockTick(tick) }
         guard let elapsed else {
             let hasWaited = now - (self.leading?.since ?? now) >= Self.clockTimeout
             return tick.readings.count >= tick.majority || hasWaited ? .clockTick(tick) : nil
