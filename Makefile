@@ -230,14 +230,28 @@ verify:          ## Run the CI checks: all tests, 20 s of simulation, and one pa
 		$(filter verify-part-simulation,verify-part-$(PART))
 	@echo 'verify: passed, with the part $(PART) of the long checks'
 
+LONG_CHECKS := verify-binary test-jobs check-sql check-sql-clients check-avro check-sql-memory chaos-sql \
+	$(filter-out verify-part-simulation,$(PARTS:%=verify-part-%)) verify-remainder
+QUICK_FUZZ := FUZZ_BUILD=debug FUZZ_SKIP='$(NIGHT_FUZZ)'
+
 verify-full: DEPTH = 3
-verify-full: lint layers test test-custom verify-binary test-jobs check-sql check-sql-clients check-avro check-sql-memory chaos-sql $(PARTS:%=verify-part-%) ## Run all tests and all long checks on the release build
-	scripts/simulate $(SIMULATE) --first $$(date +%s%N) --seconds $(FRESH_SECONDS) --seeds 1000000
+verify-full:     ## Run all tests and all long checks on the release build
+	@scripts/setup --sql-clients --browser --kubernetes
+	@scripts/overlap 'test-broker sql-tools lint layers' '-o setup build'
+	@$(QUICK_FUZZ) scripts/overlap 'build-tests fuzz FUZZ_SECONDS=0' '-o build $(LONG_CHECKS)'
+	@$(QUICK_FUZZ) $(MAKE) --no-print-directory -o build -o build-tests -o simulator DEPTH=$(DEPTH) \
+		test test-custom verify-part-simulation verify-new-seeds fuzz
+	@echo 'verify-full: passed'
+
+.PHONY: verify-remainder verify-new-seeds
+verify-remainder: build test-broker
 	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k SQLProcess
 	@$(MAKE) --no-print-directory -o build chaos-views KILLS=9
 	scripts/test-replacement $(WEIR)
 	scripts/bench-postgres-changes $(WEIR) --filter memory
-	@FUZZ_BUILD=debug FUZZ_SKIP='$(NIGHT_FUZZ)' $(MAKE) --no-print-directory fuzz
+
+verify-new-seeds: simulator
+	scripts/simulate $(SIMULATE) --first $$(date +%s%N) --seconds $(FRESH_SECONDS) --seeds 1000000
 
 # Each commit has its own range of seeds, and a rerun starts with the same seeds.
 verify-simulation: simulator
