@@ -139,6 +139,7 @@ let cLibraries: [Target] = [
     .target(name: "CPlatform", path: "Sources/Base/C/CPlatform"),
     .target(name: "CRocksdb", path: "Sources/Base/C/CRocksdb"),
     .target(name: "CPostgres", path: "Sources/Base/C/CPostgres"),
+    .target(name: "CKafkaTimers", path: "Sources/Base/C/CKafkaTimers"),
     cTarget("CColumnKernels", links: "m"),
     cTarget("CPageKernels"),
     .target(name: "CLineEditor", path: "Sources/Base/C/CLineEditor"),
@@ -535,7 +536,7 @@ let connectors: [Target] =
     + connector(
         "kafka",
         "KafkaConnector",
-        ["Columns", "CRdkafka", "PathCalls", "RegularExpressions", "TableKit"],
+        ["CKafkaTimers", "Columns", "CRdkafka", "PathCalls", "RegularExpressions", "TableKit"],
         testKit: ["KafkaTestKit"]
     )
 

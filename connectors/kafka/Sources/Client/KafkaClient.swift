@@ -17,7 +17,6 @@ struct KafkaClient: ~Copyable {
     }
 
     private static let messageCapacity = 512
-    private static let timerSlackNanoseconds = 2_000_000
 
     /// The underlying `rd_kafka_t`, which is valid for the lifetime of this value.
     let handle: OpaquePointer
@@ -131,9 +130,6 @@ struct KafkaClient: ~Copyable {
     ) throws(ConnectorError) -> OpaquePointer {
         let type = kind == .producer ? RD_KAFKA_PRODUCER : RD_KAFKA_CONSUMER
         let settings = unsafe native.release()
-        // The library's main thread rounds its timeouts down, and spins for the rest unless it wakes up late.
-        let slack = kind == .producer ? nil : weir_set_timer_slack(Self.timerSlackNanoseconds)
-        defer { _ = slack.map(weir_set_timer_slack) }
         var handle: OpaquePointer?
         let message = unsafe NativeText.make(capacity: Self.messageCapacity) { buffer, count in
             unsafe handle = rd_kafka_new(type, settings, buffer, count)
