@@ -173,6 +173,11 @@ class SQLProtocol(harness.WithDirectory):
     def test_uuid_parameters_keep_their_type(self):
         self.same(parse("SELECT $1::uuid = ANY($2::uuid[]) AS a") + message("D", "S"))
 
+    def test_a_parameter_beside_an_instant_is_an_instant(self):
+        for call in ["date_bin('1 day', %s, $1)", "age(%s, $1)"]:
+            query = parse(f"SELECT {call % 't'} AS a FROM (VALUES (TIMESTAMPTZ '2024-03-11 12:00Z')) AS v(t)")
+            self.same(query + message("D", "S") + bind(["2024-03-10 00:00+02"]) + execute())
+
     def test_every_statement_can_be_described(self):
         for text in ["", "-- ping", "BEGIN", "SAVEPOINT a", "SET jit = off;", "SHOW TimeZone", "COMMIT", "SELECT 1;;",
                      "SELECT 1; SELECT 2"]:

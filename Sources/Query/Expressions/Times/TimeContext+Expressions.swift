@@ -134,9 +134,21 @@ extension TimeContext {
         at range: Range<Int>?
     ) throws(QueryError) -> Expression? {
         let name = function.name
-        guard self.zone != nil else { return nil }
-        if name == "to_timestamp", arguments.count == 2 { return try self.call(name, arguments, at: range) }
-        guard arguments.contains(where: { $0.type == .timestamptz }) else { return nil }
+        if self.zone != nil, name == "to_timestamp", arguments.count == 2 {
+            return try self.call(name, arguments, at: range)
+        }
+        guard arguments.contains(where: { $0.type == .timestamptz }) else {
+            // PostgreSQL prefers TIMESTAMPTZ, which makes a difference to these functions if a literal has an offset.
+            guard name == "date_bin" || name == "age", !arguments.contains(where: { $0.type == .timestamp }),
+                arguments.suffix(2).contains(where: Self.hasOffset)
+            else { return nil }
+            var instants = arguments
+            for index in arguments.indices.suffix(2) {
+                instants[index] = try .makeCast(arguments[index], to: .timestamptz)
+            }
+            return try ScalarFunctions.resolve(name, instants, at: range)
+        }
+        guard self.zone != nil else { return try self.callInUTC(function, arguments, at: range) }
         if Self.zonedNames.contains(name), arguments.count == 2 { return try self.call(name, arguments, at: range) }
         if name == "to_json" { return try .makeCast(arguments[0], to: .json, at: range) }
         var isLocal = Self.localNames.contains(name)
@@ -156,6 +168,31 @@ extension TimeContext {
             if isLocal { converted[index] = try .makeCast(converted[index], to: .timestamp) }
         }
         return converted == arguments ? nil : try ScalarFunctions.resolve(name, converted, at: range)
+    }
+
+    private static func hasOffset(_ value: Expression) -> Bool {
+        let buffer = Buffer(copying: Array((value.stringValue ?? "").utf8))
+        return withExtendedLifetime(buffer) {
+            guard let written = WrittenTime(buffer.bytes) else { return false }
+            return written.zoneName != nil || (written.offset ?? 0) != 0
+        }
+    }
+
+    /// Calls a function whose literals and parameters accompany a `TIMESTAMPTZ`, so that their offsets apply.
+    ///
+    /// The converted values are `TIMESTAMP`, as in the state signatures of earlier releases.
+    private func callInUTC(
+        _ function: ScalarFunction,
+        _ arguments: [Expression],
+        at range: Range<Int>?
+    ) throws(QueryError) -> Expression? {
+        var converted = arguments
+        for (index, parameter) in zip(arguments.indices, function.parameters)
+        where parameter == .timestamp && (arguments[index].isUntypedText || arguments[index].type == .null) {
+            let instant = try Expression.makeCast(arguments[index], to: .timestamptz).foldedIfConstant
+            converted[index] = try Expression.makeCast(instant, to: .timestamp).foldedIfConstant
+        }
+        return converted == arguments ? nil : try ScalarFunctions.resolve(function.name, converted, at: range)
     }
 
     /// Returns the start or end of a local window, given the time, the slide, the offset, the lag and the size.
