@@ -99,8 +99,8 @@ class Copies(Base):
             self.assertRegex(log, r"to (PostgreSQL table )?t .*was already committed")
 
     def test_a_short_password_is_not_masked_inside_words(self):
-        log = self.failure(table("no") + "INSERT INTO no VALUES (1)", "-Dpostgres.password=no")
-        self.assertIn("cannot write to PostgreSQL table ********", log)
+        log = self.failure(table("missing") + "INSERT INTO missing VALUES (1)", "-Dpostgres.password=no")
+        self.assertIn("cannot write to PostgreSQL table missing", log)
 
 
 class Mirrors(Base):

@@ -191,6 +191,18 @@ class Catalog(WithCatalog):
         self.refuses("2BP01", "DROP SECRET s")
         self.assertEqual(self.sql.query("SHOW SECRETS"), [("s",)])
 
+    def test_a_mask_does_not_reveal_a_password_that_equals_the_user_name(self):
+        database = self.enterContext(Server())
+        database.sql(f"CREATE ROLE shop SUPERUSER LOGIN PASSWORD '{PASSWORD}'; CREATE TABLE t (a int)")
+        self.sql.run(f"""CREATE SECRET s AS '{PASSWORD}';
+            CREATE TABLE t WITH (connector = 'postgres', url = '{database.url(user='shop')}', password = SECRET s, table_name = 't');
+            CREATE MATERIALIZED VIEW v AS TABLE t; CREATE OR REPLACE SECRET s AS 'shop'""")
+
+        messages = [self.connect("read").error("TABLE t").message, self.sql.error("REFRESH MATERIALIZED VIEW v").message]
+
+        for message in messages:
+            self.assertIn('authentication failed for user "shop"', message)
+
     def test_only_an_admin_chooses_what_is_opened(self):
         self.sql.run(f"CREATE VIEW ids AS SELECT id FROM '{self.path}'; CREATE SECRET s AS '{PASSWORD}'")
         path, new, server = f"'{self.path}'", f"'{self.directory}/new.csv'", self.nodes[0].http

@@ -160,6 +160,16 @@ import Testing
         #expect(!(source.summary + sink.summary).contains(secret))
     }
 
+    @Test func `a redaction does not reveal a password that equals the host name`() throws {
+        let options: [String: SettingValue] = [
+            "brokers": .string("kafka:1"), "properties": .map(["sasl.password": .string("kafka")]),
+        ]
+
+        let text = try Self.source(options).configuration.redacted("kafka:1 refused")
+
+        #expect(text == "kafka:1 refused")
+    }
+
     @Test func `no secret appears in an error, even if the library quotes it`() throws {
         let options: [String: SettingValue] = [
             "brokers": .string("b:1"), "properties": .map(["sasl.password": .string("correct-horse")]),

@@ -79,10 +79,14 @@ struct KafkaConfiguration: Sendable {
     }
 
     /// Returns `text` with all secret property values redacted.
+    ///
+    /// A value that is also a word of the visible settings remains, because redacting that word would reveal it.
     func redacted(_ text: String) -> String {
         var text = text
+        let visible = self.properties.flatMap { KafkaProperty.isSecret($0) ? [$0] : [$0, $1] } + [self.brokers]
+        let words = Set(visible + visible.flatMap { $0.split { !$0.isLetter && !$0.isNumber }.map { String($0) } })
         for (name, value) in self.properties.sorted(by: { $0.key < $1.key })
-        where KafkaProperty.isSecret(name) && !value.isEmpty {
+        where KafkaProperty.isSecret(name) && !value.isEmpty && !words.contains(value) {
             text = text.replacing(value, with: KafkaProperty.redacted)
         }
         return text

@@ -29,7 +29,9 @@ final class StoredScope: StoredObjects {
 
     /// The rows of the materialized views and system tables, so that a statement sees one snapshot of each.
     private(set) var tables: [String: any Table] = [:]
-    private(set) var secrets: Set<String> = []
+
+    /// The values to mask in errors.
+    private var secrets: Set<String> = []
     private var compiled: [String: UserFunction] = [:]
 
     init(_ catalog: CatalogState) { self.catalog = catalog }
@@ -108,7 +110,8 @@ final class StoredScope: StoredObjects {
         guard self.isAdmin || !self.expanding.isEmpty else { throw .needsAdmin(to: "use a secret") }
         if self.expanding.isEmpty { self.used[ObjectKey(.secret, name)] = 0 }
         guard let value = self.catalog.secret(named: name) else { return nil }
-        self.secrets.insert(value)
+        let definition = self.expanding.last.flatMap { self.catalog[.relation($0)]?.definition.text } ?? ""
+        if !value.isEmpty, !QueryText.isVisible(value, in: definition) { self.secrets.insert(value) }
         return value
     }
 
@@ -153,7 +156,7 @@ final class StoredScope: StoredObjects {
     /// Returns an error of a connector without the values of the secrets that it was given.
     func masking(_ error: QueryError) -> QueryError {
         var error = error
-        let secrets = self.secrets.filter { !$0.isEmpty }.sorted { $0.count > $1.count }
+        let secrets = self.secrets.sorted { $0.count > $1.count }
         error.message = secrets.reduce(error.message, QueryText.masking)
         error.help = secrets.reduce(error.help, QueryText.masking)
         return error

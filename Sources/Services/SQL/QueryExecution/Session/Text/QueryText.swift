@@ -67,12 +67,20 @@ package struct QueryText: Sendable {
     static func masking(_ text: String, secret: String) -> String {
         guard secret.count <= Self.shortSecretLimit else { return text.replacing(secret, with: Secret.mask) }
         var (result, start) = ("", text.startIndex)
-        for range in text.ranges(of: secret)
-        where text[..<range.lowerBound].last?.isLetter != true && text[range.upperBound...].first?.isLetter != true {
+        for range in text.ranges(of: secret) where Self.isWord(range, in: text) {
             result += String(text[start..<range.lowerBound]) + Secret.mask
             start = range.upperBound
         }
         return result + text[start...]
+    }
+
+    /// Returns whether a secret is also a word of a visible text, such as a user name, which a mask would reveal.
+    static func isVisible(_ secret: String, in text: String) -> Bool {
+        text.ranges(of: secret).contains { Self.isWord($0, in: text) }
+    }
+
+    private static func isWord(_ range: Range<String.Index>, in text: String) -> Bool {
+        text[..<range.lowerBound].last?.isLetter != true && text[range.upperBound...].first?.isLetter != true
     }
 
     /// Returns an error without the secrets of the text and its parameters.
@@ -80,7 +88,9 @@ package struct QueryText: Sendable {
         let secrets =
             SQLSecrets(in: self.source.bytes).values
             + self.parameters.filter { Secret.isSecret($0.key, value: $0.value) }.values
-        let ordered = secrets.filter { !$0.isEmpty }.sorted { $0.count > $1.count }
+        guard !secrets.isEmpty else { return error }
+        let visible = String(decoding: self.displayed.bytes, as: UTF8.self)
+        let ordered = secrets.filter { !$0.isEmpty && !Self.isVisible($0, in: visible) }.sorted { $0.count > $1.count }
         var error = error
         (error.message, error.help) = (
             ordered.reduce(error.message, Self.masking), ordered.reduce(error.help, Self.masking)
