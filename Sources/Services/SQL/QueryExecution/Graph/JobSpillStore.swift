@@ -13,11 +13,13 @@ internal import WorkerService
 final class JobSpillStore: BatchSpillStore {
     private let store: any SpillStore
     private let counters: WorkerCounters
+    private let trimmer: HeapTrimmer?
     private let stored = Atomic<Int64>(0)
 
-    init(_ store: any SpillStore, counters: WorkerCounters) {
+    init(_ store: any SpillStore, counters: WorkerCounters, trimmer: HeapTrimmer? = nil) {
         self.store = store
         self.counters = counters
+        self.trimmer = trimmer
     }
 
     /// The total on-disk size of all finished spill runs.
@@ -37,6 +39,7 @@ final class JobSpillStore: BatchSpillStore {
         }
 
         func append(_ record: Columns.Bytes) throws(QueryError) {
+            self.owner.trimmer?.noteTransfer(byteCount: record.count)
             for start in stride(from: 0, to: record.count, by: SpillLimits.blockBytes - 1) {
                 let count = min(record.count - start, SpillLimits.blockBytes)
                 do {
@@ -52,28 +55,30 @@ final class JobSpillStore: BatchSpillStore {
             do { run = try self.writer.finish() } catch { throw QueryError(error) }
             self.owner.stored.add(run.storedBytes, ordering: .relaxed)
             self.owner.counters.addSpilled(bytes: run.storedBytes, runs: 1)
-            return Run(run)
+            return Run(run, trimmer: self.owner.trimmer)
         }
     }
 
     private final class Run: BatchRun {
         private let run: any SpillRun
+        private let trimmer: HeapTrimmer?
 
-        init(_ run: any SpillRun) { self.run = run }
+        init(_ run: any SpillRun, trimmer: HeapTrimmer?) { (self.run, self.trimmer) = (run, trimmer) }
 
         func makeReader() throws(QueryError) -> any BatchRunReader {
-            do { return Reader(try self.run.makeReader()) } catch { throw QueryError(error) }
+            do { return Reader(try self.run.makeReader(), trimmer: self.trimmer) } catch { throw QueryError(error) }
         }
     }
 
     private final class Reader: BatchRunReader {
         private let reader: any SpillRunReader
+        private let trimmer: HeapTrimmer?
         private let block = SourceBlock(capacity: 64)
 
         /// The reassembled current record, if it spans several blocks.
         private var joined: SourceBlock?
 
-        init(_ reader: any SpillRunReader) { self.reader = reader }
+        init(_ reader: any SpillRunReader, trimmer: HeapTrimmer?) { (self.reader, self.trimmer) = (reader, trimmer) }
 
         func next() throws(QueryError) -> Columns.Bytes? {
             self.joined = nil
@@ -94,6 +99,7 @@ final class JobSpillStore: BatchSpillStore {
         }
 
         private func readBlock() throws(QueryError) -> Bool {
+            defer { self.trimmer?.noteTransfer(byteCount: self.block.count) }
             do { return try self.reader.next(into: self.block) } catch { throw QueryError(error) }
         }
     }

@@ -45,6 +45,7 @@ package final class QueryJob: GraphJob {
     let destinations: [QueryDestination]
     let memory: MemoryBudget
     let spill: any SpillStore
+    let trimmer: HeapTrimmer
 
     /// The intermediate rows between stages, if the job runs in a single process.
     let edges: EdgeStore
@@ -99,6 +100,7 @@ package final class QueryJob: GraphJob {
         self.destinations = destinations
         self.memory = memory
         self.spill = spill
+        self.trimmer = HeapTrimmer(limitBytes: 2 * memory.poolBytes)
         self.edges = EdgeStore(readers: inputs.flatMap(\.self))
         self.isDistributed = isDistributed
         self.warnings = warnings

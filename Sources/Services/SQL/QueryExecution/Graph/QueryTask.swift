@@ -35,7 +35,7 @@ final class QueryTask: StageTask {
         self.stage = job.graph.stages[self.index]
         self.services = services
         self.shared = shared
-        self.spill = JobSpillStore(job.spill, counters: services.counters)
+        self.spill = JobSpillStore(job.spill, counters: services.counters, trimmer: job.trimmer)
         self.context = OperatorContext(memory: job.memory, spill: self.spill, isCancelled: services.isCancelled)
         guard services.storesEdges else {
             self.edges = job.edges
