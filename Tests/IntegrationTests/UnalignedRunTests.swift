@@ -115,11 +115,28 @@ import Testing
         #expect(try self.folder.lines(of: "late").isEmpty)
     }
 
-    @Test func `an unaligned checkpoint is refused at another parallelism`() throws {
+    @Test(arguments: [
+        ["--parallelism", "1"], ["--parallelism", "3", "--drain"], ["--parallelism", "4", "--processes", "2"],
+    ])
+    func `a stream resumes from an unaligned checkpoint at another parallelism`(options: [String]) throws {
+        try self.write(spin: 2_000)
+        try self.killAfterUnaligned("--parallelism", "2", "--retained-checkpoints", "1")
+        try self.write(spin: 1)
+
+        let outcome = try WeirProcess(["run", "job.fl", "--state", "state", "--resume"] + options, in: self.folder)
+            .wait()
+
+        #expect(outcome.code == 0, "\(outcome.notes)")
+        expect(outcome.notes, contains: ["in-flight records are processed at parallelism 2 first"])
+        #expect(try self.folder.lines().sorted() == self.events.numbered.results(size: 300_000, slide: 60_000))
+        #expect(try self.folder.lines(of: "rejected").count == 3)
+    }
+
+    @Test func `another job cannot start from an unaligned checkpoint at another parallelism`() throws {
         try self.write(spin: 2_000)
         try self.killAfterUnaligned("--parallelism", "2", "--retained-checkpoints", "1")
 
-        let outcome = try self.folder.run("--state", "state", "--resume", "--parallelism", "3")
+        let outcome = try self.folder.run("--state", "other", "--from", "state", "--parallelism", "3", "--overwrite")
 
         #expect(outcome.code == 1)
         expect(

@@ -10,6 +10,15 @@ internal import Storage
 internal import StreamingSQL
 internal import WorkerService
 
+/// The properties that all incarnations of a stream's run share.
+private struct RunIdentity {
+    let id: JobID
+
+    /// The position of the stream among the jobs that the program submits.
+    let number: Int
+    let onlyAligns: Bool
+}
+
 extension ProgramContext {
     /// Plans and compiles a stream.
     ///
@@ -22,6 +31,28 @@ extension ProgramContext {
         at range: SourceRange
     ) throws(EvaluationError) -> any JobDriver {
         let (stream, queries) = try self.replanned(queries, in: stream) ?? (stream, queries)
+        let driver = try self.makeRun(stream, queries, (id, number), aligningAt: nil, at: range)
+        // A cluster takes a savepoint before it changes the parallelism.
+        guard self.options.cluster == nil,
+            let stored = self.options.streaming.unalignedParallelism(of: stream.name, self.options.settings),
+            try stored != self.parallelism(of: stream)
+        else { return driver }
+        self.warn(of: stream)(
+            "the newest checkpoint is unaligned, so its in-flight records are processed at parallelism \(stored) first"
+        )
+        let aligning = try self.makeRun(stream, queries, (id, number), aligningAt: stored, at: range)
+        return RescaledStream(aligning: aligning, rescaled: driver)
+    }
+
+    /// Creates the driver of a stream, or of the run that aligns its checkpoint at the given parallelism.
+    private func makeRun(
+        _ stream: StreamDefinition,
+        _ queries: DataflowQueries?,
+        _ job: (id: JobID, number: Int),
+        aligningAt stored: Int?,
+        at range: SourceRange
+    ) throws(EvaluationError) -> any JobDriver {
+        let identity = RunIdentity(id: job.id, number: job.number, onlyAligns: stored != nil)
         let planned = self.plan(stream)
         if let unset = planned.unsetParameters.first {
             throw EvaluationError(.unsetParameter(name: unset.name), at: unset.range)
@@ -32,7 +63,7 @@ extension ProgramContext {
         // Each run creates its own endpoints, but creating them now reveals errors before the stream starts.
         let endpoints = try self.endpoints(of: stream, limits.warnings)
         try Self.checkHasEventTime(stream, endpoints.sources)
-        let parallelism = try self.parallelism(of: stream)
+        let parallelism = if let stored { stored } else { try self.parallelism(of: stream) }
         // A restart under a different ordering assumption would repeat increments to eventually consistent data.
         let mayRestart = self.isAlone(parallelism) && !self.mayUseEventual && queries == nil
         let order = StreamAssembly.order(of: planned, endpoints.sources, allowsRestart: mayRestart)
@@ -55,18 +86,18 @@ extension ProgramContext {
         let distribution = try self.distribution(of: stream, queries, compiled, limits: limits, at: range)
         // Report warnings about the stream's files only once, however often it restarts.
         let told = endpoints.noting(self.warn(of: stream))
-        let first = try self.makeJob((id, number), stream, compiled, told, distribution, incarnation: 1)
+        let first = try self.makeJob(identity, stream, compiled, told, distribution, incarnation: 1)
         if let distribution {
             return RestartingStream(first, note: distribution.note) { incarnation throws(EvaluationError) in
                 let opened = try self.endpoints(of: stream, limits.warnings)
-                return try self.makeJob((id, number), stream, compiled, opened, distribution, incarnation: incarnation)
+                return try self.makeJob(identity, stream, compiled, opened, distribution, incarnation: incarnation)
             }
         }
         guard order == .assumed else { return first }
         return ReorderedStream(first, note: self.warn(of: stream)) { () throws(EvaluationError) in
             let (compiled, endpoints) = (try compile(.unknown), try self.endpoints(of: stream, limits.warnings))
             let note = ReorderedStream.summaryNote
-            return try self.makeJob((id, number), stream, compiled, endpoints, nil, incarnation: 1, note: note)
+            return try self.makeJob(identity, stream, compiled, endpoints, nil, incarnation: 1, note: note)
         }
     }
 
@@ -135,7 +166,7 @@ extension ProgramContext {
     ///
     /// Every run after the first resumes from the latest checkpoint.
     private func makeJob(
-        _ job: (id: JobID, number: Int),
+        _ job: RunIdentity,
         _ stream: StreamDefinition,
         _ compiled: CompiledStream,
         _ endpoints: StreamEndpoints,
@@ -152,6 +183,7 @@ extension ProgramContext {
         distribution?.settings.incarnation = incarnation
         var options = try self.streamOptions(stream, incarnation: incarnation)
         options.note = note
+        if job.onlyAligns { (options.onlyAligns, options.drains) = (true, false) }
         options.warn = self.warn(of: stream)
         options.hasUpstream = { [weak self] in self?.jobs.hasUpstream(job.number) ?? false }
         options.isProgramStopping = { [weak self] in self?.wasCancelled ?? true }

@@ -30,6 +30,9 @@ package struct StreamOptions: Sendable {
     /// Whether all windows fire when the stream is stopped, as if event time had reached its end.
     package var drains = false
 
+    /// Whether the run only processes the in-flight records of its checkpoint, and then stops with a savepoint.
+    package var onlyAligns = false
+
     /// Returns whether any upstream job in the same program is still running.
     package var hasUpstream: @Sendable () -> Bool = { false }
 

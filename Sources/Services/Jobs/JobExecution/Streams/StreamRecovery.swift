@@ -197,8 +197,7 @@ struct StreamRecovery {
     /// Returns an error if the in-flight records of an unaligned checkpoint cannot be restored into the current job.
     private static func channelMismatch(_ manifest: CheckpointManifest, _ job: StreamJob) -> ConnectorError? {
         let stream = job.stream
-        let channels = Set(manifest.pieces.map(\.owner.operatorID))
-            .filter { $0.hasPrefix(CompiledStream.channelsPrefix) }
+        let channels = manifest.channelIDs
         guard !channels.isEmpty else { return nil }
         let reason: String
         let known = (0..<stream.stageCount).map { stream.channelsID(before: $0) }
@@ -261,5 +260,12 @@ struct StreamRecovery {
             "the program is incompatible with its stored state: \(list); undo the change, start again without the "
                 + "stored state, or drop that state with 'weir run --allow-drop'"
         )
+    }
+}
+
+extension CheckpointManifest {
+    /// The IDs under which in-flight records are stored, which exist only in an unaligned checkpoint.
+    var channelIDs: Set<String> {
+        Set(self.pieces.map(\.owner.operatorID)).filter { $0.hasPrefix(CompiledStream.channelsPrefix) }
     }
 }

@@ -332,7 +332,7 @@ struct StreamRunner {
     private mutating func isStopDue(_ now: Int64) -> Bool {
         let isStopping = self.job.state.withLock { $0.isStopping }
         // Without --drain there is no reason to wait: the stream either resumes later or drops its open windows.
-        if isStopping, !self.job.options.drains { return true }
+        if isStopping || self.job.options.onlyAligns, !self.job.options.drains { return true }
         guard self.job.options.drains || self.silence != nil else { return false }
         let hasUpstream = self.job.options.hasUpstream()
         // If only this stream is cancelled, its upstream jobs keep running, so do not wait for them.

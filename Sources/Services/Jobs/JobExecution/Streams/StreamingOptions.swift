@@ -126,6 +126,15 @@ extension StreamingOptions {
         return manifest.map { min(max($0.parallelism, 1), CompiledStream.keyGroupCount) } ?? standard
     }
 
+    /// Returns the parallelism of the stream's own checkpoint, if the stream resumes from it and it is unaligned.
+    package func unalignedParallelism(of name: String, _ settings: RunSettings) -> Int? {
+        guard let options = try? self.options(of: name, settings), options.beginning == nil,
+            let manifest = try? self.startingManifest(of: name, settings), !manifest.channelIDs.isEmpty,
+            (1...CompiledStream.keyGroupCount).contains(manifest.parallelism)
+        else { return nil }
+        return manifest.parallelism
+    }
+
     /// Returns the generation of the SQL planner in the checkpoint from which a stream starts, if it has SQL state.
     ///
     /// For a checkpoint without such state, the result is the generation recorded in it, or else `ifUnrecorded`.
