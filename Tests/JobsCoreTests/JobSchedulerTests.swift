@@ -73,6 +73,19 @@ import Testing
         #expect(decision.beginning.isEmpty && decision.cancelled.isEmpty)
     }
 
+    @Test func `a new leader takes over a job only after its manager has been silent for ten seconds`() throws {
+        let manager = ReplicaID(node: 2)
+        var scheduler = Self.scheduler(Self.submission, .begin(1), .manage(1, epoch: 2, manager))
+        let catalog = try #require(scheduler.ledCatalog)
+
+        let begun = [(0, false), (60, false), (61, true), (69, true), (70, true)].map { seconds, isLeader in
+            scheduler.follow(catalog, JobOwnership(of: Self.node, isLeader: isLeader, managers: [Self.node, manager]))
+            return scheduler.decide([:], nodes: Self.nodes, at: .seconds(seconds)).beginning.count
+        }
+
+        #expect(begun == [0, 0, 0, 0, 1])
+    }
+
     @Test func `the content of a job is requested once and recorded`() {
         var scheduler = Self.scheduler(Self.submission, Self.submission, .cancel(2))
 

@@ -117,6 +117,8 @@ package struct JobScheduler: Sendable {
         decision.abandoned = runs.filter { !JobOwnership.counts(run: $0.value.epoch, of: known?.catalog[$0.key]) }
             .map(\.key).sorted()
         self.watch.note(open, at: now)
+        // Only the leader polls the managers, so their silence counts from this node's election.
+        if known?.ownership.isLeader != true { self.watch.heard(of: open.map(\.id), at: now) }
         self.startedAt = self.startedAt.filter { now - $0.value < Self.runInterval }
         let own = open.filter { runs[$0.id] == nil && known?.ownership.includes($0, self.watch, at: now) == true }
         let ids = Set(own.map(\.id))
