@@ -89,6 +89,19 @@ class Debezium(WithResults):
         expected = [[1, "01:00:00", 7], [2, "-00:00:01.5", {"a": "b\n"}], [3, "1 day 02:00:00", "{text"], [4, None, None]]
         self.assertEqual(self.rows(table + "FROM t"), expected)
 
+    def test_values_inside_nested_columns_are_decoded(self):
+        time, price = {"name": "io.debezium.time.MicroTimestamp"}, {"name": "org.apache.kafka.connect.data.Decimal"}
+        fields = [{"field": "waits", "items": {"name": "io.debezium.time.MicroDuration"}},
+                  {"field": "docs", "items": {"name": "io.debezium.data.Json"}}, {"field": "seen", "values": {"items": time}},
+                  {"field": "item", "fields": [{"field": "price", "parameters": {"scale": "2"}} | price]}]
+        row = change("c", waits=[3_600_000_000, None], docs=['{"a":1}', "7"], seen={"x": [2678400_000_000], "y": []},
+                     item={"name": "AQ==", "price": "AQ==", "code": "AQ==", "day": 1})
+        columns = "waits INTERVAL[], docs JSON[], seen MAP<TEXT, TIMESTAMP[]>, "
+        columns += "item STRUCT(name TEXT, price DECIMAL(5,2), code BYTES, day DATE)"
+        table = self.table(columns, {"schema": {"fields": [{"field": "after", "fields": fields}]}, "payload": row})
+        self.assertEqual(self.rows(table + "FROM t"), [[["01:00:00", None], [{"a": 1}, 7], {"x": ["1970-02-01T00:00:00"], "y": []},
+                                                        {"name": "AQ==", "price": 0.01, "code": r"\x01", "day": "1970-01-02"}]])
+
     def test_an_infinite_timestamp_is_rejected(self):
         table = self.table("at TIMESTAMP", change("c", at=9223372036825200000))
         self.assertIn("stands for infinity", self.query(table + "FROM t", status=1).stderr)

@@ -6,17 +6,46 @@ internal import TableKit
 ///
 /// Isolation: one thread.
 final class DebeziumValues {
-    /// A column that Debezium may encode, with the encoding that the current schema specifies.
+    /// A column or a part of one, with the encoding that the current schema specifies.
     private struct Encoded {
+        /// The name of the column, with the type of this part.
         let field: Field
         let name: Buffer
-        let isKey: Bool
+        var isKey = false
+        /// The encoded members of a structure, or the encoding of the values in a list or a map.
+        var parts: [Encoded] = []
         /// The unit of a time value, in nanoseconds.
         var unit: Int64?
         /// The scale of a decimal that is written in base64.
         var scale: Int?
         /// Whether every string contains a JSON document.
         var isDocument = false
+
+        /// Returns nil if Debezium does not encode values of the type.
+        init?(_ name: String, _ type: SQLType, column: String) {
+            guard type.isNumeric || type.isNested || DebeziumValues.encodedTypes.contains(type) else { return nil }
+            (self.field, self.name) = (Field(column, type), Buffer(copying: TextConversion.json(name: name)))
+            switch type {
+            case .list(let value), .map(_, let value):
+                self.parts = Encoded("", value, column: column).map { [$0] } ?? []
+            case .structure(let members): self.parts = members.compactMap { Encoded($0.name, $0.type, column: column) }
+            default: break
+            }
+        }
+
+        mutating func adopt(_ schema: Bytes?) {
+            let name = schema?.member("name")?.unquoted?.string ?? ""
+            let isKnown = name.hasPrefix("io.debezium.") || name.hasPrefix("org.apache.kafka.connect.data.")
+            self.isDocument = name == "io.debezium.data.Json"
+            self.unit = isKnown ? name.split(separator: ".").last.flatMap { DebeziumValues.units[String($0)] } : nil
+            self.scale =
+                isKnown ? schema?.member("parameters")?.member("scale")?.unquoted?.integer.map { Int($0) } : nil
+            if case .structure = self.field.type {
+                DebeziumValues.adopt(schema, members: &self.parts)
+            } else if !self.parts.isEmpty {
+                self.parts[0].adopt(schema?.member("items") ?? schema?.member("values"))
+            }
+        }
     }
 
     private static let units: [String: Int64] = [
@@ -27,8 +56,8 @@ final class DebeziumValues {
 
     private static let encodedTypes: [SQLType] = [.timestamp, .timestamptz, .time, .interval, .bytea, .json]
 
-    /// The number that stands for PostgreSQL's timestamp `infinity`, and which would be a valid time in nanoseconds.
-    private static let infinity: Int64 = 9_223_372_036_825_200_000
+    /// The numbers that stand for PostgreSQL's infinite timestamps, and which would be valid times in nanoseconds.
+    private static let infinities: [Int64] = [9_223_372_036_825_200_000, -9_223_372_036_832_400_000]
 
     private var columns: [Encoded]
     private let declaredUnit: Int64?
@@ -44,11 +73,10 @@ final class DebeziumValues {
         self.declaredUnit = timeUnit
         let fields = request.checksAllFields ? Array(request.fields.indices) : request.columns
         self.columns = fields.compactMap { index in
-            let (field, isKey) = (request.fields[index], request.primaryKey.contains(index))
-            guard field.type.isNumeric || field.type.isNested || Self.encodedTypes.contains(field.type) else {
-                return nil
-            }
-            return Encoded(field: field, name: Buffer(copying: TextConversion.json(name: field.name)), isKey: isKey)
+            let field = request.fields[index]
+            var column = Encoded(field.name, field.type, column: field.name)
+            column?.isKey = request.primaryKey.contains(index)
+            return column
         }
         if self.columns.isEmpty { return nil }
         self.hasOnlyPlainNumbers = self.columns.allSatisfy { $0.field.type.isInteger || $0.field.type == .double }
@@ -62,26 +90,23 @@ final class DebeziumValues {
         guard !schema.equals(self.schema.bytes) else { return }
         self.schema.count = 0
         self.schema.append(schema)
-        for index in self.columns.indices {
-            (self.columns[index].unit, self.columns[index].scale, self.columns[index].isDocument) = (nil, nil, false)
-        }
         let row = schema.member("fields")?.elements.first { $0.member("field")?.string == "\"after\"" }
-        for part in row?.member("fields")?.elements ?? [] {
-            guard let index = part.member("field").flatMap(self.column),
-                let name = part.member("name")?.unquoted?.string,
-                name.hasPrefix("io.debezium.") || name.hasPrefix("org.apache.kafka.connect.data.")
-            else { continue }
-            self.columns[index].isDocument = name == "io.debezium.data.Json"
-            self.columns[index].unit = name.split(separator: ".").last.flatMap { Self.units[String($0)] }
-            self.columns[index].scale = part.member("parameters")?.member("scale")?.unquoted?.integer.map { Int($0) }
-        }
+        Self.adopt(row, members: &self.columns)
     }
 
-    /// Returns the index of the column whose name matches the given JSON string, ignoring ASCII case.
-    private func column(named key: Bytes) -> Int? {
+    private static func adopt(_ structure: Bytes?, members: inout [Encoded]) {
+        var schemas = [Bytes?](repeating: nil, count: members.count)
+        for part in structure?.member("fields")?.elements ?? [] {
+            if let name = part.member("field"), let index = Self.index(of: name, in: members) { schemas[index] = part }
+        }
+        for index in members.indices { members[index].adopt(schemas[index]) }
+    }
+
+    /// Returns the index of the member whose name matches the given JSON string, ignoring ASCII case.
+    private static func index(of key: Bytes, in members: [Encoded]) -> Int? {
         var found: Int?
-        for index in self.columns.indices where self.columns[index].name.byteCount == key.count {
-            let name = self.columns[index].name.bytes
+        for index in members.indices where members[index].name.byteCount == key.count {
+            let name = members[index].name.bytes
             if name.equals(key) { return index }
             if (0..<key.count).allSatisfy({ name[$0].lowered == key[$0].lowered }) { found = found ?? index }
         }
@@ -91,16 +116,26 @@ final class DebeziumValues {
     /// Returns the rewritten row, which is valid until the next call.
     func rewritten(_ row: Bytes, onlyKey: Bool) throws(QueryError) -> Bytes {
         guard !self.hasOnlyPlainNumbers || self.schema.count > 0 else { return row }
-        var (cursor, copied) = (TextCursor(row), 0)
         self.output.count = 0
-        while let (key, value) = cursor.takeMember() {
-            guard let index = self.column(named: key), !onlyKey || self.columns[index].isKey else { continue }
-            self.output.append(row[copied..<cursor.offset - value.count])
-            copied = cursor.offset
-            if try !self.append(value, of: self.columns[index]) { self.output.append(value) }
-        }
-        self.output.append(row[copied..<row.count])
+        try self.append(container: row, parts: self.columns, areNamed: true, onlyKey: onlyKey)
         return self.output.bytes
+    }
+
+    /// Appends an object or an array, whose values have the encoding with their name or otherwise the first one.
+    private func append(container: Bytes, parts: [Encoded], areNamed: Bool, onlyKey: Bool = false) throws(QueryError) {
+        var (cursor, copied) = (TextCursor(container), 0)
+        let isArray = cursor.next == UInt8(ascii: "[")
+        while let (key, value) = isArray
+            ? cursor.takeElement().map({ (key: Bytes.empty, value: $0) }) : cursor.takeMember()
+        {
+            guard let index = areNamed ? Self.index(of: key, in: parts) : 0, !onlyKey || parts[index].isKey else {
+                continue
+            }
+            self.output.append(container[copied..<cursor.offset - value.count])
+            copied = cursor.offset
+            if try !self.append(value, of: parts[index]) { self.output.append(value) }
+        }
+        self.output.append(container[copied..<container.count])
     }
 
     /// Appends the converted value, or returns false if the value is not encoded.
@@ -111,7 +146,10 @@ final class DebeziumValues {
                 "\((value.unquoted ?? value).quoted) in the column '\(column.field.name)' \(problem)"
             )
         }
-        if column.field.type == .json || column.field.type.isNested {
+        if !column.parts.isEmpty, value.unquoted == nil {
+            let areNamed = if case .structure = column.field.type { true } else { false }
+            try self.append(container: value, parts: column.parts, areNamed: areNamed)
+        } else if column.field.type == .json || column.field.type.isNested {
             return self.appendDocument(value, allowsScalars: column.isDocument)
         } else if column.field.type == .interval {
             guard value.unquoted == nil, !value.equals(Bytes("null")) else { return false }
@@ -141,7 +179,7 @@ final class DebeziumValues {
             guard self.appendDecimal(base64: text, scale: scale) else { throw invalid("is not a valid decimal") }
         } else {
             guard let number = value.integer else { return false }
-            guard number != Self.infinity else { throw invalid("stands for infinity, which is out of range") }
+            guard !Self.infinities.contains(number) else { throw invalid("stands for infinity, which is out of range") }
             let isTime = column.field.type == .time
             guard let unit = column.unit ?? self.declaredUnit ?? (number == 0 ? 1 : nil) else {
                 // The JSON reader infers the unit from 13, 16 or 19 digits. Debezium never writes seconds.
@@ -231,6 +269,8 @@ extension TextCursor {
         guard self.take("{") || self.take(","), let key = self.takeJSONValue(), self.take(":") else { return nil }
         return self.takeJSONValue().map { (key, $0) }
     }
+
+    fileprivate mutating func takeElement() -> Bytes? { self.take("[") || self.take(",") ? self.takeJSONValue() : nil }
 }
 
 /// Access to the parts of a JSON value that has no white space between its tokens.
@@ -245,7 +285,7 @@ extension Bytes {
 
     fileprivate var elements: [Bytes] {
         var (cursor, values) = (TextCursor(self), [Bytes]())
-        while cursor.take("[") || cursor.take(","), let value = cursor.takeJSONValue() { values.append(value) }
+        while let value = cursor.takeElement() { values.append(value) }
         return values
     }
 
