@@ -14,12 +14,17 @@ class Registry:
         self.authorization = "Basic " + base64.b64encode(login.encode()).decode() if login else None
         # If this is set, every request fails with it.
         self.status = 0
+        # Requests whose paths start with one of these fail with 403.
+        self.forbidden: tuple[str, ...] = ()
+        # Protobuf schemas are compiled only below this path.
+        self.compiled_path = "/"
         registry, lock = self, threading.Lock()
 
         class Handler(http.server.BaseHTTPRequestHandler):
             def do_GET(self) -> None:
                 body = json.loads(self.rfile.read(int(self.headers["content-length"] or 0)) or "null")
                 status = registry.status or (401 if self.headers["authorization"] != registry.authorization else 0)
+                status = 403 if self.path.startswith(registry.forbidden) else status
                 with lock:
                     found = None if status else registry.find(self.path, body)
                 text = json.dumps(found or {"error_code": status or 40403, "message": "refused" if status else "not found"}).encode()
@@ -45,6 +50,8 @@ class Registry:
         versions = [entry for entry in self.schemas if entry["subject"] == name]
         if kind == "schemas":
             found = [entry for entry in self.schemas if rest[0] in (str(entry["id"]), entry["guid"])]
+            subject = urllib.parse.parse_qs(query).get("subject", [""])[0]
+            found = [entry for entry in found if entry["subject"].rpartition(":")[0] == subject.rpartition(":")[0]]
         elif body is None:
             found = [entry for entry in versions if rest[1] in ("latest", str(entry["version"]))]
         elif not (found := [entry for entry in versions if entry["schema"] == body["schema"]]) and rest:
@@ -52,7 +59,8 @@ class Registry:
             guid = f"0a1b2c3d-4e5f-4a6b-8c7d-9e8f7a6b5c{number:02x}"
             found = [body | {"id": number, "guid": guid, "subject": name, "version": len(versions) + 1}]
             self.schemas += found
-        if found and body is None and found[-1].get("schemaType") == "PROTOBUF" and "format=serialized" not in query:
+        is_compiled = "format=serialized" in query and path.startswith(self.compiled_path)
+        if found and body is None and found[-1].get("schemaType") == "PROTOBUF" and not is_compiled:
             return found[-1] | {"schema": 'syntax = "proto3";'}
         return found[-1] if found else None
 

@@ -142,6 +142,19 @@ class AvroFiles(WithFixtures):
         self.assert_fails("""COPY (SELECT 1 AS "a b") TO 'x.avro'""", "not a valid name")
         self.assert_fails(f"COPY (SELECT NULL::INT AS id) TO 'x.avro' (SCHEMA '{record({'name': 'id', 'type': 'int'})}')", "allow NULL")
 
+    def test_branches_with_the_same_short_name_are_told_apart(self):
+        schema = record(field("event", [{"type": "record", "name": f"shop.{version}.Event", "fields": [field(name, "long", default=0)]}
+                                        for version, name in [("v1", "euros"), ("v2", "cents")]]))
+        (self.directory / "events.avro").write_bytes(container(schema, long(1) + long(250)))
+        self.write("events.avsc", schema)
+        self.assertEqual(self.rows("FROM read_avro('events.avro', schema => 'events.avsc')"), [[{"cents": 250}]])
+
+    def test_debeziums_infinite_timestamps_are_refused(self):
+        schema = record(field("due", {"type": "long", "connect.name": "io.debezium.time.MicroTimestamp"}))
+        for number in [9223372036825200000, -9223372036832400000]:
+            (self.directory / "infinite.avro").write_bytes(container(schema, long(number)))
+            self.assert_fails("FROM 'infinite.avro'", "out of range")
+
     def test_json_is_written_to_unions_and_recursive_records(self):
         schema = record({"name": "v", "type": ["int", "long", "null", "Card"]})
         values = [1, 2**40, None, {"v": {"v": 2}}]
@@ -342,6 +355,39 @@ class AvroTopics(WithFixtures):
             [2, 0, None, "9", [], {}, "visa", None, {"city": None, "zone": 1, "steps": [], "door": None}, *[None] * 5],
         ])
         self.assertEqual(self.batch(self.table("lines", format="protobuf")), [["inner"]])
+
+    def test_other_protobuf_types_fail_or_are_skipped(self):
+        topic = self.topic(MESSAGES["orders"] + MESSAGES["lines"])
+        for source in [{}, {"registry": "", "schema": "order.desc"}]:
+            options = {"format": "protobuf", "message": "Order"} | source
+            self.assert_fails(self.table(topic, "id BIGINT", **options) + "FROM t", "Line' instead of", *ONCE)
+            self.assertEqual(self.batch(self.table(topic, "id BIGINT", on_error="skip", **options)), [[-1], [0], [2]])
+
+    def test_a_job_skips_other_protobuf_types(self):
+        topic = self.topic(MESSAGES["orders"] + MESSAGES["lines"])
+        source = f"""(kafka-topic "{topic}" :brokers "{self.address}" :format 'protobuf :registry "{self.registry.url}" :message "Order")"""
+        self.losses(self.write("ids.fl", f"(define-stream-processor ids :source {source} :on-error 'skip (map :id))"), *ONCE)
+        self.assertEqual(self.output.split(), ["-1", "0", "2"])
+
+    def test_a_protobuf_type_that_the_descriptor_set_lacks_is_reported(self):
+        topic = self.topic([(b"", b"\0\0\0\0\1\2\x40", b"")])
+        self.batch(self.table(topic, "id BIGINT", format="protobuf", registry="", schema="order.desc", message="Order"))
+        self.assertIn("that the descriptor set lacks", self.log)
+
+    def test_a_registry_may_compile_protobuf_only_by_id(self):
+        self.registry.compiled_path = "/schemas/"
+        self.assertEqual(self.batch(self.table("orders", format="protobuf"), "SELECT id FROM t"), [[-1], [0], [2]])
+
+    def test_values_keys_and_references_come_from_the_context_of_the_subject(self):
+        self.registry.schemas = [entry | {"subject": ":.eu:" + entry["subject"]} for entry in RECORDED["schemas"]]
+        self.registry.schemas += [entry | {"schema": '"boolean"'} for entry in RECORDED["schemas"]]
+        table = self.table("users", "id BIGINT PRIMARY KEY, home STRUCT(city TEXT)", key_format="avro", subject=":.eu:users-value")
+        self.assertEqual(self.stream(table), [[1, {"city": "Bern"}]])
+
+    def test_a_forbidden_subject_stops_only_a_job_that_needs_its_defaults(self):
+        self.registry.forbidden = ("/subjects/",)
+        self.assertEqual(self.batch(self.table("clicks", "id INT")), [[1], [2], [3], [0]])
+        self.assert_fails(self.table("clicks", "country TEXT", on_error="skip") + "FROM t", "returned 403", *ONCE)
 
     def test_concatenated_protobuf_messages_are_merged(self):
         topic = self.topic([(b"", b"".join(value[7:] for _, value, _ in MESSAGES["orders"]), b"")])

@@ -130,7 +130,9 @@ enum AvroLogicalType: Hashable {
         @inline(__always) func microseconds(_ row: Int) -> Int64? {
             var (value, isOverflow) = numbers[row].multipliedReportingOverflow(by: factor)
             if factor == 0 { value = numbers[row] / 1_000 - (numbers[row] % 1_000 < 0 ? 1 : 0) }
-            return isOverflow || !range.contains(value) ? nil : value
+            // Debezium writes these numbers for PostgreSQL's infinite timestamps, in every unit.
+            let isInfinite = numbers[row] == 9_223_372_036_825_200_000 || numbers[row] == -9_223_372_036_832_400_000
+            return isOverflow || isInfinite || !range.contains(value) ? nil : value
         }
         guard type == .interval else { return try raw.mapped(to: type, microseconds) }
         return try raw.mapped(to: type) {

@@ -51,12 +51,16 @@ final class AvroResolver {
         let alike = branches.filter {
             self.reader[$0].kind == node.kind && (node.kind != .fixed || self.reader[$0].size == node.size)
         }
-        let named = alike.first { self.reader[$0].names.contains(where: node.names.contains) }
         let promoted = branches.first { Self.promotions[node.kind]?.contains(self.reader[$0].kind) == true }
-        let found = named ?? (alike.count == 1 ? alike[0] : promoted)
+        let found = self.reader.counterpart(of: node, among: alike) ?? promoted
         guard found == nil, self.isStrict else { return found }
-        let expected = branches.map { self.reader[$0].kind.rawValue }.joined(separator: " or ")
-        throw .incompatible("the field '\(name)' was written as \(node.kind), but the reader's schema has \(expected)")
+        func label(_ node: AvroSchema.Node) -> String {
+            ([node.kind.rawValue] + node.names.prefix(1)).joined(separator: " ")
+        }
+        let expected = branches.map { label(self.reader[$0]) }.joined(separator: " or ")
+        throw .incompatible(
+            "the field '\(name)' was written as \(label(node)), but the reader's schema has \(expected)"
+        )
     }
 
     func record(

@@ -19,7 +19,7 @@ package struct AvroSchema: Sendable {
 
     struct Node {
         let kind: Kind
-        /// The name and the aliases of a named type, without their namespaces.
+        /// The full name and the full aliases of a named type.
         var names: [String] = []
         var logical: AvroLogicalType?
         /// The types of the fields, the branches or the elements.
@@ -111,15 +111,13 @@ package struct AvroSchema: Sendable {
     private mutating func define(_ index: Int, _ json: JSONValue, namespace: String) throws(QueryError) {
         let name = Self.fullName(try json.name(), in: json[member: "namespace"]?.stringValue ?? namespace)
         self.named[name] = index
-        self.nodes[index].names = ([name] + (json[member: "aliases"]?.strings ?? [])).map {
-            String($0.split(separator: ".").last ?? "")
-        }
+        let inner = name.split(separator: ".").dropLast().joined(separator: ".")
+        self.nodes[index].names = [name] + (json[member: "aliases"]?.strings ?? []).map { Self.fullName($0, in: inner) }
         var node = self[index]
         guard node.kind == .record else { return }
         guard let fields = try json.required("fields").arrayElements else {
             throw .invalidSchema("the fields of '\(name)' must be a list")
         }
-        let inner = name.split(separator: ".").dropLast().joined(separator: ".")
         var taken: Set<String> = []
         for field in fields {
             let (own, aliases) = (try field.name(), field[member: "aliases"]?.strings ?? [])
@@ -139,6 +137,19 @@ package struct AvroSchema: Sendable {
         self.nodes[index] = node
     }
 
+    /// Returns the candidate that corresponds to a type of another schema, or nil if that is ambiguous.
+    ///
+    /// The full name takes precedence over aliases, and these over names without their namespaces.
+    func counterpart(of node: Node, among candidates: [Int]) -> Int? {
+        guard candidates.count > 1 else { return candidates.first }
+        guard let name = node.names.first else { return nil }
+        if let same = candidates.first(where: { self[$0].names.first == name }) { return same }
+        if let alias = candidates.first(where: { self[$0].names.contains(where: node.names.contains) }) { return alias }
+        func shortNames(_ node: Node) -> [Substring] { node.names.compactMap { $0.split(separator: ".").last } }
+        let similar = candidates.filter { shortNames(self[$0]).contains(where: shortNames(node).contains) }
+        return similar.count == 1 ? similar[0] : nil
+    }
+
     package var hasFieldAliases: Bool { self.nodes.contains { $0.members.contains { !$0.aliases.isEmpty } } }
 
     /// Renames the fields whose names are aliases in another schema, and returns whether there were any.
@@ -153,9 +164,8 @@ package struct AvroSchema: Sendable {
                 pending += node.children.map { ($0, counterpart) }
                 continue
             }
-            let alike = other.branches(of: counterpart).map { other[$0] }.filter { $0.kind == node.kind }
-            guard let newer = alike.first(where: { alike.count == 1 || $0.names.contains(where: node.names.contains) })
-            else { continue }
+            let alike = other.branches(of: counterpart).filter { other[$0].kind == node.kind }
+            guard let newer = other.counterpart(of: node, among: alike).map({ other[$0] }) else { continue }
             if node.kind != .record { pending += Array(zip(node.children, newer.children)) }
             let names = NameIndex(newer.members.map(\.name), aliases: newer.members.map(\.aliases))
             for (position, member) in node.members.enumerated() {

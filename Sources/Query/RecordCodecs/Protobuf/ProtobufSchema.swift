@@ -46,8 +46,10 @@ package struct ProtobufSchema: Sendable {
     private(set) var definitions = Self.wellKnown
     private(set) var named: [String: Int] = [:]
 
-    /// The top-level message types of the last file.
-    private var topLevel: [Int] = []
+    /// The top-level message types of each file, and the end of its definitions.
+    private var files: [(topLevel: [Int], end: Int)] = []
+
+    private var topLevel: [Int] { self.files.last?.topLevel ?? [] }
 
     /// Parses a `FileDescriptorSet`.
     package init(descriptorSet bytes: [UInt8]) throws(QueryError) {
@@ -63,13 +65,14 @@ package struct ProtobufSchema: Sendable {
         for bytes in files {
             let file = try Descriptor(bytes)
             let isImplicit = try file.child(8).child(50).numbers[1] == 2 || file.text(12) == "proto3"
-            self.topLevel = try self.add(
+            let topLevel = try self.add(
                 file.children(4),
                 enums: file.children(5),
                 scope: file.text(2) ?? "",
                 isImplicit: isImplicit,
                 depth: 0
             )
+            self.files.append((topLevel, self.definitions.count))
         }
         // The built-in definitions come first, so that their fields are always the expected ones.
         self.named = Dictionary(zip(self.definitions.map(\.name), 0...)) { first, _ in first }
@@ -153,11 +156,14 @@ package struct ProtobufSchema: Sendable {
     /// The maximum length of a qualified name, beyond which the schema is refused.
     private static let nameBytesLimit = 1_024
 
-    /// Returns the message type at the indexes of a frame.
-    package func message(at indexes: [Int]) -> Int? {
+    package func name(of type: Int) -> String { self[type].name }
+
+    /// Returns the message type at the indexes of a frame, in the file that defines `sibling` or in the last file.
+    package func message(at indexes: [Int], inFileOf sibling: Int? = nil) -> Int? {
+        let topLevel = self.files.first { $0.end > sibling ?? .max }?.topLevel ?? self.topLevel
         var type: Int?
         for index in indexes {
-            guard let next = (type.map { self[$0].nested } ?? self.topLevel).dropFirst(index).first else { return nil }
+            guard let next = (type.map { self[$0].nested } ?? topLevel).dropFirst(index).first else { return nil }
             type = next
         }
         return type

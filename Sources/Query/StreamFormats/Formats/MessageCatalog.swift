@@ -46,6 +46,13 @@ struct MessageCatalog: Sendable {
                 options[option] = call.options[source]
                 unused.remove(source)
             }
+            // Schema IDs are local to a registry's context, and the keys of a topic are in the context of its values.
+            if part == .key, options["subject"] == nil, format.options.contains(where: { $0.name == "subject" }),
+                let subject = call.text("subject"), subject.hasPrefix(":."),
+                let end = subject.dropFirst().firstIndex(of: ":")
+            {
+                options["subject"] = .string("\(subject[...end])\(call.texts.first ?? "")-key")
+            }
             let known = KnownSettings(ConnectorSettings(name: name, arguments: [], options: options))
             if let problem = ConnectorDeclaration(name, as: [], options: format.options).problems(with: known).first {
                 let message = (" " + problem.sentence(about: "the format '\(name)'")).replacing(" :", with: " ")

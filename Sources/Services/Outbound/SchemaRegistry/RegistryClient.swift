@@ -49,14 +49,18 @@ final class RegistryClient: Sendable {
     /// The time after which ``waiting(_:)`` throws a transient error, if its caller cannot be cancelled.
     private static let waitLimit = Duration.seconds(60)
 
+    static let descriptorAdvice = "remove the option registry, and set the option schema to a descriptor set"
+
+    private let subject: String
     private let bases: [OutboundURL]
     private let isRestricted: Bool
     private let warn: @Sendable (String) -> Void
     private let entries = Mutex<[[String]: Entry]>([:])
 
     /// Creates a client, or returns nil if the options name no registry.
-    init?(_ message: MessageContext, _ context: ConnectorContext) throws(QueryError) {
+    init?(_ message: MessageContext, _ context: ConnectorContext, subject: String) throws(QueryError) {
         guard let list = message.settings.text("registry") else { return nil }
+        self.subject = subject
         let login = ["user", "password"].map {
             message.settings.text("registry-\($0)") ?? context.defaults["registry.\($0)"]
         }
@@ -86,22 +90,52 @@ final class RegistryClient: Sendable {
 
     static func path(ofSubject subject: String) -> String { "/subjects/" + URLEncoding.encodeField(subject.utf8) }
 
+    /// Returns the prefix of a subject that names its context, such as `:.eu:`, or nil if it has none.
+    private static func context(of subject: String) -> Substring? {
+        subject.hasPrefix(":.") ? subject.dropFirst().firstIndex(of: ":").map { subject[...$0] } : nil
+    }
+
+    /// Returns one schema, by its ID or as a version of `subject`.
+    private func version(
+        at path: String,
+        of subject: String,
+        isCompiled: Bool,
+        wake: @escaping Wake
+    ) throws(QueryError) -> JSONValue {
+        var query = isCompiled ? ["format=serialized"] : []
+        let isInSubject = path.hasPrefix("/subjects/")
+        if isInSubject, !path.hasSuffix("/latest") { query.append("deleted=true") }
+        // Each context numbers its own schemas.
+        if !isInSubject, Self.context(of: subject) != nil {
+            query.append("subject=" + URLEncoding.encodeField(subject.utf8))
+        }
+        let found = try self.response(to: path + (query.isEmpty ? "" : "?") + query.joined(separator: "&"), wake: wake)
+        // Karapace compiles a schema only if it is requested by its ID.
+        guard isCompiled, isInSubject, found[member: "schema"]?.stringValue?.contains(" " as Character) == true,
+            let id = found[member: "id"]?.integerValue
+        else { return found }
+        return try self.version(at: "/schemas/ids/\(id)", of: subject, isCompiled: true, wake: wake)
+    }
+
     /// Returns the schema at a path, with those that it refers to.
-    func document(at path: String, query: String, wake: @escaping Wake) throws(QueryError) -> Document {
-        let main = try self.response(to: path + query, wake: wake)
+    func document(at path: String, isCompiled: Bool, wake: @escaping Wake) throws(QueryError) -> Document {
+        let main = try self.version(at: path, of: self.subject, isCompiled: isCompiled, wake: wake)
         var (texts, seen) = ([String](), Set<String>())
-        func add(_ response: JSONValue) throws(QueryError) {
+        func add(_ response: JSONValue, of parent: String) throws(QueryError) {
             for reference in response[member: "references"]?.arrayElements ?? [] {
-                let (subject, version) = (
-                    reference[member: "subject"]?.stringValue ?? "", reference[member: "version"]?.integerValue ?? -1
-                )
+                var subject = reference[member: "subject"]?.stringValue ?? ""
+                if Self.context(of: subject) == nil, let context = Self.context(of: parent) {
+                    subject = context + subject
+                }
                 let path =
-                    "\(Self.path(ofSubject: subject))/versions/\(version)\(query.isEmpty ? "?" : query + "&")deleted=true"
+                    "\(Self.path(ofSubject: subject))/versions/\(reference[member: "version"]?.integerValue ?? -1)"
                 guard seen.insert(path).inserted else { continue }
                 guard seen.count <= Self.referenceLimit else {
                     throw QueryError("registry", "a schema has more than \(Self.referenceLimit) references")
                 }
-                do { try add(self.response(to: path, wake: wake)) } catch {
+                do {
+                    try add(self.version(at: path, of: subject, isCompiled: isCompiled, wake: wake), of: subject)
+                } catch {
                     throw error.isUnknownSchema ? QueryError("registry", error.message) : error
                 }
             }
@@ -110,7 +144,7 @@ final class RegistryClient: Sendable {
             }
             texts.append(text)
         }
-        try add(main)
+        try add(main, of: self.subject)
         return Document(
             id: main[member: "id"]?.integerValue,
             type: main[member: "schemaType"]?.stringValue ?? "AVRO",
@@ -185,6 +219,12 @@ final class RegistryClient: Sendable {
         case 404 where (40_401...40_499).contains(json?[member: "error_code"]?.integerValue ?? 0):
             let isFinal = !path.hasPrefix("/schemas/") || attempt + 1 >= Self.unknownAttemptLimit
             return .failure(isFinal ? QueryError("unknown-schema", text) : .pending(""))
+        case 500 where path.drop(while: { $0 != "?" }).hasPrefix("?format=serialized"):
+            return .failure(
+                .pending(
+                    "waiting, because \(text); if the registry cannot compile a schema with imports, \(Self.descriptorAdvice)"
+                )
+            )
         // A proxy may answer with its own page while the registry is down.
         case 404 where json == nil, 200..<300, 408, 429, 500...: return .failure(.pending("waiting, because \(text)"))
         case 401, 403:

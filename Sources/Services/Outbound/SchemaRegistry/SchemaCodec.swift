@@ -21,8 +21,8 @@ final class SchemaCodec<Schema: MessageSchema>: EvolvingCodec {
     private let subject: String
     private let schemas = Mutex<[String: Schema]>([:])
 
-    /// The subject's latest schema when it was first needed, which is `.some(nil)` if it has none that can be used.
-    private let latest = Mutex<Schema??>(nil)
+    /// The subject's latest schema when it was first needed, or the reason why it has none that can be used.
+    private let latest = Mutex<Result<Schema, QueryError>?>(nil)
     private let reported = Mutex<Set<String>>([])
 
     /// Whether the columns came from the registry, so that a sink must not register another version for them.
@@ -31,13 +31,12 @@ final class SchemaCodec<Schema: MessageSchema>: EvolvingCodec {
     init(_ message: MessageContext, _ context: ConnectorContext) throws(QueryError) {
         let settings = message.settings
         self.context = message
-        self.registry = try RegistryClient(message, context)
+        let subject = settings.text("subject") ?? "\(settings.texts.first ?? "")-\(message.part)"
+        self.registry = try RegistryClient(message, context, subject: subject)
         self.given = try settings.text("schema").map { option throws(QueryError) in
             try SchemaFile.load(option, Schema.init(file:))
         }
-        self.subject = RegistryClient.path(
-            ofSubject: settings.text("subject") ?? "\(settings.texts.first ?? "")-\(message.part)"
-        )
+        self.subject = RegistryClient.path(ofSubject: subject)
         guard self.registry == nil else { return }
         guard let given = self.given else {
             let help =
@@ -57,11 +56,7 @@ final class SchemaCodec<Schema: MessageSchema>: EvolvingCodec {
         wake: @escaping RegistryClient.Wake
     ) throws(QueryError) -> Schema {
         if let known = self.schemas.withLock({ $0[path] }) { return known }
-        let document = try registry.document(
-            at: path,
-            query: Schema.hasMessageTypes ? "?format=serialized" : "",
-            wake: wake
-        )
+        let document = try registry.document(at: path, isCompiled: Schema.hasMessageTypes, wake: wake)
         guard document.type == Schema.registryType else {
             let problem =
                 "cannot use '\(self.context.summary)' as \(self.context.formatName): the schema at \(path) has another format"
@@ -86,13 +81,19 @@ final class SchemaCodec<Schema: MessageSchema>: EvolvingCodec {
     private func reader(in registry: RegistryClient, wake: @escaping RegistryClient.Wake) throws(QueryError) -> Schema?
     {
         if let given = self.given { return given }
-        if let known = self.latest.withLock({ $0 }) { return known }
-        var found: Schema?
-        do { found = try self.schema(at: self.subject + "/versions/latest", in: registry, wake: wake) } catch {
-            if error.isPending { throw error }
+        if let known = self.latest.withLock({ $0 }) { return try? known.get() }
+        let found = Result { () throws(QueryError) in
+            try self.schema(at: self.subject + "/versions/latest", in: registry, wake: wake)
         }
-        self.latest.withLock { [found] in $0 = .some(found) }
-        return found
+        if case .failure(let error) = found, error.isPending { throw error }
+        self.latest.withLock { $0 = found }
+        return try? found.get()
+    }
+
+    /// The registry's refusal to send the latest schema, which matters only if a default value is needed.
+    private var refusal: QueryError? {
+        guard case .failure(let error)? = self.latest.withLock({ $0 }), error.code == "registry" else { return nil }
+        return error.prefixed(with: "cannot find the default values of '\(self.context.summary)'")
     }
 
     func fields(sample: () throws(QueryError) -> [[UInt8]]) throws(QueryError) -> [Field]? {
@@ -207,6 +208,15 @@ final class SchemaCodec<Schema: MessageSchema>: EvolvingCodec {
         guard let writer = found?.writer ?? self.given else {
             preconditionFailure("a codec has a registry or a schema")
         }
+        if found == nil, frame.byteCount > 0, try !writer.confirmType(in: frame, message: self.message),
+            self.reported.withLock({ $0.insert("").inserted })
+        {
+            self.context.warn(
+                "messages of '\(self.context.summary)' name a type at \(frame.indexes) that the descriptor set lacks, so "
+                    + "the results may be wrong; compile the descriptor set from the producer's file"
+            )
+        }
+        let frame = found == nil ? SchemaFrame() : frame
         let decoder = try writer.makeDecoder(
             frame,
             message: self.message,
@@ -214,6 +224,9 @@ final class SchemaCodec<Schema: MessageSchema>: EvolvingCodec {
             fields: fields,
             valueName: valueName
         )
+        if let refusal = self.refusal, !self.reported.withLock({ $0 }).isSuperset(of: decoder.missingNames) {
+            throw refusal
+        }
         for name in decoder.missingNames
         where self.reported.withLock({ $0.count < Self.warningLimit && $0.insert(name).inserted }) {
             let known = ((try? writer.fields(frame, message: self.message)) ?? []).map(\.name)
@@ -241,6 +254,7 @@ final class SchemaCodec<Schema: MessageSchema>: EvolvingCodec {
         if let registry = self.registry {
             schema = try registry.waiting { wake throws(QueryError) in try self.reader(in: registry, wake: wake) }
         }
+        if let refusal = self.refusal { self.context.warn("\(refusal.message); omitted fields are written as NULL") }
         return try (schema as? AvroSchema)?.defaultValues() ?? [:]
     }
 
@@ -259,7 +273,11 @@ final class SchemaCodec<Schema: MessageSchema>: EvolvingCodec {
                 return try self.registry?.response(to: path, body: body.text, wake: wake)[member: "id"]?.integerValue
             }
             guard
-                let latest = try self.registry?.document(at: self.subject + "/versions/latest", query: "", wake: wake),
+                let latest = try self.registry?.document(
+                    at: self.subject + "/versions/latest",
+                    isCompiled: false,
+                    wake: wake
+                ),
                 latest.type == Schema.registryType
             else { return nil }
             schema = try AvroSchema(registered: latest.texts)

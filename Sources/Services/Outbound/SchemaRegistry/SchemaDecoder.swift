@@ -31,7 +31,7 @@ final class SchemaDecoder: MessageDecoder {
     ) {
         (self.framing, self.hasRegistry, self.positions, self.summary) = (framing, hasRegistry, positions, summary)
         (self.storages, self.compile) = (positions.map { fields[$0].type.storage }, compile)
-        // No Protobuf message starts as a frame does, so its frame can be skipped without a registry.
+        // No Protobuf message starts as a frame does, so its frame can be recognised without a registry.
         self.framing.isEnabled = hasRegistry || framing.hasIndexes
     }
 
@@ -44,7 +44,7 @@ final class SchemaDecoder: MessageDecoder {
         values.owners = arena.blocks
         var pieces: [Piece] = []
         for (frame, messages) in groups {
-            guard let frame = self.hasRegistry ? frame : SchemaFrame() else {
+            guard let frame = self.hasRegistry ? frame : frame ?? SchemaFrame() else {
                 self.malformed += messages.map { MalformedRecord($0, MessageFraming.problem) }
                 continue
             }

@@ -52,6 +52,9 @@ protocol MessageSchema: Sendable {
     init(file: [UInt8]) throws(QueryError)
     init(registered texts: [String]) throws(QueryError)
 
+    /// Checks that a frame names the selected message type of a schema file, and returns false if that is unknown.
+    func confirmType(in frame: SchemaFrame, message: String?) throws(QueryError) -> Bool
+
     /// Returns the columns of the message type that the frame or otherwise the option `message` selects.
     func fields(_ frame: SchemaFrame, message: String?) throws(QueryError) -> [Field]
 
@@ -74,6 +77,8 @@ extension AvroSchema: MessageSchema {
         let documents = try texts.map { text throws(QueryError) in try JSONValue(parsing: Array(text.utf8)) }
         try self.init(documents.last ?? .null, references: documents.dropLast())
     }
+
+    func confirmType(in frame: SchemaFrame, message: String?) -> Bool { true }
 
     func fields(_ frame: SchemaFrame, message: String?) throws(QueryError) -> [Field] { try self.fields() }
 
@@ -107,8 +112,11 @@ extension ProtobufSchema: MessageSchema {
         var (bytes, bits, count) = ([UInt8](), 0, 0)
         for byte in text.utf8 where byte != UInt8(ascii: "=") {
             guard let digit = TextCursor.base64Value(byte) else {
-                let help = "remove the option registry, and set the option schema to a descriptor set"
-                throw QueryError("invalid-schema", "the registry does not support format=serialized", help: help)
+                throw QueryError(
+                    "invalid-schema",
+                    "the registry does not support format=serialized",
+                    help: RegistryClient.descriptorAdvice
+                )
             }
             (bits, count) = (bits << 6 | Int(digit), count % 8 + 6)
             if count >= 8 { bytes.append(UInt8(truncatingIfNeeded: bits >> (count - 8))) }
@@ -118,8 +126,25 @@ extension ProtobufSchema: MessageSchema {
 
     private func type(_ frame: SchemaFrame, message: String?) throws(QueryError) -> Int {
         guard frame.byteCount > 0 else { return try self.message(named: message) }
-        if let type = self.message(at: frame.indexes) { return type }
-        throw QueryError("unknown-schema", "the schema \(frame.name) has no message type at \(frame.indexes)")
+        guard let type = self.message(at: frame.indexes) else {
+            throw QueryError("unknown-schema", "the schema \(frame.name) has no message type at \(frame.indexes)")
+        }
+        if let message, !".\(self.name(of: type))".hasSuffix("." + message.drop { $0 == "." }) {
+            throw self.otherType(type, expected: message)
+        }
+        return type
+    }
+
+    func confirmType(in frame: SchemaFrame, message: String?) throws(QueryError) -> Bool {
+        let selected = try self.message(named: message)
+        guard let type = self.message(at: frame.indexes, inFileOf: selected) else { return false }
+        guard type == selected else { throw self.otherType(type, expected: self.name(of: selected)) }
+        return true
+    }
+
+    /// Returns the error that makes a message of another type malformed, so that it can be skipped and counted.
+    private func otherType(_ type: Int, expected: String) -> QueryError {
+        QueryError("unknown-schema", "the message has the type '\(self.name(of: type))' instead of '\(expected)'")
     }
 
     func fields(_ frame: SchemaFrame, message: String?) throws(QueryError) -> [Field] {
