@@ -51,8 +51,8 @@ help:            ## List the available commands
 setup:           ## Install the Debian packages that the build needs, and report a missing or outdated Swift
 	@scripts/setup
 
-test-broker:     ## Run setup, and install the Kafka, PostgreSQL and S3 servers for the tests
-	@scripts/setup --test-broker --postgres --s3
+test-broker:     ## Run setup, and install the Kafka, PostgreSQL and S3 servers and promtool for the tests
+	@scripts/setup --test-broker --postgres --s3 --alerts
 
 build: setup     ## Build the release binary, .build-release/release/weir
 	@$(BUILD) --product weir
