@@ -296,6 +296,8 @@ private final class GroupRewriter {
             self.scope.attachments[copy.id] = .value(copy, self.rewrite(value))
             result = copy.expression
         case .subquery(var kind, let plan, let condition) where !self.scope.attachedIDs.contains(id):
+            // The subquery's own operators, such as a sort, may read its result column.
+            self.substitutes[id] = expression
             if case .mark(let column, let test) = kind { kind = .mark(column, test: self.rewrite(test)) }
             self.scope.attachments[id] = .subquery(
                 kind,

@@ -191,9 +191,7 @@ extension Binder {
         var (pending, seen) = (Array(value.columnIDs), Set<Int>())
         while let id = pending.popLast() {
             if case .unnest = scope.attachments[id] { return true }
-            if case .value(_, let inner) = scope.attachments[id], seen.insert(id).inserted {
-                pending += inner.columnIDs
-            }
+            if seen.insert(id).inserted { pending += scope.attachments[id]?.referencedIDs ?? [] }
         }
         return false
     }
