@@ -1,9 +1,11 @@
 """Stored tables, views, functions and secrets, on connections and in submitted jobs."""
 import base64
 import concurrent.futures
+import http.server
 import json
 import os
 import subprocess
+import threading
 import unittest
 import unittest.mock
 
@@ -190,6 +192,37 @@ class Catalog(WithCatalog):
         self.sql.run(table % "'t', password = SECRET s")
         self.refuses("2BP01", "DROP SECRET s")
         self.assertEqual(self.sql.query("SHOW SECRETS"), [("s",)])
+
+    def test_a_definition_cannot_have_credentials_in_a_header_or_a_url(self):
+        table = f"CREATE TABLE t (a INT) WITH (connector = 'http', url = 'http://{self.nodes[0].http}/%s)"
+        self.refuses("42P17", *(table % f"?a=1&{name}={PASSWORD}'" for name in ["api_key", "access_token", "key", "Auth"]),
+                     *(table % f"', headers = {{'{name}': '{PASSWORD}'}}" for name in ["Cookie", "X-Auth-Key", "X-Session-Id"]),
+                     table % f"', 'headers.x-user' = 'Bearer {PASSWORD}'",
+                     *(f"""CREATE TABLE t (a INT) WITH (connector = 'postgres', table_name = 't',
+                           url = 'postgresql://127.0.0.1:{self.nodes[0].sql_port}{mark}{PASSWORD}@{self.nodes[0].http}/d')"""
+                       for mark in "?/"), saying="contains credentials")
+        self.sql.run(table % "?author=a@b&code=DE', headers = {'Accept': 'text/csv', 'X-Partition-Key': 'a'}")
+
+    def test_any_header_can_be_a_secret(self):
+        received = []
+
+        class Handler(http.server.BaseHTTPRequestHandler):
+            def do_POST(self):
+                self.rfile.read(int(self.headers["Content-Length"]))
+                received.append(self.headers["X-Team"])
+                self.send_response_only(204)
+                self.end_headers()
+
+        server = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler))
+        threading.Thread(target=server.serve_forever).start()
+        self.addCleanup(server.shutdown)
+        self.sql.run(f"""CREATE SECRET s AS '{PASSWORD}'; CREATE TABLE t (a INT)
+                         WITH (connector = 'http', url = 'http://127.0.0.1:{server.server_port}', headers = {{'X-Team': SECRET s}})""")
+
+        job = self.submit("send.sql", "SET mode = stream; INSERT INTO t SELECT id FROM orders")
+
+        self.assertEqual(serving.eventually(lambda: received, "a request arrives")[0], PASSWORD)
+        self.assertNotIn(PASSWORD, str([self.job(job), self.weir("logs", job), self.sql.query("SHOW CREATE TABLE t")]))
 
     def test_a_mask_does_not_reveal_a_password_that_equals_the_user_name(self):
         database = self.enterContext(Server())

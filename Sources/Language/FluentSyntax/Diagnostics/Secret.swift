@@ -63,6 +63,12 @@ package enum Secret {
     private static func userInformation(in bytes: [UInt8], schemeEnd: Int) -> Range<Int>? {
         let (rest, colon, at) = (bytes[(schemeEnd + 3)...], UInt8(ascii: ":"), UInt8(ascii: "@"))
         var authority = rest.prefix { !"/?".utf8.contains($0) }
+        let isDatabase = Self.index(of: "postgres", in: Array(bytes[..<schemeEnd])) != nil
+        // A password that starts with digits and a ? or / looks like a port. An @ after an = belongs to a parameter.
+        if isDatabase, !authority.contains(at), authority.contains(colon) {
+            let candidates = [rest.prefix { $0 != UInt8(ascii: "/") }, rest.prefix { $0 != UInt8(ascii: "=") }]
+            authority = candidates.first { $0.contains(at) } ?? authority
+        }
         // A port that is not a number is the start of a password with an unescaped slash.
         if !authority.contains(at), let last = authority.lastIndex(of: colon),
             UInt16(String(decoding: authority[(last + 1)...], as: UTF8.self)) == nil
@@ -71,7 +77,6 @@ package enum Secret {
         }
         guard let end = authority.lastIndex(of: at) else { return nil }
         // A web service may take a token as the user name, whereas the name of a database's user is no secret.
-        let isDatabase = Self.index(of: "postgres", in: Array(bytes[..<schemeEnd])) != nil
         return isDatabase && !rest[..<end].contains(colon) ? nil : rest.startIndex..<end
     }
 

@@ -150,21 +150,22 @@ extension Binder {
     }
 
     /// Checks that an option's credentials are secrets, and that its secrets are credentials.
-    func checkSecrets(in option: OptionSyntax) throws(QueryError) {
+    func checkSecrets(in option: OptionSyntax, prefix: String = "") throws(QueryError) {
         guard let stored = self.stored else { return }
         var literal: String?
         switch option.value {
         case nil, .list: return
         case .structure(let members):
             let isOfColumns = option.name.key == "columns" || option.name.key.hasSuffix("types")
-            for member in members where !isOfColumns { try self.checkSecrets(in: member) }
+            let prefix = option.name.key == "headers" ? "headers." : ""
+            for member in members where !isOfColumns { try self.checkSecrets(in: member, prefix: prefix) }
             return
         case .secret: break
         case .word(let word): literal = word.text
         case .expression(let syntax): literal = try self.text(of: syntax)
         }
         try QueryError.at(option.name.range) { () throws(QueryError) in
-            try stored.checkOption(option.name.key, literal: literal)
+            try stored.checkOption(prefix + option.name.key, literal: literal)
         }
     }
 

@@ -134,16 +134,20 @@ final class StoredScope: StoredObjects {
 
     func checkOption(_ name: String, literal: String?) throws(QueryError) {
         guard let literal else {
+            if WebCredentials.isHeader(name) { return }
             if Secret.isSecret(name) || Self.loginOptions.contains(where: name.hasSuffix) { return }
             let message = "the option \(name) cannot be a secret, because plans and errors show its value"
             throw QueryError("invalid-definition", message, help: "write the value itself")
         }
-        guard self.isInNewDefinition, !literal.isEmpty, Secret.isSecret(name, value: literal) else { return }
+        guard self.isInNewDefinition, !literal.isEmpty,
+            Secret.isSecret(name, value: literal) || WebCredentials.areContained(in: literal, ofOption: name)
+        else { return }
+        let target =
+            WebCredentials.isHeader(name) ? "its value as" : name == "path" ? "the credentials as" : name + " ="
         throw QueryError(
             "invalid-definition",
             "the option \(name) contains credentials, but every user can read a stored definition",
-            help:
-                "run CREATE SECRET name AS '…', and write \(name == "path" ? "the credentials as" : name + " =") SECRET name"
+            help: "run CREATE SECRET name AS '…', and write \(target) SECRET name"
         )
     }
 

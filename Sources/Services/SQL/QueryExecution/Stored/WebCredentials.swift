@@ -1,0 +1,39 @@
+internal import FluentSyntax
+
+/// A detector for credentials in HTTP headers and in the query of a URL, whose names each service chooses freely.
+enum WebCredentials {
+    private static let endings = [
+        "auth", "authentication", "cookie", "jwt", "key", "pwd", "session", "sessionid", "signature",
+    ]
+    private static let words: Set<Substring> = ["appid", "hmac", "pass", "sid", "sig"]
+
+    /// The words that mark a key as an identifier of data.
+    private static let publicWords = ["idempotency", "partition", "routing", "sort", "primary", "message", "cache"]
+
+    /// The length from which the value of a `code`, as in Azure Functions, is assumed to be a token.
+    private static let tokenLength = 32
+
+    static func isHeader(_ option: String) -> Bool { option.hasPrefix("headers.") }
+
+    static func areContained(in value: String, ofOption option: String) -> Bool {
+        if self.isHeader(option), self.isCredential(option[...], value[...]) { return true }
+        guard value.lowercased().hasPrefix("http") else { return false }
+        return value.drop { $0 != "?" }.dropFirst().split(separator: "&").contains { field in
+            let parts = field.split(separator: "=", maxSplits: 1)
+            // An unescaped ? in a password moves the rest of the password and the host into the query.
+            return parts.first?.contains("@") == true || parts.count == 2 && self.isCredential(parts[0], parts[1])
+        }
+    }
+
+    private static func isCredential(_ name: Substring, _ value: Substring) -> Bool {
+        let name = name.lowercased()
+        if Secret.isSecret(name) || ["bearer ", "basic "].contains(where: value.lowercased().hasPrefix) { return true }
+        if self.publicWords.contains(where: { name.contains($0) }) { return false }
+        let words = name.split { !$0.isLetter }
+        if words.contains(where: { word in self.words.contains(word) || self.endings.contains { word.hasSuffix($0) } })
+        {
+            return true
+        }
+        return words.last == "code" && value.count >= self.tokenLength
+    }
+}
