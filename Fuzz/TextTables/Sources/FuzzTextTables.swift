@@ -4,7 +4,7 @@ import CoreTypes
 import SQLBinder
 import TableFormats
 
-/// Reads the input as a CSV table and as a JSON table.
+/// Reads the input as a CSV table, as a JSON table and as the input of PostgreSQL's `COPY`.
 ///
 /// No input may cause a trap. The vectorised CSV index must give the same rows as the record parser, which is selected by
 /// an escape character that does not occur in the input.
@@ -17,6 +17,10 @@ public func fuzzTextTables(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt
     _ = file.rows("csv", ["on_error": "skip", "sample_size": "1", "dateformat": "%d %b %y"])
     _ = file.rows("json", [:])
     _ = file.rows("json", ["on_error": "skip"])
+    for format in ["text", "csv", nil] {
+        _ = file.rows(format, [:], copiedTo: [Field("note", .text)])
+        _ = file.rows(format, ["on_error": "skip"], copiedTo: [Field("day", .date), Field("note", .text)])
+    }
     return 0
 }
 
@@ -41,12 +45,12 @@ private struct MemoryFile: ConnectorResolver, FileSource {
     let summary = "input"
 
     /// Returns the text of each row, or nil if the table cannot be read.
-    func rows(_ format: String, _ options: [String: String]) -> [[Scalar]]? {
+    func rows(_ format: String?, _ options: [String: String], copiedTo fields: [Field]? = nil) -> [[Scalar]]? {
         let options = options.mapValues { TableOption(.text($0)) }
+        var reference = TableReference(paths: ["input.tsv"], format: format, options: options, fields: fields)
+        reference.isPostgresCopy = fields != nil
         do {
-            let table = try FormatCatalog(connectors: self).table(
-                .init(paths: ["input"], format: format, options: options)
-            )
+            let table = try FormatCatalog(connectors: self).table(reference)
             let request = ScanRequest(columns: Array(table.fields.indices))
             let reader = try table.makeReader(for: request)
             var rows: [[Scalar]] = []

@@ -66,6 +66,13 @@ package struct TimeZoneRules: Hashable, Sendable {
         self.types = [ClockType(offset: offset, abbreviation: name)]
     }
 
+    /// Creates a zone whose offset is fixed except during one period.
+    package init(name: String, offset: Int, except period: Range<Int64>, offset other: Int) {
+        self.name = name
+        self.changes = [period.lowerBound, period.upperBound]
+        self.types = [offset, other, offset].map { ClockType(offset: $0, abbreviation: name) }
+    }
+
     /// Parses the contents of a TZif file.
     package init(name: String, data: [UInt8]) throws(Problem) {
         self.name = name

@@ -56,6 +56,9 @@ package struct TableReference: Hashable, Sendable {
     /// Whether the statement leaves the columns to the connector or its format.
     package var hasInferredFields = false
 
+    /// Whether the files are the input of `COPY … FROM` in the PostgreSQL dialect.
+    package var isPostgresCopy = false
+
     /// The explicit column types from the `types` option, which override the inferred types.
     package var fieldTypes: [Field]
 

@@ -54,6 +54,7 @@ private struct DateReading {
         }
         self.written.time = self.hour * 3_600_000_000 + self.microseconds
         self.written.days = self.written.days ?? self.days
+        self.written.resolveAbbreviation()
         return self.written.days == nil ? nil : self.written
     }
 

@@ -16,7 +16,7 @@ package enum ScalarFunctions {
             FloatFunctions.all,
             NumberFunctions.all, TextFunctions.all, PatternFunctions.all, DateParts.all, DateFunctions.all,
             DateFormatFunctions.all, JSONFunctions.all, ChoiceFunctions.all, NestedFunctions.all, FlinkFunctions.all,
-            ListFunctions.all, IdentifierFunctions.all, BucketFunctions.all,
+            ListFunctions.all, IdentifierFunctions.all, BucketFunctions.all, DateOrder.functions,
         ].joined(),
         by: \.name
     )

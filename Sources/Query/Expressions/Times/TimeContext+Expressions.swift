@@ -77,7 +77,7 @@ extension TimeContext {
         at range: Range<Int>?
     ) throws(QueryError) -> Expression {
         guard case .list(let element) = type else {
-            let message = "a cast to \(type) cannot apply the session's time zone to its members"
+            let message = "a cast to \(type) cannot apply the session's time zone or date order to its members"
             throw QueryError("unsupported", message, help: "cast each member separately", at: range)
         }
         let list = value.type.isList ? value : try .makeCast(value, to: .list(.text), isLenient: isLenient, at: range)
@@ -226,10 +226,20 @@ extension SQLType {
         guard self.isNested else {
             return self == .timestamptz ? target != .json : target.contains { $0 == .timestamptz }
         }
+        return self.anyChild(becoming: target) { $0.needsZone(toBecome: $1) }
+    }
+
+    /// Returns whether a cast converts text to a date or timestamp at any level.
+    func parsesDates(toBecome target: SQLType) -> Bool {
+        guard self.isNested else { return (self == .text || self == .json) && target.isPointInTime }
+        return self.anyChild(becoming: target) { $0.parsesDates(toBecome: $1) }
+    }
+
+    private func anyChild(becoming target: SQLType, satisfies test: (SQLType, SQLType) -> Bool) -> Bool {
         let (sources, members) = (self.children, target.members ?? [])
         let positions = self.members?.sources(of: members) ?? sources.indices.map { $0 }
         return zip(positions, target.children).contains { position, child in
-            position.map { sources[$0].needsZone(toBecome: child) } ?? false
+            position.map { test(sources[$0], child) } ?? false
         }
     }
 }

@@ -21,6 +21,8 @@ package struct TimeContext: Hashable, Sendable {
     /// The name of the session's time zone, or nil for UTC.
     package let zone: String?
 
+    package var dateOrder = DateOrder.monthFirst
+
     /// The value of the literal `'now'`.
     private(set) var nowMicroseconds: Int64?
 
@@ -79,6 +81,7 @@ package struct TimeContext: Hashable, Sendable {
     /// A leading colon selects the zone if an abbreviation has the same name, such as `CET`.
     func rules(named name: String) -> TimeZoneRules? {
         guard !Self.isUniversal(name) else { return TimeZoneRules(name: "UTC", offset: 0) }
+        if name.uppercased() == ZoneAbbreviations.moscow.name { return ZoneAbbreviations.moscow }
         if let offset = ZoneAbbreviations.offset(of: name) {
             return TimeZoneRules(name: name.uppercased(), offset: offset)
         }

@@ -17,13 +17,16 @@ struct WrittenTime {
     private var month: Int64?
     private var isAfternoon: Bool?
     private var isBeforeChrist = false
+    private var isInMoscow = false
+    private var order = DateOrder.monthFirst
 
     /// The maximum length of the text, beyond which it is invalid.
     private static let lengthLimit = 128
 
     init() {}
 
-    init?(_ text: Bytes) {
+    init?(_ text: Bytes, order: DateOrder = .monthFirst) {
+        self.order = order
         var cursor = TextCursor(trimming: text)
         guard cursor.rest.count <= Self.lengthLimit, cursor.isAtDigit || cursor.isAtLetter else { return nil }
         guard !cursor.rest.spells("epoch") else {
@@ -41,6 +44,13 @@ struct WrittenTime {
         guard self.fieldCount > 0 else { return }
         guard let date = self.date, date.isValid else { return nil }
         self.days = date.days
+        self.resolveAbbreviation()
+    }
+
+    /// Applies the offset that the abbreviation of the zone had on the date.
+    mutating func resolveAbbreviation() {
+        guard self.isInMoscow, let instant = self.instant(in: nil) else { return }
+        self.offset = Int64(ZoneAbbreviations.moscow.period(at: instant / 1_000_000).type.offset) * 1_000_000
     }
 
     /// Whether the date is in the order of ISO 8601, which is all that `TRY_CAST` accepts.
@@ -68,9 +78,11 @@ struct WrittenTime {
     private var date: CivilDate? {
         guard self.fieldCount == 3 else { return nil }
         let (first, second, third) = self.numbers
-        var (year, month, day) = first.length > 2 ? (first, second.value, third) : (third, first.value, second)
+        let isYearFirst = first.length > 2 || self.order == .yearFirst && second.length <= 2
+        var (year, month, day) = isYearFirst ? (first, second.value, third) : (third, first.value, second)
+        if !isYearFirst, self.order == .dayFirst { (month, day) = (second.value, first) }
         if let named = self.month {
-            (year, month, day) = first.length > 2 ? (first, named, second) : (second, named, first)
+            (year, month, day) = isYearFirst ? (first, named, second) : (second, named, first)
         }
         if year.length <= 2, !self.isBeforeChrist { year.value += year.value < 70 ? 2_000 : 1_900 }
         guard year.value > 0 else { return nil }
@@ -149,6 +161,7 @@ struct WrittenTime {
         let name = cursor.bytes[start..<cursor.offset]
         self.offset = ZoneAbbreviations.offset(of: name).map { Int64($0) * 1_000_000 }
         if self.offset == nil { self.zoneName = name }
+        self.isInMoscow = name.spells("msk")
     }
 }
 

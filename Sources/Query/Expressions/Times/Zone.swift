@@ -91,6 +91,14 @@ enum ZoneAbbreviations {
         (630, "acdt"), (660, "aedt"), (720, "nzst"), (780, "nzdt"),
     ]
 
+    /// The rules of `MSK`, which was four hours ahead of UTC from March 2011 to October 2014.
+    static let moscow = TimeZoneRules(
+        name: "MSK",
+        offset: 10_800,
+        except: 1_301_180_400..<1_414_274_400,
+        offset: 14_400
+    )
+
     private static let offsets: [UInt64: Int] = Dictionary(
         uniqueKeysWithValues: Self.minutes.flatMap { minutes, names in
             names.split(separator: " ").map { (Self.key($0.utf8), minutes * 60) }

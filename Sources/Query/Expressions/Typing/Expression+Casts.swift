@@ -18,6 +18,11 @@ extension Expression {
         if type.isNested, TimeContext.current.zone != nil, value.type.needsZone(toBecome: type) {
             return try TimeContext.castElements(of: value, to: type, isLenient: isLenient, at: range)
         }
+        if value.type.isNested, TimeContext.current.dateOrder != .monthFirst, value.type.parsesDates(toBecome: type) {
+            return try TimeContext.castElements(of: value, to: type, isLenient: isLenient, at: range)
+        }
+        let value =
+            type.isPointInTime && !isLenient ? try TimeContext.current.dateOrder.applied(to: value, at: range) : value
         if value.type == .timestamptz || type.isPointInTime || type == .time,
             let local = try TimeContext.current.cast(value, to: type, isLenient: isLenient, at: range)
         {

@@ -272,7 +272,9 @@ extension Binder {
         defer { self.dialect = dialect }
         do {
             try self.loadStoredFunctions(for: view.source[view.query.range])
-            return try self.renamed(self.withAliasNames(self.query(view.query, outer: nil)), to: view.columns)
+            return try TimeContext.inDefinition { () throws(QueryError) in
+                try self.renamed(self.withAliasNames(self.query(view.query, outer: nil)), to: view.columns)
+            }
         } catch {
             guard isFirstOfOtherText else { throw error }
             var error = error

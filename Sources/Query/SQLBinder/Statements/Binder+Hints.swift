@@ -22,12 +22,16 @@ extension Binder {
         return table
     }
 
-    /// Throws if a stream has an `OPTIONS` hint after the name of a view, where it would have no effect.
+    /// Reports an `OPTIONS` hint after the name of a view, where it has no effect.
+    ///
+    /// It is an error in a stream.
     func checkHint(after name: Name, of relation: Relation) throws(QueryError) {
-        guard self.isUnbounded, case .shared = relation.plan.operation,
-            let option = try self.hintedOptions(after: name).first
-        else { return }
-        throw .unsupportedSyntax("the hint OPTIONS on a view", "move it to the view's table", at: option.name.range)
+        guard case .shared = relation.plan.operation else { return }
+        let options = self.isUnbounded ? try self.hintedOptions(after: name) : try? self.hintedOptions(after: name)
+        guard let range = options?.first?.name.range else { return }
+        let help = "move it to the view's table"
+        guard !self.isUnbounded else { throw .unsupportedSyntax("the hint OPTIONS on a view", help, at: range) }
+        self.warn(QueryError("ignored-hint", "the hint OPTIONS has no effect on a view", help: help))
     }
 
     private func hintedOptions(after name: Name) throws(QueryError) -> [OptionSyntax] {

@@ -28,6 +28,18 @@ extension Binder {
         return reference
     }
 
+    func warnOfOptions(copyingTo destination: TableReference, at range: Range<Int>) {
+        guard destination.connector == nil else { return }
+        if self.dialect == .postgres, destination.format == "csv", destination.options["header"] == nil {
+            let message = "COPY writes a header, which PostgreSQL would omit"
+            self.warn(QueryError("copy-header", message, help: "add HEADER true or HEADER false", at: range))
+        }
+        if destination.fields != nil || !destination.fieldTypes.isEmpty {
+            let message = "the options columns and types have no effect on the output"
+            self.warn(QueryError("ignored-option", message, help: "cast the values in the query", at: range))
+        }
+    }
+
     func paths(_ syntax: OptionSyntax.Value, at range: Range<Int>) throws(QueryError) -> [String] {
         let items = if case .list(let items) = syntax { items } else { [syntax] }
         var paths: [String] = []

@@ -31,16 +31,21 @@ extension BindingContext {
 extension Binder {
     fileprivate func statement(_ statement: Statement) throws(QueryError) -> BoundStatement {
         try self.loadStoredFunctions(for: statement)
+        if let warning = SQLParser.warning(aboutHintsIn: statement.source[statement.rangeWithHint]) {
+            self.warn(warning)
+        }
         switch statement.kind {
         case .query(let query): return .query(try self.result(query))
         case .createTable(let creation, let table):
             let creation = try self.resolve(creation)
+            if !table.computed.isEmpty, let warning = TimeContext.current.definitionWarning { self.warn(warning) }
             return try self.isNeeded(creation, isView: false) ? self.createTable(creation.name, table) : .nothing
         case .createView(let creation, _, _):
             guard try self.isNeeded(self.resolve(creation), isView: true),
                 let view = ViewDefinition(statement, in: self.context.catalog)
             else { return .nothing }
             _ = try self.query(of: view, at: creation.name.range)
+            if let warning = TimeContext.current.definitionWarning { self.warn(warning) }
             return .createView(view)
         case .createFunction(let creation, let function): return try self.createFunction(creation, function)
         case .dropFunction(let name, let isOptional): return try self.dropFunction(name, isOptional: isOptional)
@@ -60,6 +65,7 @@ extension Binder {
         case .copyTo(let query, let path, let options):
             let rows = self.withUniqueNames(try self.result(query))
             let destination = try self.reference(paths: [self.text(of: path)], format: nil, options)
+            self.warnOfOptions(copyingTo: destination, at: path.range)
             return .copy(rows, to: try self.completed(destination, for: rows, at: path.range))
         case .createSchema(let name, let isOptional): return try self.createSchema(name, isOptional: isOptional)
         case .dropSchemas(let names, let isOptional, let cascades):
@@ -181,7 +187,7 @@ extension Binder {
         for position in table.primaryKey { table.fields[position].isNullable = false }
         for (position, column) in syntax.columns.enumerated() { table.fields[position].narrow = column.narrow }
         guard let options = syntax.options else {
-            try self.addStreamClauses(syntax, to: &table)
+            try TimeContext.inDefinition { () throws(QueryError) in try self.addStreamClauses(syntax, to: &table) }
             return .createTable(table, contents: nil)
         }
         var reference = try self.reference(paths: [], format: nil, options)
@@ -200,7 +206,7 @@ extension Binder {
         // Drop the source ranges, because the table reference outlives the SQL text.
         reference.options = reference.options.mapValues { TableOption($0.value) }
         table.external = reference
-        try self.addStreamClauses(syntax, to: &table)
+        try TimeContext.inDefinition { () throws(QueryError) in try self.addStreamClauses(syntax, to: &table) }
         return .createTable(table, contents: nil)
     }
 
@@ -274,6 +280,7 @@ extension Binder {
             return self.insertInferred(try self.scan(reference, at: path.range), into: table)
         }
         reference.fields = reference.fields ?? positions.map { Field(table.fields[$0].name, table.fields[$0].type) }
+        reference.isPostgresCopy = self.dialect == .postgres
         return try self.assign(self.scan(reference, at: path.range), to: positions, of: table, at: path.range)
     }
 

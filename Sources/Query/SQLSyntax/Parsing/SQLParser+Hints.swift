@@ -47,7 +47,35 @@ extension SQLParser {
         }
     }
 
+    /// Returns a warning if the text has a hint that is misspelt or is not applied.
+    package static func warning(aboutHintsIn text: ArraySlice<UInt8>) -> QueryError? {
+        guard text.indices.contains(where: { text[$0] == UInt8(ascii: "/") && text[$0...].starts(with: "/*+".utf8) })
+        else { return nil }
+        let bytes = Array(text)
+        do { try Self.refuseHints(in: bytes) } catch {
+            return QueryError("ignored-hint", error.message + ", so it has no effect", help: error.help)
+        }
+        for range in (try? Lexer.hints(in: bytes)) ?? [] {
+            let name = String(decoding: bytes[range].dropFirst(3), as: UTF8.self).uppercased().drop(
+                while: \.isWhitespace
+            )
+            .prefix { $0.isLetter || $0 == "_" }
+            guard name != "OPTIONS", Spelling.nearest(to: String(name), among: ["OPTIONS"]) != nil else { continue }
+            return QueryError("ignored-hint", "the hint \(name) has no effect", help: Self.hintHelp)
+        }
+        return nil
+    }
+
     private static func mentions(_ word: Substring, _ hint: ArraySlice<UInt8>) -> Bool {
         String(decoding: hint, as: UTF8.self).lowercased().split { !$0.isLetter && $0 != "_" }.contains(word)
+    }
+}
+
+extension Statement {
+    /// The statement's range, including a hint after its last token.
+    package var rangeWithHint: Range<Int> {
+        let rest = self.source[self.range.upperBound...].drop { $0 <= 0x20 }
+        guard rest.starts(with: "/*+".utf8), let end = rest.firstRange(of: "*/".utf8) else { return self.range }
+        return self.range.lowerBound..<end.upperBound
     }
 }

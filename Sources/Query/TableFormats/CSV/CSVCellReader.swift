@@ -72,6 +72,7 @@ final class CSVCellReader: CellReader {
 
     private func begin(_ file: CSVFile) throws(QueryError) {
         self.file = nil
+        if !self.request.isSampling { file.reportDoubts(to: self.input.warnings) }
         let (places, fieldCount) = try self.match(file)
         self.places = self.request.columns.map { places[$0] }
         self.fieldCount = fieldCount
@@ -87,9 +88,6 @@ final class CSVCellReader: CellReader {
             }
         }
         if let start = file.layout.swallowingRecord { self.warnAboutSwallowedLines(at: Int64(start)) }
-        if let name = file.names.first?.lowercased(), name.hasPrefix("<!doctype") || name.hasPrefix("<html") {
-            self.warn(about: "html") { "'\(file.resource)' is read as CSV, but it starts like an HTML page" }
-        }
     }
 
     private static func shown(_ separator: UInt8) -> String {
@@ -102,7 +100,15 @@ final class CSVCellReader: CellReader {
         guard file.hasHeader, !names.isEmpty else { return (Array(self.keys.indices), self.keys.count) }
         let places = names.places(of: self.keys)
         let listed = "the header has " + names.listed
-        if self.settings.declaredNames != nil {
+        if self.settings.declared != nil {
+            if self.settings.followsPostgres, names.count == places.count, !places.contains(nil),
+                !places.elementsEqual(places.indices, by: { $0 == $1 })
+            {
+                self.warn(about: "order") {
+                    "the columns of '\(file.resource)' are matched by name, whereas PostgreSQL would match them by "
+                        + "position; list them after the table's name in the order of the header"
+                }
+            }
             guard let missing = places.firstIndex(of: nil) else { return (places, names.count) }
             let isRenamed = places.enumerated().allSatisfy { $0.element == nil || $0.element == $0.offset }
             if isRenamed, (file.usedFieldCount...names.count).contains(self.keys.count) {

@@ -13,8 +13,15 @@ struct CSVSettings: Sendable {
     /// Whether records with only empty fields are skipped, or nil to read them with a warning.
     var skipsEmptyRows: Bool?
 
-    /// The user-specified column names, if any.
-    var declaredNames: [String]?
+    /// Whether the statement leaves it to the first file to determine ``hasHeader``.
+    var isHeaderDetected = false
+
+    /// Whether the statement is also valid in PostgreSQL, which detects neither a header nor a separator.
+    var followsPostgres = false
+
+    /// The user-specified columns, if any.
+    var declared: [Field]?
+    var declaredNames: [String]? { self.declared?.map(\.name) }
 }
 
 /// A parser for individual CSV records, which accepts the same syntax as the CSV reader for FluentAI jobs.
@@ -94,8 +101,8 @@ struct CSVFile {
     /// The position of the first record after the header.
     private(set) var firstRecord = 0
 
-    /// Whether the first record was treated as data although it contains text.
-    private(set) var isHeaderDoubtful = false
+    /// How the first line is treated and why, if that may be wrong.
+    private var headerDoubt: String?
 
     /// Detects the layout from a read buffer positioned at the start of the file, without advancing it.
     init(_ window: TextWindow, resource: String, settings: CSVSettings) throws(QueryError) {
@@ -106,8 +113,16 @@ struct CSVFile {
         self.layout = CSVLayout(dialect, names: settings.declaredNames ?? [], of: window.bytes.engineBytes)
         self.hasHeader = dialect.hasHeader
         var lines = try self.lines(in: window)
+        // The values of a single column may contain any separator, unless a header selects it from several columns.
+        if settings.followsPostgres, dialect.separator == nil, let names = settings.declaredNames, names.count == 1,
+            case let first = lines.first?.texts ?? [], first.count == 1 || first.places(of: names) == [nil]
+        {
+            dialect.separator = CSVDialect.standardSeparator
+            self.layout = CSVLayout(dialect, names: names, of: window.bytes.engineBytes)
+            lines = try self.lines(in: window)
+        }
         if self.hasHeader, dialect.skippedLines == nil { lines.removeFirst(Self.titleCount(of: lines)) }
-        if settings.hasHeader == nil, !self.startsWithHeader(lines, declared: settings.declaredNames) {
+        if settings.hasHeader == nil, !self.startsWithHeader(lines, settings) {
             dialect.hasHeader = false
             self.hasHeader = false
             self.layout = CSVLayout(dialect, names: [], of: window.bytes.engineBytes)
@@ -124,7 +139,20 @@ struct CSVFile {
         self.usedFieldCount = (first.texts.lastIndex { !$0.isEmpty } ?? -1) + 1
         self.names = first.texts.indices.map { CSVHeader.positionalName($0) }
         self.firstRecord = self.layout.start
-        if self.hasHeader { try self.readHeader(first, in: window) }
+        guard self.hasHeader else { return }
+        try self.readHeader(first, in: window)
+        if settings.isHeaderDetected, let fields = settings.declared, !FirstLine(first.texts, fields).isCertainHeader {
+            self.headerDoubt = "is skipped as a header, although it differs from the declared column names"
+        }
+    }
+
+    func reportDoubts(to warnings: TableWarnings) {
+        if self.layout.isMarkup {
+            warnings.report("'\(self.resource)' is read as CSV, but it starts like an HTML page", about: "html")
+        }
+        guard let doubt = self.headerDoubt else { return }
+        let help = "set header => true if it names the columns, or header => false if it does not"
+        warnings.report("the first line of '\(self.resource)' \(doubt); \(help)", about: "first line")
     }
 
     private mutating func readHeader(_ line: Line, in window: TextWindow) throws(QueryError) {
@@ -185,27 +213,79 @@ struct CSVFile {
     }
 
     /// Returns whether a cell is a number, a boolean or a date, or nil if it is empty.
-    private static func isValue(_ text: String) -> Bool? {
+    fileprivate static func isValue(_ text: String) -> Bool? {
         let buffer = Buffer(copying: Array(text.utf8))
         defer { withExtendedLifetime(buffer) {} }
         return CellClass(buffer.bytes.engineBytes).map { $0.form != .text || buffer.bytes.startsWithDate }
     }
 
-    private mutating func startsWithHeader(_ lines: [Line], declared: [String]?) -> Bool {
+    private mutating func startsWithHeader(_ lines: [Line], _ settings: CSVSettings) -> Bool {
         guard let first = lines.first else { return true }
-        let known = Set((declared ?? []).map { $0.lowercased() })
-        let matchCount = first.texts.count { known.contains($0.lowercased()) }
-        if matchCount > 0, 2 * matchCount >= known.count { return true }
         let kinds = first.texts.map(Self.isValue)
-        for (index, kind) in kinds.enumerated() where kind == false {
+        // These columns have text above numbers, booleans or dates.
+        let labelled = kinds.indices.filter { index in
+            guard kinds[index] == false else { return false }
             let below = lines.dropFirst().compactMap { index < $0.texts.count ? Self.isValue($0.texts[index]) : nil }
-            guard 2 * below.count(where: { $0 }) > below.count else { continue }
-            // If the columns are declared, a record that contains other typed values is more likely a data row with an
-            // invalid cell than a header.
-            if declared == nil || !kinds.contains(true) { return true }
+            return 2 * below.count(where: { $0 }) > below.count
         }
-        guard declared != nil || kinds.contains(true) else { return true }
-        self.isHeaderDoubtful = declared == nil && kinds.contains(false)
+        guard let fields = settings.declared else {
+            guard labelled.isEmpty, kinds.contains(true) else { return true }
+            if kinds.contains(false) { self.headerDoubt = "is read as data, because it contains numbers or dates" }
+            return false
+        }
+        let line = FirstLine(first.texts, fields)
+        // A line that contains other typed values is more likely a row with an invalid cell than a header.
+        let labels = kinds.contains(true) ? [] : labelled
+        guard line.hasHalfOfNames || !labels.isEmpty else { return false }
+        if line.isHeader(labels: labels, settings) { return true }
+        self.headerDoubt = "is read as data, although it resembles a header"
         return false
+    }
+}
+
+/// A comparison of the first line of a file with the declared columns.
+private struct FirstLine {
+    private let cells: [String]
+    private let fields: [Field]
+
+    /// The columns whose names are in the line.
+    private let named: [Field]
+
+    init(_ cells: [String], _ fields: [Field]) {
+        func key(_ name: String) -> String { name.lowercased().filter { $0 != " " && $0 != "_" && $0 != "-" } }
+        let keys = Set(cells.map(key))
+        (self.cells, self.fields, self.named) = (cells, fields, fields.filter { keys.contains(key($0.name)) })
+    }
+
+    var hasHalfOfNames: Bool { !self.named.isEmpty && 2 * self.named.count >= self.fields.count }
+
+    /// Whether the line has all names, or no values and the name of a column that cannot contain text.
+    var isCertainHeader: Bool {
+        self.named.count == self.fields.count
+            || self.named.contains { $0.type != .text } && !self.cells.contains { CSVFile.isValue($0) == true }
+    }
+
+    private func isValid(at index: Int, _ settings: CSVSettings) -> Bool {
+        let cell = Column(.bytes, [.text(self.cells[index])])
+        let options = CellOptions(isLoose: true, hasWrittenDates: true)
+        var converter = CellConverter(TextColumn(field: self.fields[index], key: ""), options: options, separator: 0)
+        return settings.nulls.contains(cell.texts.bytes(at: 0)) || (try? converter.convert(cell))?.invalidRows == []
+    }
+
+    /// Decides on a line that has half of the names, or that has text above other values in the columns `labels`.
+    func isHeader(labels: [Int], _ settings: CSVSettings) -> Bool {
+        if self.isCertainHeader || 2 * self.named.count > self.fields.count { return true }
+        let typed = labels.filter { $0 >= self.fields.count || self.fields[$0].type != .text }
+        guard settings.followsPostgres else {
+            // Text with a digit, such as a postcode, is probably a value of a text column.
+            return !self.named.isEmpty || !typed.isEmpty
+                || labels.contains { !self.cells[$0].contains(where: \.isNumber) }
+        }
+        // A line that PostgreSQL would load is data, and so is a line with a mistyped number.
+        return typed.contains { index in
+            let cell = self.cells[index]
+            guard index >= self.fields.count || !self.isValid(at: index, settings) else { return false }
+            return cell.first?.isLetter == true || cell.count(where: \.isLetter) > cell.count(where: \.isNumber)
+        }
     }
 }

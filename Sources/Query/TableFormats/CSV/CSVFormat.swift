@@ -50,7 +50,7 @@ struct CSVFormat: TableFormat {
         throw QueryError("option-value", "the separator must not be the quote character")
     }
 
-    private static func settings(_ options: FormatOptions) throws(QueryError) -> CSVSettings {
+    static func settings(_ options: FormatOptions) throws(QueryError) -> CSVSettings {
         var settings = CSVSettings(hasHeader: options.flag("header"), skipsEmptyRows: options.flag("skip_empty_rows"))
         settings.dialect.separator = try self.separator(of: options)
         settings.dialect.escape = options.text("escape").map { $0.utf8.first ?? CSVDialect.quote }
@@ -59,6 +59,8 @@ struct CSVFormat: TableFormat {
         settings.dialect.skippedLines = options.integer("skip")
         settings.dialect.allowsShortRows = options.flag("null_padding") ?? false
         settings.nulls = NullTexts(options.texts("nullstr") ?? [""])
+        settings.isHeaderDetected = settings.hasHeader == nil
+        settings.followsPostgres = options.isPostgresCopy && options.isFormatGiven
         return settings
     }
 
@@ -69,11 +71,13 @@ struct CSVFormat: TableFormat {
         description: inout MessageWriter
     ) throws(QueryError) -> any Table {
         var settings = try Self.settings(options)
-        settings.declaredNames = declared.fields?.map(\.name)
+        settings.declared = declared.fields
         let cellOptions = try options.cellOptions(isLoose: true)
         var schema = TextSchema(declaring: declared.fields ?? [], isDeclared: declared.fields != nil)
         if input.isFiles {
-            let names = try Self.names(in: input, &settings, isAll: options.sampleRowCount == nil)
+            let names =
+                options.formatName == CopyText.name
+                ? [] : try Self.names(in: input, &settings, isAll: options.sampleRowCount == nil)
             if !schema.isDeclared { schema.columns = [TextColumn](keys: names) }
             if let given = options.texts("names") { try Self.rename(&schema, to: given) }
             if !schema.isDeclared,
@@ -87,14 +91,15 @@ struct CSVFormat: TableFormat {
             if options.flag("all_varchar") == true { sampler.disableInference() }
             schema = try sampler.sample(
                 input,
-                settings: settings,
+                makeReader: Self.readers(input, schema, settings, options),
                 options: cellOptions,
                 rowCount: options.sampleRowCount
             )
         }
         schema.write(to: &description)
         description.write(settings.hasHeader) { flag, writer in writer.write(flag) }
-        return Self.table(input, schema: schema, settings: settings, options: cellOptions)
+        let readers = try Self.readers(input, schema, settings, options)
+        return TextTable(input, schema: schema, options: cellOptions, makeCellReader: readers)
     }
 
     /// Renames the leading columns, which are still matched with each file by their original names.
@@ -121,23 +126,31 @@ struct CSVFormat: TableFormat {
     ) throws(QueryError) -> any Table {
         var settings = try Self.settings(options)
         let schema = try description.described(TextSchema.init(from:))
-        settings.declaredNames = schema.isDeclared ? schema.columns.map(\.key) : nil
+        settings.declared = schema.isDeclared ? schema.columns.map { Field($0.key, $0.field.type) } : nil
         settings.hasHeader = try description.described { reader throws(MessageError) in
             try reader.readOptional { reader throws(MessageError) in try reader.readFlag() }
         }
-        return Self.table(input, schema: schema, settings: settings, options: try options.cellOptions(isLoose: true))
+        let readers = try Self.readers(input, schema, settings, options)
+        return TextTable(
+            input,
+            schema: schema,
+            options: try options.cellOptions(isLoose: true),
+            makeCellReader: readers
+        )
     }
 
-    private static func table(
+    private static func readers(
         _ input: TableInput,
-        schema: TextSchema,
-        settings: CSVSettings,
-        options: CellOptions
-    ) -> TextTable {
+        _ schema: TextSchema,
+        _ settings: CSVSettings,
+        _ options: FormatOptions
+    ) throws(QueryError) -> @Sendable (CellRequest) -> any CellReader {
         let (starts, keys) = (CSVSplitStarts(input), schema.columns.map(\.key))
-        return TextTable(input, schema: schema, options: options) { request in
-            CSVCellReader(input, settings: settings, keys: keys, request: request, starts: starts)
+        guard options.formatName != CopyText.name else {
+            let syntax = try CopyText(options, names: keys)
+            return { CopyTextReader(input, syntax: syntax, request: $0) }
         }
+        return { CSVCellReader(input, settings: settings, keys: keys, request: $0, starts: starts) }
     }
 
     /// Returns the names of the columns in the sampled files.
@@ -154,12 +167,7 @@ struct CSVFormat: TableFormat {
             try window.open(sampled.part(0, of: 1), of: input.source, framing: .stream)
             let file = try CSVFile(window, resource: sampled.resource, settings: settings)
             guard !file.names.isEmpty else { return }
-            if file.isHeaderDoubtful {
-                let text =
-                    "the first line of '\(file.resource)' is read as data, because it contains numbers or dates; set "
-                    + "header => true if it names the columns, or header => false if it does not"
-                input.warnings.report(text, about: "no header")
-            }
+            file.reportDoubts(to: input.warnings)
             settings.hasHeader = file.hasHeader
             let used = Set(file.names.places(of: names))
             names += file.names.indices.filter { !used.contains($0) }.map { file.names[$0] }

@@ -35,7 +35,7 @@ struct CSVSampler {
 
     mutating func sample(
         _ input: TableInput,
-        settings: CSVSettings,
+        makeReader: (CellRequest) -> any CellReader,
         options: CellOptions,
         rowCount: Int?
     ) throws(QueryError) -> TextSchema {
@@ -44,13 +44,7 @@ struct CSVSampler {
         let sample = try TextSample(
             of: input,
             rowCount: self.schema.columns.contains(where: \.isInferred) ? rowCount : TextSample.statisticsRowCount,
-            reader: CSVCellReader(
-                input,
-                settings: settings,
-                keys: keys,
-                request: request,
-                starts: CSVSplitStarts(input)
-            ),
+            reader: makeReader(request),
             columnCount: { keys.count },
             visit: { piece throws(QueryError) in try self.add(piece, options: options) }
         )

@@ -66,14 +66,17 @@ package struct FormatCatalog: TableResolver, Sendable {
         if let (connector, call, schema) = try self.typedInput(reference) {
             return try connector.open(call, as: schema)
         }
-        let formatName = try self.formatName(of: reference)
-        let (format, input, options) = try self.input(of: reference, formatName: formatName)
+        var (format, input, options) = try self.input(of: reference, formatName: self.formatName(of: reference))
+        if format.content == .csv, try CopyText.isDetected(in: input, of: reference, options) {
+            options.formatName = CopyText.name
+        }
+        if reference.isOfFiles { self.warnOfIgnoredOptions(reading: reference, as: format) }
         var folders = try PathColumns.folders(of: input, isEnabled: options.flag("hive_partitioning"))
         if options.flag("hive_types_autocast") == false { folders = folders.map { Field($0.name, .text) } }
         let paths = PathColumns(folders: folders, fileName: options.fileNameColumn)
         let columns = DeclaredColumns(fields: reference.fields, types: reference.fieldTypes)
         var writer = MessageWriter()
-        writer.write(formatName)
+        writer.write(options.formatName)
         writer.write(folders) { field, writer in field.write(to: &writer) }
         let samples = format.content == .bytes ? [] : try input.prefetchSamples()
         defer { extendLifetime(samples) }
@@ -146,7 +149,9 @@ package struct FormatCatalog: TableResolver, Sendable {
     static func format(named name: String) throws(QueryError) -> any TableFormat {
         if let format = self.formats.first(where: { $0.names.contains(name) }) { return format }
         let nearest = NearestName.of(name, among: self.formats.flatMap(\.names)).map { "did you mean '\($0)'? " } ?? ""
-        let help = nearest + "the formats are " + self.formats.map { $0.names[0] }.sorted().listed
+        let help =
+            nearest + "the formats are " + self.formats.map { $0.names[0] }.sorted().listed
+            + (name == CopyText.name ? "; only COPY … FROM reads 'text', after SET dialect = 'postgres'" : "")
         throw QueryError("unknown-format", "there is no format '\(name)'", help: help)
     }
 
@@ -211,17 +216,19 @@ package struct FormatCatalog: TableResolver, Sendable {
         of reference: TableReference,
         formatName: String
     ) throws(QueryError) -> (any TableFormat, TableInput, FormatOptions) {
-        let format = try Self.format(named: formatName)
-        let known = format.readOptions + (reference.isOfFiles ? Self.fileOptions : [])
+        let isCopyText = reference.isPostgresCopy && formatName == CopyText.name
+        let format = try Self.format(named: isCopyText ? "csv" : formatName)
+        let known = (isCopyText ? CopyText.options : format.readOptions) + (reference.isOfFiles ? Self.fileOptions : [])
         var options = try FormatOptions(
             reference.isOfFiles ? reference.options : reference.options(in: known),
             known: known,
             ignoring: Self.ignoredOptions
                 + (reference.fields == nil && reference.tableName == nil
                     ? [] : format.writeOptions + Self.destinationOptions),
-            for: "reading \(format.names[0])"
+            for: "reading \(isCopyText ? formatName : format.names[0])"
         )
         options.formatName = formatName
+        (options.isPostgresCopy, options.isFormatGiven) = (reference.isPostgresCopy, reference.format != nil)
         let source =
             reference.isOfFiles ? try self.source(of: reference) : try self.source(of: reference, format)
         // CSV input can be split only if it is a file, because finding a split's first record requires random access.

@@ -66,6 +66,12 @@ struct FormatOptions: Sendable {
     /// The format name as given by the user or by the file extension, such as `tsv`.
     var formatName = ""
 
+    /// Whether the files are the input of `COPY … FROM` in the PostgreSQL dialect.
+    var isPostgresCopy = false
+
+    /// Whether the statement names the format.
+    var isFormatGiven = false
+
     /// The given columns whose types come from a sample of messages.
     var inferredNames: Set<String> = []
 

@@ -202,7 +202,7 @@ extension Split {
         Split(id: self.id, resource: self.resource, start: start, end: self.end, weightBytes: self.weightBytes)
     }
 
-    fileprivate var unlimited: Split {
+    var unlimited: Split {
         Split(id: self.id, resource: self.resource, start: self.start, end: nil, weightBytes: self.weightBytes).with(
             version: self.version
         )

@@ -103,6 +103,7 @@ extension FormatCatalog {
             for: "writing \(format.names[0])"
         )
         checked.formatName = name
+        self.warnOfIgnoredOptions(writing: given)
         let encoders = try format.encoders(for: fields, options: checked, warnings: TableWarnings(self.warn))
         return { () throws(QueryError) in TextRecordEncoder(try encoders(), isCSV: isCSV) }
     }

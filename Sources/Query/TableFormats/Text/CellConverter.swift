@@ -31,6 +31,8 @@ struct CellOptions: Sendable {
     var timestampFormat: DateFormat?
     /// Whether a date may be a number of days since 1970, as in Debezium's format.
     var hasEpochDates = false
+    /// Whether dates and timestamps may have any spelling that a cast accepts.
+    var hasWrittenDates = false
     /// The time zone of a `TIMESTAMPTZ` that is written without an offset.
     var time = TimeContext(nil)
 }
@@ -235,6 +237,13 @@ struct CellConverter {
             defer { withExtendedLifetime(output) {} }
             return format.rewrite(text, hasTime: type != .date, to: &output)
                 ? .value(arena.store(output.bytes)) : .invalid
+        }
+        if self.options.hasWrittenDates, type == .date || type == .timestamp || type == .timestamptz {
+            var output = self.scratch
+            defer { withExtendedLifetime(output) {} }
+            if self.options.time.dateOrder.rewrite(text, hasTime: type != .date, to: &output) {
+                return .value(arena.store(output.bytes))
+            }
         }
         return !self.isInferred || self.hasInferredShape(text) ? .value(TextView(padded: text)) : .invalid
     }

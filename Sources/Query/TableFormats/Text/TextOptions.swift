@@ -29,6 +29,7 @@ extension FormatOptions {
             options.timestampFormat = try .option("timestampformat", text)
         }
         options.time = .current
+        options.hasWrittenDates = isLoose && self.isPostgresCopy
         return options
     }
 }

@@ -28,6 +28,12 @@ package struct CSVLayout: Hashable, Sendable {
     /// field.
     package private(set) var swallowingRecord: Int?
 
+    /// Whether the resource starts like an HTML or XML document, such as a login page that was saved instead of a table.
+    package private(set) var isMarkup = false
+
+    private static let openingTags = [
+        "<!doctype", "<!--", "<?xml", "<html", "<head>", "<head ", "<body", "<meta ", "<script", "<table",
+    ]
     private static let separators = Array(",;\t|".utf8)
 
     /// Creates a layout directly from the program's options, without detection, for parsing a single message.
@@ -46,6 +52,10 @@ package struct CSVLayout: Hashable, Sendable {
         let head = block.slice(0, min(block.count, Self.headBytes))
         self.start = head.hasPrefix([0xEF, 0xBB, 0xBF]) ? 3 : 0
         self.findLineEnd(in: head)
+        let opening = head.slice(self.start, min(head.count, 1 << 10)).array.drop { $0 <= UInt8(ascii: " ") }.prefix(16)
+        self.isMarkup = Self.openingTags.contains(
+            where: String(decoding: opening, as: UTF8.self).lowercased().hasPrefix
+        )
         let hasSeparatorLine = self.readSeparatorLine(in: head, dialect)
         self.skip(dialect.skippedLines ?? 0, in: head)
         var survey = self.survey(head, isWhole: isWhole)

@@ -127,7 +127,7 @@ package struct CSVReader: ~Copyable {
             self.layout = CSVLayout(self.dialect)
         } else {
             self.layout = CSVLayout(self.dialect, names: self.table.requiredNames, of: block)
-            self.context.reportSeparator(of: self.layout)
+            self.context.reportDoubts(about: self.layout)
             if let start = self.layout.swallowingRecord { self.context.reportSwallowedLines(at: Int64(start)) }
             if !isHead { self.total.examine(block, after: self.carry.bytes, isFirst: true, self.layout.syntax) }
         }

@@ -143,7 +143,10 @@ package struct CSVContext {
 
     package init() {}
 
-    func reportSeparator(of layout: CSVLayout) {
+    func reportDoubts(about layout: CSVLayout) {
+        if layout.isMarkup {
+            self.warnings?.report("'\(self.resource)' is read as CSV, but it starts like an HTML page", about: "html")
+        }
         guard let other = layout.otherSeparator else { return }
         let (used, rival) = (CSVError.literal(layout.syntax.separator), CSVError.literal(other))
         let text =

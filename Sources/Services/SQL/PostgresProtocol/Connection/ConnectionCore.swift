@@ -328,6 +328,7 @@ package final class ConnectionCore {
     }
 
     func forwardNotices() {
+        for warning in exchange(&self.settings.warnings, with: []) { self.warn(.warning, warning) }
         for notice in self.backend.takeNotices() { self.warn(notice.isWarning ? .warning : .success, notice.message) }
     }
 

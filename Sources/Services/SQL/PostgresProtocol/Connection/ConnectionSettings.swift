@@ -20,6 +20,9 @@ struct ConnectionSettings {
     /// The value of every setting.
     private(set) var all = SettingDefinition.standards
 
+    /// The warnings that the client has not received yet.
+    var warnings: [String] = []
+
     private let backend: any ConnectionBackend
 
     /// The values that `RESET` restores, which include the startup parameters.
@@ -68,13 +71,16 @@ struct ConnectionSettings {
     }
 
     /// Returns the displayed name and value, which the query engine has applied if the setting is one of its own.
-    private func check(_ name: String, _ value: String?) throws(QueryError) -> (name: String, value: String) {
+    private mutating func check(_ name: String, _ value: String?) throws(QueryError) -> (name: String, value: String) {
         guard max(name.utf8.count, value?.utf8.count ?? 0) <= ProtocolLimits.settingBytes else {
             throw QueryError(state: .limitExceeded, "a setting is longer than \(ProtocolLimits.settingBytes) bytes")
         }
         let setting = try SettingDefinition(named: name)
         let value = try setting.canonical(value ?? self.defaults[setting.name] ?? "", current: self.all[setting.name])
-        guard setting.kind == .engine, value != self.all[setting.name] else { return (setting.name, value) }
+        if value != self.all[setting.name], let warning = setting.warning(about: value) {
+            self.warnings.append(warning)
+        }
+        guard setting.isAppliedByEngine, value != self.all[setting.name] else { return (setting.name, value) }
         do { try self.backend.set(setting.name.lowercased(), to: value) } catch {
             throw QueryError(state: .invalidValue, error.message, help: error.help)
         }

@@ -1,4 +1,5 @@
 internal import Columns
+internal import Expressions
 internal import SQLSyntax
 
 /// A setting that `SET` and `SHOW` know.
@@ -16,6 +17,8 @@ struct SettingDefinition: Sendable {
     let name: String
     let standard: String
     let kind: Kind
+
+    var isAppliedByEngine: Bool { self.kind == .engine || self.kind == .dateStyle }
 
     private init(_ name: String, _ standard: String, _ kind: Kind = .constant) {
         (self.name, self.standard, self.kind) = (name, standard, kind)
@@ -59,10 +62,16 @@ struct SettingDefinition: Sendable {
     private static let all = Self.reported + Self.unreported
     private static let byKey = Dictionary(uniqueKeysWithValues: Self.all.map { ($0.name.lowercased(), $0) })
     static let standards = Dictionary(uniqueKeysWithValues: Self.all.map { ($0.name, $0.standard) })
-    static let engineNames = Self.all.filter { $0.kind == .engine }.map(\.name)
+    static let engineNames = Self.all.filter(\.isAppliedByEngine).map(\.name)
 
     private static let flinkNames = ["execution.runtime-mode": "mode", "table.exec.state.ttl": "state_ttl"]
     private static let flinkPrefixes = ["execution.", "table.", "pipeline.", "parallelism."]
+
+    /// The prefixes of names that look like settings of Weir or Flink, but are only stored for the application.
+    private static let misleadingPrefixes = [
+        "weir.", "kafka.", "s3.", "iceberg.", "postgres.", "registry.", "secret.", "state.", "sql-client.",
+        "restart-strategy.", "taskmanager.", "jobmanager.",
+    ]
     private static let units: [(name: String, milliseconds: Int)] = [
         ("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1_000), ("ms", 1), ("", 1),
     ]
@@ -102,9 +111,8 @@ struct SettingDefinition: Sendable {
             }
         case .encoding: return try Self.encoding(value)
         case .dateStyle:
-            let words = value.uppercased().split { $0 == "," || $0 == " " }.filter { $0 != "ISO" }
-            guard Set(words).isSubset(of: ["MDY", "DMY", "YMD"]) else { throw self.unsupported(value, "use 'ISO'") }
-            return "ISO, \(words.last ?? "MDY")"
+            let order = try DateOrder(style: current ?? "", current: .monthFirst)
+            return "ISO, \(try DateOrder(style: value, current: order).rawValue)"
         case .isolation:
             if text == "read committed" || text == "read uncommitted" { return self.standard }
             if text == "repeatable read" || text == "serializable" {
@@ -116,6 +124,27 @@ struct SettingDefinition: Sendable {
             throw self.unsupported(value, "use " + ([self.standard] + others).joined(separator: " or "))
         }
         throw QueryError(state: .invalidValue, "'\(value)' is not a valid value of \(self.name)")
+    }
+
+    /// Returns a warning if a value is accepted, but does not have the effect that a client would expect.
+    func warning(about value: String) -> String? {
+        let reason: String
+        switch self.name {
+        case "lc_monetary", "lc_numeric", "lc_time":
+            guard !["", "C", "POSIX", "en_US"].contains(value.prefix { $0 != "." }) else { return nil }
+            reason = "numbers and dates are always formatted in English"
+        case "extra_float_digits":
+            guard (Int(value) ?? 1) < 1 else { return nil }
+            reason = "doubles are never rounded"
+        default:
+            guard self.name.contains(".") else { return nil }
+            let nearest = Spelling.nearest(to: self.name, among: Self.flinkNames.keys.sorted() + Self.all.map(\.name))
+            guard nearest != nil || Self.misleadingPrefixes.contains(where: self.name.hasPrefix) else { return nil }
+            reason =
+                "a name with a dot is only stored for the application"
+                + (nearest.map { "; did you mean '\($0)'?" } ?? "")
+        }
+        return "the setting \(self.name) has no effect, because \(reason)"
     }
 
     private func unsupported(_ value: String, _ help: String) -> QueryError {

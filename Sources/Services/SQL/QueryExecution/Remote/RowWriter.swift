@@ -1,5 +1,6 @@
 package import Columns
 internal import Expressions
+internal import JobExecution
 internal import Synchronization
 internal import TableFormats
 
@@ -30,7 +31,11 @@ package struct RowWriter {
             isText ? self.fields.map { Field($0.name, .text) } : self.fields,
             trimming: isText ? [] : result.trimmedColumns,
             to: (isList ? Self.separatingLines(of: output) : output).printingTimes(in: session.time),
-            formats: FormatCatalog(connectors: session.connectors, readsPipes: false) { _ in }
+            formats: FormatCatalog(connectors: session.connectors, readsPipes: false) { [observer = session.observer] in
+                // The encoder's advice names an option that only COPY has.
+                let cause = $0.split(separator: ";", omittingEmptySubsequences: false).dropLast().joined(separator: ";")
+                observer.log(.warning, cause + "; import such columns as text")
+            }
         )
     }
 

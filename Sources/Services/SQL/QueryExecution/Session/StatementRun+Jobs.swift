@@ -47,6 +47,11 @@ extension StatementRun {
         _ draft: JobDraft,
         receive: @escaping @Sendable (ColumnBatch) throws(QueryError) -> Void = { _ in }
     ) throws(QueryError) -> PlannedQuery {
+        if draft.inputs.contains(where: { $0.reference.isOfFiles && $0.reference.options["dead_letter_path"] != nil }) {
+            self.formats.warn(
+                "the option dead_letter_path has no effect in a batch query, which only skips invalid records"
+            )
+        }
         let resources = self.resources(processCount: try self.processCount(for: draft))
         let ownOutputs = self.options.cluster?.ownOutputs ?? []
         var formats = self.formats

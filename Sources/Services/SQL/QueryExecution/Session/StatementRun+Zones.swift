@@ -6,7 +6,11 @@ internal import QueryPlan
 internal import SQLBinder
 
 extension QuerySession {
-    package var time: TimeContext { TimeContext(self.zones, zone: self.settings.zone) }
+    package var time: TimeContext {
+        var time = TimeContext(self.zones, zone: self.settings.zone)
+        time.dateOrder = self.settings.dateOrder
+        return time
+    }
 }
 
 extension StatementRun {

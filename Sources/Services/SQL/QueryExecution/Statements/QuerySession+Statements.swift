@@ -166,6 +166,9 @@ extension QuerySession {
         let key = name.lowercased()
         self.statements.changeCount += 1
         if key == Dialect.setting { return self.catalog.dialect = try Dialect(named: value) }
+        if key == "datestyle" {
+            return self.settings.dateOrder = try DateOrder(style: value, current: self.settings.dateOrder)
+        }
         if key == "timezone", value == self.settings.zone ?? "UTC" { return }
         func quoted(_ text: String) -> String { "'" + text.replacing("'", with: "''") + "'" }
         let isWord = key.utf8.allSatisfy { $0 == UInt8(ascii: "_") || $0 &- UInt8(ascii: "a") < 26 }

@@ -154,7 +154,8 @@ extension StatementRun {
             object.definition.fields = function.parameters + [Field("result", function.type)]
             return
         case .stored(.createView(_, let columns, _, let query)):
-            object.definition.fields = try Self.renamed(context.bind(query).query?.fields ?? [], to: columns)
+            let bound = try TimeContext.inDefinition { () throws(QueryError) in try context.bind(query) }
+            object.definition.fields = try Self.renamed(bound.query?.fields ?? [], to: columns)
             for (index, field) in object.definition.fields.enumerated() where field.type == .text || field.type == .json
             {
                 object.definition.fields[index].narrow = context.record.marks[index].map { [$0] } ?? []
@@ -162,6 +163,7 @@ extension StatementRun {
         default: return
         }
         try Self.check(object.definition.fields)
+        if object.kind != .table, let warning = self.session.time.definitionWarning { context.warn?(warning) }
         object.definition.plannerGeneration = context.identifiers.neededGeneration
         object.definition.dependencies = scope.used.sorted { $0.key < $1.key }.map { .init($0, columnCount: $1) }
         guard case .stored(.createView(_, _, let options, let query)) = statement.kind else { return }

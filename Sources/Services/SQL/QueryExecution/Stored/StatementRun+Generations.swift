@@ -201,11 +201,4 @@ extension Statement {
         if case .select(let select) = query.body, !select.distinctOn.isEmpty { return false }
         return !query.order.isEmpty && query.limit == nil && query.offset == nil
     }
-
-    /// The statement's range, including a hint after its last token.
-    var rangeWithHint: Range<Int> {
-        let rest = self.source[self.range.upperBound...].drop { $0 <= 0x20 }
-        guard rest.starts(with: "/*+".utf8), let end = rest.firstRange(of: "*/".utf8) else { return self.range }
-        return self.range.lowerBound..<end.upperBound
-    }
 }

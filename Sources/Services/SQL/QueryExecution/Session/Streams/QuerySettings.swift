@@ -25,6 +25,7 @@ struct QuerySettings: Hashable, Sendable {
     var stateTimeToLive: Int64?
     /// The canonical name of the time zone, or nil for UTC.
     var zone: String?
+    var dateOrder = DateOrder.monthFirst
     /// Whether a materialized view whose job has failed serves its last rows.
     var allowsStale = false
 

@@ -1,0 +1,127 @@
+"""COPY, dates and CSV give the right values or a warning."""
+import itertools
+import random
+
+import harness
+import nodes
+import pgwire
+import serving
+from postgres_server import Server
+
+NOTES, TEXTS = "id INT, note TEXT", "name TEXT, zip TEXT"
+
+
+class SQLValues(harness.WithDirectory):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.directory.chmod(0o755)
+        cls.server = cls.enterClassContext(Server())
+        cls.node = nodes.Node(harness.WEIR, cls.directory / "node", options=nodes.SQL).start()
+        cls.addClassCleanup(cls.node.stop)
+
+    def setUp(self):
+        self.sql = self.enterContext(pgwire.Connection(self.node.sql_port))
+        self.postgres = self.enterContext(pgwire.Connection(self.server.port, "postgres", database="postgres", TimeZone="UTC"))
+
+    def same(self, statement, *values):
+        def outcome(connection):
+            try:
+                return sorted(connection.query(statement, *values), key=str)
+            except pgwire.Error as error:
+                return error.sqlstate[:2]
+
+        with self.subTest(statement, values=values):
+            self.assertEqual(outcome(self.sql), outcome(self.postgres))
+
+    def copy(self, columns, text, options="", name="in.txt"):
+        self.sql.notices.clear()
+        path = self.write(name, text)
+        return f"DROP TABLE IF EXISTS t; CREATE TEMP TABLE t ({columns}); COPY t FROM '{path}' {options}; SELECT * FROM t"
+
+    def warnings(self):
+        return " ".join(str(notice) for notice in self.sql.notices if notice.severity == "WARNING")
+
+    def test_copy_loads_what_postgres_loads(self):
+        for case in [
+            (TEXTS, "Leeds,LS1 4AP\nReno,89501\nEly,55731\n", "CSV"), (TEXTS, "name,shop\ncolour,red\n", "(FORMAT csv)"),
+            (NOTES, "1O,pen\n2,ink\n3,pad\n", "CSV"), ("tags TEXT", "a;b\nc;d\n", "CSV"), ("tags TEXT", "tags\na;b\nc;d\n", "CSV HEADER"),
+            ("day DATE, at TIMESTAMPTZ", '3/15/2024,"Jan 8, 1999 4:05 PM PST"\n2024-01-02,2012-07-01 12:00 MSK\n', "CSV"),
+            (NOTES, '1\t\\N\n2\ta\\tb\n3\t"x"\n4\t\n'), (NOTES, "1\ta,b\r\n2\tc,d\r\n\\.\r\n"), (NOTES, "1\t\\N\n2\n"),
+            (NOTES, "1|a\\|b\n2|-\n3|\\\\N", "DELIMITER '|' NULL '-'"), (NOTES, "a\tb\n1\t\\N\n", "(HEADER)"),
+            (NOTES, "1\t\\101\\x41\\xg\\q\\\nb\n", "(FORMAT text)"), (NOTES, "1\t\\377\n", "(FORMAT text)"), (NOTES, "", "(FORMAT text)"),
+            ("a BYTEA, b BOOLEAN, c TEXT[]", '\\\\x00ff\tt\t{a,"b c",NULL}\n'), ("line TEXT", "a,b\n\nc\n"),
+            ("note TEXT, id INT", "id,1\nb,2\n", "CSV"), (NOTES, "unknown,a\n2,b\n", "CSV NULL 'unknown'"),
+            (TEXTS, "Leeds\tunknown\nReno\t89501\nEly\t55731\n"), (NOTES, "1\t\\N\n", "", "in.tsv"),
+        ]:
+            with self.subTest(case):
+                self.same(self.copy(*case))
+
+    def test_copy_loads_random_text_that_postgres_wrote(self):
+        generator = random.Random(1)
+        notes = ["".join(generator.choices('aN.é,"\\\t\n\r\b ', k=generator.choice([0, 1, 2, 400]))) for _ in range(3_000)]
+        rows = ", ".join(f"({index}, nullif('{note}', 'a'))" for index, note in enumerate(notes))
+        text = b"".join(self.postgres.copy(f"COPY (VALUES {rows}) TO STDOUT")).decode()
+        for options in ["", "(FORMAT text)"]:
+            self.same(self.copy(NOTES, text, options))
+
+    def test_copy_still_detects_the_dialect_and_header_of_csv(self):
+        texts = ["1,a\n2,b\n", "id,note\n1,a\n2,b\n", "note;id\na;1\nb;2\n", "number,remark\n1,a\n2,b\n", '1\t"a"\n2\t"b"\n',
+                 "note\tid\na\t1\nb\t2\n", "id\tnote\n1\ta\n2\tb\n", "number\tremark\n1\ta\n2\tb\n", "Notes\nid,x,note\n1,,a\n2,,b\n"]
+        for case in itertools.product(texts, ["", "CSV"], ["in.csv", "in.txt"]):
+            with self.subTest(case):
+                self.assertEqual(self.sql.query(self.copy(NOTES, *case)), [("1", "a"), ("2", "b")])
+
+    def test_an_ambiguous_file_causes_a_warning_until_an_option_decides(self):
+        for columns, text, options, warning, advice in [
+            (NOTES, "one,a\n2,b\n", "CSV", "is skipped as a header", "(FORMAT csv, header => true)"),
+            (NOTES, "\\N,a\n", "", "is not NULL", "NULL '\\N'"),
+            (TEXTS, "name,shop\na,b\n", "CSV", "is read as data", "(FORMAT csv, header => false)"),
+            (NOTES, '1\t"a"\n', "", "is read as CSV", "(FORMAT csv)"), (NOTES, '\\N\t"a"\n', "", "keeps its quotes", "(FORMAT text)"),
+        ]:
+            with self.subTest(text):
+                rows = self.sql.query(self.copy(columns, text, options))
+                self.assertIn(warning, self.warnings())
+                self.assertEqual((self.sql.query(self.copy(columns, text, advice)), self.warnings()), (rows, ""))
+
+    def test_copy_warns_if_it_treats_a_header_differently_from_postgres(self):
+        self.sql.run(self.copy(TEXTS, "zip,name\na,b\n", "CSV HEADER") + f"; COPY t TO '{self.directory}/out.csv' CSV")
+        self.assertRegex(self.warnings(), "matched by name.*writes a header")
+
+    def test_a_table_warns_of_a_later_file_without_a_header(self):
+        self.write("parts/1.csv", "id,note\n1,a\n")
+        path = self.write("parts/2.csv", "2,b\n3,c\n")
+        self.sql.run(f"CREATE TEMP TABLE t ({NOTES}) WITH (path = '{path.parent}'); FROM t")
+        self.assertIn("2.csv' is skipped as a header", self.warnings())
+
+    def test_dates_follow_the_order_of_datestyle(self):
+        for order, text in itertools.product(["DMY", "YMD", "MDY"], ["02/03/04", "13.02.2024 10:00+01", "2/13/2024", "2024-02-03",
+                                                                     "02-Mar-04", "Mar 2, 2024", "20240203"]):
+            self.same(f"SET DateStyle = {order}; SET DateStyle = ISO; SHOW DateStyle")
+            self.same(f"SELECT DATE '{text}', v::timestamp, v::timestamptz, ARRAY[v]::date[] FROM (VALUES ('{text}')) t(v)")
+            self.same("SELECT $1::date", text)
+            self.same(self.copy("day DATE", text + "\n", "(FORMAT text)"))
+        self.same("BEGIN; SET LOCAL DateStyle = DMY; COMMIT; SELECT '02/03/2024'::date")
+
+    def test_a_view_does_not_depend_on_the_datestyle_of_its_reader(self):
+        self.sql.run("CREATE VIEW early AS SELECT '02/03/2024'::date; SET DateStyle = DMY")
+        self.assertEqual(self.sql.value("FROM early"), "2024-02-03")
+        self.assertEqual(self.sql.value("CREATE VIEW late AS SELECT to_date('02/03/2024', 'DD/MM/YYYY'); FROM late"), "2024-03-02")
+        self.assertIn("ignores DateStyle", self.warnings())
+
+    def test_moscow_time_has_the_offset_of_its_date(self):
+        for time in ["2010-07-01", "2011-03-27 01:59", "2011-03-27 02:30", "2012-07-01 12:00", "2014-10-26 00:59", "2014-10-26 01:00"]:
+            self.same(f"SELECT '{time} MSK'::timestamptz, TIMESTAMPTZ '{time}' AT TIME ZONE 'msk'")
+        self.same("SELECT TIMESTAMP '2012-07-01 12:00' AT TIME ZONE 'MSK'")
+
+    def test_a_csv_response_warns_of_a_formula(self):
+        response = serving.request(self.node.http, "POST", "/v1/sql", {"sql": "SELECT '=1+A1'", "format": "csv"})
+        self.assertIn("formula", response.headers["Weir-Notice"])
+
+    def test_both_languages_warn_of_html_that_is_read_as_csv(self):
+        for text in ["<!DOCTYPE html>\n<p>a</p>\n", "\n  <HTML>\n<p>a</p>\n", "<?xml version='1.0'?>\n<Error/>\n"]:
+            self.sql.run(self.copy("line TEXT", text, "(HEADER false)", "page.csv"))
+            done = self.run_program("""(define-mapreduce job :input (distributed-files "page.csv" :format 'csv) :output (stdout)
+                                         :map (lambda (k v) (emit 1 1)) :reduce (lambda (k v) (emit k 1)))""")
+            self.assertIn("HTML page", self.warnings())
+            self.assertIn("HTML page", done.stderr)
