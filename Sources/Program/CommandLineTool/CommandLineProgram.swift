@@ -48,6 +48,7 @@ package enum CommandLineProgram {
         }
         do {
             var command = try self.command(arguments)
+            for warning in RepeatedOptions.warnings(about: arguments, of: type(of: command)) { console.note(warning) }
             if command is NodeCommand {
                 for note in NodeSettings.notes(on: ProcessInfo.processInfo.environment) { console.note(note) }
             }

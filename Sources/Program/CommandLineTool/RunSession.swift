@@ -57,7 +57,11 @@ struct RunSession {
     ) -> CommandStatus {
         do {
             let file = try program()
-            let problems = file.program.parameters.problems(with: options.parameters.keys, in: [file.source.name])
+            let problems = file.program.parameters.problems(
+                with: options.parameters.keys,
+                in: [file.source.name],
+                self.console
+            )
             guard problems.isEmpty else { return self.refuse(problems) }
             let usesState = file.program.keepsData || file.program.definesRaftNode
             let unheeded = usesState ? streamOptions.filter { $0 != "--state" } : streamOptions
@@ -115,7 +119,7 @@ struct RunSession {
     ) -> CommandStatus {
         let source: SourceFile
         do { source = try ProgramFile.read(path) } catch { return self.refuse([error.message]) }
-        let problems = QueryFile.problems(with: options.parameters.keys, in: source)
+        let problems = QueryFile.problems(with: options.parameters.keys, in: [source], self.console)
         guard problems.isEmpty else { return self.refuse(problems) }
         var options = options
         let started: [AnyObject]

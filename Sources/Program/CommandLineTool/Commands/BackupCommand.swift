@@ -134,7 +134,8 @@ struct ListBackupsCommand: ToolCommand {
     }
 
     func perform(_ console: Console) -> CommandStatus {
-        console.reporting {
+        ConnectorDefaults.warn(ofUnknown: self.bucket.values.keys.sorted(), console)
+        return console.reporting {
             let backups = try StoredBackup.find(in: try self.bucket.folder(self.url), console)
             guard !self.json else {
                 let entries = backups.map { Entry(url: $0.folder.url.text, manifest: $0.manifest) }
@@ -175,7 +176,8 @@ struct BackupProgramCommand: ToolCommand {
     @OptionGroup var bucket: BucketOptions
 
     func perform(_ console: Console) -> CommandStatus {
-        console.reporting {
+        ConnectorDefaults.warn(ofUnknown: self.bucket.values.keys.sorted(), console)
+        return console.reporting {
             let backup = try StoredBackup.find(in: try self.bucket.folder(self.url), limit: 1, console).last
             console.write(text: try backup?.job(self.job).submission.source ?? "")
             return .done

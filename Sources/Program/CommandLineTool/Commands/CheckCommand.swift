@@ -122,7 +122,7 @@ struct CheckCommand: ToolCommand {
             }
         }
         let isSQL = self.jobs.allSatisfy(QueryFile.isSQL)
-        for problem in read?.problems(with: self.parameters.map(\.name), in: self.jobs, isSQL: isSQL) ?? [] {
+        for problem in read?.problems(with: self.parameters.map(\.name), in: self.jobs, isSQL: isSQL, console) ?? [] {
             console.note("error: \(problem)")
             status = .refused
         }

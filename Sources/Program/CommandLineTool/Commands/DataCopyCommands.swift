@@ -89,7 +89,8 @@ struct SaveDataCommand: ToolCommand {
     @OptionGroup var address: ServerAddress
 
     func perform(_ console: Console) -> CommandStatus {
-        console.reporting {
+        ConnectorDefaults.warn(ofUnknown: self.bucket.values.keys.sorted(), console)
+        return console.reporting {
             let count = try ObjectURL(self.file).map(self.upload) ?? self.save(to: self.file)
             console.note("saved \(count) rows and items")
             return .done

@@ -28,8 +28,8 @@ struct EvalCommand: ToolCommand {
     @Argument(help: "The program. Without a file or -e, standard input is read.")
     var file: String?
 
-    @Option(name: [.customShort("e"), .long], help: ArgumentHelp("Forms to evaluate.", valueName: "forms"))
-    var expression: String?
+    @Option(name: [.customShort("e"), .long], help: ArgumentHelp("Forms to evaluate. Repeatable.", valueName: "forms"))
+    var expression: [String] = []
 
     @Option(
         name: .customShort("D", allowingJoined: true),
@@ -49,7 +49,7 @@ struct EvalCommand: ToolCommand {
 
     func validate() throws {
         try ParameterDefinition.checkUnique(self.parameters)
-        guard self.file == nil || self.expression == nil else {
+        guard self.file == nil || self.expression.isEmpty else {
             throw ValidationError("specify either a file or -e, not both")
         }
     }
@@ -74,8 +74,8 @@ struct EvalCommand: ToolCommand {
         let (path, expression) = (self.file ?? ProgramFile.standardInput, self.expression)
         return RunSession(console: console, style: .standard).run(
             program: { () throws(CheckedFile.Problem) in
-                guard let expression else { return try CheckedFile.load(path) }
-                return try CheckedFile.load(SourceFile(name: "<forms>", text: expression))
+                guard !expression.isEmpty else { return try CheckedFile.load(path) }
+                return try CheckedFile.load(SourceFile(name: "<forms>", text: expression.joined(separator: "\n")))
             },
             options: options
         )

@@ -69,7 +69,7 @@ struct ExplainCommand: ToolCommand {
     private func explainQueries(_ console: Console) -> CommandStatus {
         let options = QueryOptions(self.program.runOptions, mode: self.query.mode)
         guard let source = QueryFile.read(self.program.job, console: console),
-            QueryFile.uses(options.parameters.keys, in: source, console: console)
+            QueryFile.uses(options.parameters.keys, in: [source], console: console)
         else { return .refused }
         let findings = QueryFile.session(options, console: console).check(source)
         let report = DiagnosticReport(findings, in: source)

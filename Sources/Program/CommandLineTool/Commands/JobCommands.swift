@@ -153,7 +153,7 @@ struct SubmitCommand: ToolCommand {
         let arguments = Dictionary(pairs.map { (String($0[0]), String($0[1])) }) { $1 }
         if QueryFile.isSQL(self.file) {
             guard let source = QueryFile.read(self.file, console: console),
-                QueryFile.uses(arguments.keys, in: source, console: console)
+                QueryFile.uses(arguments.keys, in: [source], console: console)
             else { return .refused }
             // Check only the syntax here. The node checks names and types, because it has access to the input files.
             guard let failure = QueryText(source).syntaxFailure else {
@@ -172,7 +172,7 @@ struct SubmitCommand: ToolCommand {
             return .refused
         }
         if !file.warnings.diagnostics.isEmpty { console.note(file.warnings.text) }
-        let problems = file.program.parameters.problems(with: arguments.keys, in: [file.source.name])
+        let problems = file.program.parameters.problems(with: arguments.keys, in: [file.source.name], console)
         guard problems.isEmpty else {
             for problem in problems { console.note("error: \(problem)") }
             return .refused

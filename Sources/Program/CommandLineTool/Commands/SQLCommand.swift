@@ -34,8 +34,12 @@ struct SQLCommand: ToolCommand {
     @Argument(help: "The statements, separated by semicolons; '-' reads them from standard input.")
     var statements: String?
 
-    @Option(name: [.short, .long], help: "Read the statements from this file.", completion: .file(extensions: ["sql"]))
-    var file: String?
+    @Option(
+        name: [.short, .long],
+        help: "Read the statements from this file. Repeatable.",
+        completion: .file(extensions: ["sql"])
+    )
+    var file: [String] = []
 
     @OptionGroup var output: ResultFormatOption
 
@@ -75,7 +79,7 @@ struct SQLCommand: ToolCommand {
 
     func validate() throws {
         try ParameterDefinition.checkUnique(self.parameters)
-        guard self.statements == nil || self.file == nil else {
+        guard self.statements == nil || self.file.isEmpty else {
             throw ValidationError("statements and --file cannot be used together")
         }
         if let text = self.statements, JobSubmission.isSQL(name: text), !text.contains(where: \.isWhitespace) {
@@ -116,20 +120,27 @@ struct SQLCommand: ToolCommand {
             console.note("error: \(error)")
             return .refused
         }
-        let source: SourceFile?
         if let text = self.statements, text != ProgramFile.standardInput {
-            source = SourceFile(name: "<input>", text: text)
-        } else {
-            let path = self.file ?? ProgramFile.standardInput
-            // This cannot fail, because nothing has claimed standard input yet.
-            if path == ProgramFile.standardInput { try? ConnectorCatalog.takeStandardInput(for: "the SQL text") }
-            if self.statements == nil, self.file == nil, isatty(STDIN_FILENO) == 1 {
-                return CommandStatus(shell.interact())
-            }
-            source = QueryFile.read(path, console: console)
+            return self.run([SourceFile(name: "<input>", text: text)], in: shell, console)
         }
-        guard let source, QueryFile.uses(options.parameters.keys, in: source, console: console) else { return .refused }
-        return CommandStatus(shell.run(source))
+        let paths = self.file.isEmpty ? [ProgramFile.standardInput] : self.file
+        // This cannot fail, because nothing has claimed standard input yet.
+        if paths.contains(ProgramFile.standardInput) { try? ConnectorCatalog.takeStandardInput(for: "the SQL text") }
+        if self.statements == nil, self.file.isEmpty, isatty(STDIN_FILENO) == 1 {
+            return CommandStatus(shell.interact())
+        }
+        let sources = paths.compactMap { QueryFile.read($0, console: console) }
+        return sources.count == paths.count ? self.run(sources, in: shell, console) : .refused
+    }
+
+    /// Runs scripts in one session, until one of them fails.
+    private func run(_ sources: [SourceFile], in shell: SQLShell, _ console: Console) -> CommandStatus {
+        guard QueryFile.uses(self.parameters.map(\.name), in: sources, console: console) else { return .refused }
+        for source in sources {
+            let status = CommandStatus(shell.run(source))
+            guard status == .done else { return status }
+        }
+        return .done
     }
 }
 
@@ -173,6 +184,7 @@ struct SchemaCommand: ToolCommand {
     @OptionGroup var output: ResultFormatOption
 
     func perform(_ console: Console) -> CommandStatus {
+        ConnectorDefaults.warn(ofUnknown: self.parameters.map(\.name), console)
         let shell = SQLShell(
             options: QueryOptions(),
             connectors: ConnectorCatalog(

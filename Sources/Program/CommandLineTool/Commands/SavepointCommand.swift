@@ -58,7 +58,8 @@ struct SavepointCommand: ToolCommand {
     private static let seconds: Int64 = 3_600
 
     func perform(_ console: Console) -> CommandStatus {
-        ServerOptions.isJob(self.origin) ? self.copyJob(console) : self.copyDirectory(console)
+        ConnectorDefaults.warn(ofUnknown: self.bucket.values.keys.sorted(), console)
+        return ServerOptions.isJob(self.origin) ? self.copyJob(console) : self.copyDirectory(console)
     }
 
     private func copyJob(_ console: Console) -> CommandStatus {

@@ -142,7 +142,8 @@ struct VerifyCommand: ToolCommand {
             // Do not return `failed`, which is reserved for a sink that differs from the recomputed result.
             return error.isPassing ? .undecided : .refused
         }
-        guard let source, QueryFile.uses(ParameterDefinition.values(self.parameters).keys, in: source, console: console)
+        guard let source,
+            QueryFile.uses(ParameterDefinition.values(self.parameters).keys, in: [source], console: console)
         else { return .refused }
         let server = ServerOptions(self.address)
         let verifier = Self.verifier(of: self.state ?? self.file, server, options)

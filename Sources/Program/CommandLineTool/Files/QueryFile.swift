@@ -24,14 +24,15 @@ enum QueryFile {
     }
 
     /// Returns whether the statements read all of the given parameters, and prints an error for each unused parameter.
-    static func uses(_ names: some Sequence<String>, in source: SourceFile, console: Console) -> Bool {
-        let problems = self.problems(with: names, in: source)
+    static func uses(_ names: some Sequence<String>, in sources: [SourceFile], console: Console) -> Bool {
+        let problems = self.problems(with: names, in: sources, console)
         for problem in problems { console.note("error: \(problem)") }
         return problems.isEmpty
     }
 
-    static func problems(with names: some Sequence<String>, in source: SourceFile) -> [String] {
-        self.parameters(of: source).problems(with: names, in: [source.name], isSQL: true)
+    static func problems(with names: some Sequence<String>, in sources: [SourceFile], _ console: Console) -> [String] {
+        sources.reduce(ProgramParameters(names: [], isComplete: true)) { $0.merged(with: self.parameters(of: $1)) }
+            .problems(with: names, in: sources.map(\.name), isSQL: true, console)
     }
 
     static func parameters(of source: SourceFile) -> ProgramParameters {

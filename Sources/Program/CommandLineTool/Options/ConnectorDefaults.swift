@@ -1,3 +1,4 @@
+import ConnectorKit
 import Platform
 
 /// The connector settings that come from the command line or the environment.
@@ -13,6 +14,22 @@ enum ConnectorDefaults {
         ("WEIR_KAFKA_SASL_PASSWORD", "kafka.sasl.password"),
         ("WEIR_KAFKA_SSL_CA_LOCATION", "kafka.ssl.ca.location"),
     ]
+
+    /// The prefixes of the settings whose names are checked when they are used.
+    private static let prefixes = ["iceberg.", "kafka.", "s3.", "secret."]
+    private static let names = [
+        "postgres.password", "postgres.url", "postgres.user", "registry.password", "registry.user",
+    ]
+
+    /// Prints a warning for each name that is not a setting of a connector.
+    static func warn(ofUnknown given: [String], _ console: Console) {
+        for name in given where !self.names.contains(name) && !self.prefixes.contains(where: name.hasPrefix) {
+            let rest = String(name.drop { $0 != "." }.dropFirst())
+            let nearest = NearestName.of(name, among: self.names + self.prefixes.map { $0 + rest })
+            let help = nearest.map { "; did you mean '\($0)'?" } ?? ""
+            console.note("warning: -D \(name)=… has no effect, because no connector has such a setting\(help)")
+        }
+    }
 
     /// Returns the settings from the environment and from the `-D` parameters whose names contain a dot.
     static func values(_ parameters: [String: String]) -> [String: String] {

@@ -36,7 +36,7 @@ struct ProgramOptions: ParsableArguments {
         let parameters = self.runOptions.parameters
         guard let checked = CheckedFile.load(self.job, parameters: parameters, console: console) else { return nil }
         let names = self.parameters.map(\.name)
-        let problems = checked.program.parameters.problems(with: names, in: [checked.source.name])
+        let problems = checked.program.parameters.problems(with: names, in: [checked.source.name], console)
         for problem in problems { console.note("error: \(problem)") }
         return problems.isEmpty ? checked : nil
     }

@@ -4,12 +4,19 @@ import JobPlan
 extension ProgramParameters {
     /// Returns an error message for each `-D` parameter that no program reads, sorted by name.
     ///
-    /// A name that contains a dot, such as `kafka.brokers`, is a connector setting and is always accepted.
+    /// A name that contains a dot, such as `kafka.brokers`, only causes a warning if no connector knows it.
     ///
     /// `files` contains the names of the programs.
-    func problems(with given: some Sequence<String>, in files: [String], isSQL: Bool = false) -> [String] {
+    func problems(
+        with given: some Sequence<String>,
+        in files: [String],
+        isSQL: Bool = false,
+        _ console: Console
+    ) -> [String] {
         guard self.isComplete else { return [] }
-        return given.sorted().filter { !self.names.contains($0) && !$0.contains(".") }.map { name in
+        let unread = given.sorted().filter { !self.names.contains($0) }
+        ConnectorDefaults.warn(ofUnknown: unread.filter { $0.contains(".") }, console)
+        return unread.filter { !$0.contains(".") }.map { name in
             let place = files.count == 1 ? files[0] : "these programs"
             let nearest = NearestName.of(name, among: self.names).map { "did you mean '\($0)'? " } ?? ""
             let list = self.names.joined(separator: ", ")

@@ -32,6 +32,7 @@ struct ManualPage {
 
         let kind: String
         let shouldDisplay: Bool
+        let isRepeating: Bool?
         let names: [Name]?
         let valueName: String?
         let abstract: String?
