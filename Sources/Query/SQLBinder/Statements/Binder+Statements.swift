@@ -77,19 +77,22 @@ extension Binder {
         case .showTables: return .showTables
         case .stored(let syntax): throw .needsServer(syntax)
         case .set(let name, let value): return .set(name: name.key, value: try self.text(of: value))
-        case .explain(let explained, let isAnalysed):
-            let bound = try self.statement(explained)
-            guard bound.query != nil else {
-                let help = "EXPLAIN applies to queries, INSERT, COPY and CREATE TABLE … AS"
-                throw QueryError(
-                    "syntax",
-                    "this statement has no query plan to explain",
-                    help: help,
-                    at: explained.range
-                )
-            }
-            return .explain(bound, isAnalysed: isAnalysed)
+        case .explain(let explained, let isAnalysed): return try self.explain(explained, isAnalysed: isAnalysed)
         }
+    }
+
+    private func explain(_ explained: Statement, isAnalysed: Bool) throws(QueryError) -> BoundStatement {
+        let bound = try self.statement(explained)
+        guard bound.query != nil else {
+            let help = "EXPLAIN applies to queries, INSERT, COPY and CREATE TABLE … AS"
+            throw QueryError(
+                "syntax",
+                "this statement has no query plan to explain",
+                help: help,
+                at: explained.range
+            )
+        }
+        return .explain(bound, isAnalysed: isAnalysed)
     }
 
     /// Binds the outermost query.
