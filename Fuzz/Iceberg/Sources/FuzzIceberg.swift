@@ -24,7 +24,7 @@ private func use(_ parts: [[UInt8]]) throws {
         files: files
     )
     _ = try? loaded.metadata.version(atMilliseconds: .max)
-    try? withExtendedLifetime(Buffer(copying: parts.last ?? [])) { try FrameWriter(loaded).write($0.bytes) }
+    try? withExtendedLifetime(Buffer(copying: parts.last ?? [])) { try FrameWriter(loaded, fields: []).write($0.bytes) }
     let fields = loaded.metadata.schema.columns.map(\.field)
     let table = try ScannedTable(ScanDescription(loaded, loaded.metadata.current), summary: "", fields: fields)
     var request = ScanRequest(columns: Array(fields.indices))

@@ -75,7 +75,7 @@ extension ImmediateStore {
             throw ObjectFailure.missing.error(prefix + "it does not exist")
         }
         guard current.byteCount == object.byteCount, object.tag.isEmpty || current.tag == object.tag else {
-            throw ObjectFailure.changed.error(prefix + ObjectVersion.changeReason)
+            throw ObjectFailure.changed.error(prefix + object.mismatchReason)
         }
     }
 

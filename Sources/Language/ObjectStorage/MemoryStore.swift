@@ -13,7 +13,7 @@ package final class MemoryStore: ImmediateStore, ObjectStores {
     package var readByteCount: Int { self.counts.withLock { $0.readBytes } }
 
     package func store(for url: ObjectURL) -> any ObjectStore { self }
-    package func adding(_ settings: [String: String]) -> any ObjectStores { self }
+    package func adding(_ settings: [String: String], defaults: [String: String]) -> any ObjectStores { self }
     package func name(of key: String) -> String { "memory://\(key)" }
 
     package func send(_ request: ServiceRequest) -> Pending<ServiceResponse> {

@@ -70,6 +70,16 @@ package struct ObjectVersion: Hashable, Sendable {
     /// The ``ObjectUpload/marker`` of the upload that wrote the object, which a listing omits.
     package var marker: String?
 
+    /// Whether the size comes from a table's manifest, so that reading again cannot correct it.
+    package var isSizeRecorded = false
+
+    /// The explanation for a stored object that differs from this version.
+    package var mismatchReason: String {
+        guard self.isSizeRecorded else { return Self.changeReason }
+        return "it is not the file of \(self.byteCount) bytes that the table's manifest lists; restore the file, or "
+            + "repair the manifest with the program that wrote it"
+    }
+
     package init(key: String, byteCount: Int64, tag: String = "", modifiedMillisecondsSince1970: Int64 = 0) {
         (self.key, self.byteCount, self.tag) = (key, byteCount, tag)
         self.modifiedMillisecondsSince1970 = modifiedMillisecondsSince1970

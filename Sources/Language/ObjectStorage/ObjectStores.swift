@@ -7,8 +7,10 @@ package protocol ObjectStores: Sendable {
     /// Returns the store that contains a URL, without sending a request; `url.key` is a key of that store.
     func store(for url: ObjectURL) throws(ConnectorError) -> any ObjectStore
 
-    /// Returns stores that also use the given settings, such as `s3.region`, unless the run has its own.
-    func adding(_ settings: [String: String]) -> any ObjectStores
+    /// Returns stores that also use a catalog's settings, such as `s3.region`.
+    ///
+    /// The run's own parameters replace `defaults`. `settings` replace both, except for the run's endpoint and region.
+    func adding(_ settings: [String: String], defaults: [String: String]) -> any ObjectStores
 
     /// Sends a request to a web service, and returns its response whatever the status.
     func send(_ request: ServiceRequest) -> Pending<ServiceResponse>

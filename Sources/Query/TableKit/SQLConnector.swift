@@ -71,8 +71,10 @@ package struct SQLConnector: Sendable {
     package func call(as role: ConnectorRole, arguments: [String], options: [String: TableOption]) -> ConnectorSettings
     {
         let declaration = self.declaration(as: role)
-        let kept = options.filter { name, _ in
-            self.declares(name, as: role) || !ConnectorRole.allCases.contains { self.declares(name, as: $0) }
+        let kept = options.filter { key, _ in
+            // An entry of a map, such as 'properties.owner', has the roles of the map.
+            let name = self.traits.hasTypedRows ? String(key.prefix { $0 != "." }) : key
+            return self.declares(name, as: role) || !ConnectorRole.allCases.contains { self.declares(name, as: $0) }
         }
         return ConnectorSettings(
             name: (declaration ?? self.declarations.first)?.name ?? self.name,

@@ -91,7 +91,7 @@ private final class History: ObjectStore, ObjectStores, @unchecked Sendable {
     var problem: String? { nil }
     func name(of key: String) -> String { key }
     func store(for url: ObjectURL) -> any ObjectStore { self }
-    func adding(_ settings: [String: String]) -> any ObjectStores { self }
+    func adding(_ settings: [String: String], defaults: [String: String]) -> any ObjectStores { self }
     func send(_ request: ServiceRequest) -> Pending<ServiceResponse> { self.base.send(request) }
     func head(_ key: String) -> Pending<ObjectVersion?> { self.send { self.base.head(key) } }
     func remove(_ key: String) -> Pending<Void> { self.send(isVisible: true) { self.base.remove(key) } }

@@ -4,9 +4,11 @@ import CoreTypes
 @testable import IcebergConnector
 import ObjectStorage
 import Parquet
+import RecordCodecs
 import SeedKit
 import TableKit
 import Testing
+import WireFormat
 
 /// Writes tables to a store in memory, and compares what scans return with the written rows.
 @Suite struct TableModelTests {
@@ -115,6 +117,29 @@ import Testing
 
         #expect(failureCount > 0)
         #expect(try self.scan().count == 1)
+    }
+
+    @Test(arguments: Seeds.first(20))
+    func `a rollback is found in a complete history, and expiry is never taken for one`(seed: UInt64) throws {
+        var random = SplitMix64(seed: seed)
+        let parents = [0, 0] + (2...8).map { random.next() % 3 == 0 ? Int.random(in: 1..<$0, using: &random) : $0 - 1 }
+        let ancestors = Set(sequence(first: 8) { $0 > 1 ? parents[$0] : nil })
+
+        for oldest in 1...8 {
+            let snapshots = (oldest...8).map { id in
+                let parent = parents[id] < oldest && seed % 2 == 0 ? "null" : "\(parents[id])"
+                return #"{"snapshot-id":\#(id),"sequence-number":\#(id),"parent-snapshot-id":\#(parent)}"#
+            }
+            let text = """
+                {"format-version":2,"location":"t","schema":{"fields":[{"id":1,"name":"a","type":"int"}]},
+                "current-snapshot-id":8,"snapshots":[\(snapshots.joined(separator: ","))]}
+                """
+            let metadata = try TableMetadata(JSONValue(parsing: Array(text.utf8)))
+
+            for own in 1...8 where oldest == 1 || ancestors.contains(own) {
+                #expect(SnapshotMarker.isRolledBack("\(own):\(own):0", in: metadata) != ancestors.contains(own))
+            }
+        }
     }
 
     @Test func `a table keeps only the newest batch markers`() throws {

@@ -44,11 +44,12 @@ package final class RemoteStores: ObjectStores {
         _ = unsafe setenv(AWSEnvironment.lendingVariable, lending ? "true" : "", 1)
     }
 
-    package func adding(_ settings: [String: String]) -> any ObjectStores {
+    package func adding(_ settings: [String: String], defaults: [String: String]) -> any ObjectStores {
         var environment = self.environment
         environment.chosenProfile = self.parameters["profile"]
         let merged = self.parameters.adding(
             S3Parameters(settings),
+            defaults: S3Parameters(defaults),
             keepsEndpoint: environment.endpoint(of: "s3") != nil
         )
         guard merged != self.parameters else { return self }

@@ -60,6 +60,9 @@ struct TableUpdate {
         if !metadata.uuid.isEmpty {
             requirements.append(JSONValue(["type": .string("assert-table-uuid"), "uuid": .string(metadata.uuid)]))
         }
+        if let id = metadata.document["current-schema-id"] {
+            requirements.append(JSONValue(["type": .string("assert-current-schema-id"), "current-schema-id": id]))
+        }
         var updates = [
             JSONValue(["action": .string("set-properties"), "updates": JSONValue(properties: self.properties)])
         ]

@@ -8,10 +8,6 @@ internal import WireFormat
 
 /// A table in a catalog that implements Iceberg's REST protocol.
 struct RESTCatalog: Catalog {
-    private static let storeSettings = [
-        "access-key-id", "secret-access-key", "session-token", "endpoint", "region", "path-style-access",
-    ].map { "s3." + $0 }
-
     let session: CatalogSession
     let namespace: [String]
     let name: String
@@ -27,14 +23,19 @@ struct RESTCatalog: Catalog {
         guard response.status != 404 else { return nil }
         let result = try response.document()
         let metadata = try TableMetadata(result.value("metadata") { $0 })
-        var settings = result["config"]?.properties ?? [:]
-        let credentials = try result.list("storage-credentials", or: []).map { ($0["prefix"]?.stringValue ?? "", $0) }
-        let closest = credentials.filter { (metadata.location + "/").hasPrefix($0.0) }.max { $0.0.count < $1.0.count }
-        settings.merge(closest?.1["config"]?.properties ?? [:]) { $1 }
-        settings["s3.region"] = settings["s3.region"] ?? settings["client.region"]
-        settings = settings.filter { Self.storeSettings.contains($0.key) }
-        let files = TableFiles(stores: self.session.stores(adding: settings), hasCatalogSettings: !settings.isEmpty)
-        return LoadedTable(metadata: metadata, path: result["metadata-location"]?.stringValue ?? "", files: files)
+        let own = result["config"]?.properties ?? [:]
+        let shared = self.session.stores(adding: [own])
+        var files = TableFiles(stores: shared ?? self.session.own, hasCatalogSettings: shared != nil)
+        for credential in try result.list("storage-credentials", or: []) {
+            guard let stores = self.session.stores(adding: [own, credential["config"]?.properties ?? [:]]) else {
+                continue
+            }
+            files.scopedStores.append((credential["prefix"]?.stringValue ?? "", stores))
+            files.hasCatalogSettings = true
+        }
+        files.scopedStores.sort { $0.prefix.count > $1.prefix.count }
+        let path = result["metadata-location"]?.stringValue ?? ""
+        return LoadedTable(metadata: metadata, path: path, files: files, token: own["token"])
     }
 
     /// Does nothing, because the protocol has no request that checks a permission.
@@ -70,7 +71,7 @@ struct RESTCatalog: Catalog {
             "namespace": .array(self.namespace.map(JSONValue.string)), "name": .string(self.name),
         ])
         let response: ServiceResponse
-        do { response = try self.session.send(self.resource, body, isRepeatable: false) } catch {
+        do { response = try self.session.send(self.resource, body, isRepeatable: false, token: table.token) } catch {
             guard error.cause == .transient else { throw error }
             return self.unknown(error)
         }
@@ -97,15 +98,22 @@ final class CatalogSession: Sendable {
         "signing-region": "an AWS region", "access-delegation": "\"vended-credentials\"",
     ]
 
+    /// The number of remembered sets of credentials, at which all are forgotten.
+    private static let vendedLimit = 8
+
     private struct State {
         var base: String?
         var token: (text: String, renewal: ContinuousClock.Instant)?
-        var vended: (settings: [String: String], stores: any ObjectStores)?
+        var vended: [[String: String]: any ObjectStores] = [:]
+
+        /// The two parts of the catalog's configuration.
+        var defaults: [String: String] = [:]
+        var overrides: [String: String] = [:]
     }
 
     fileprivate let board: RetryBoard
     private let settings: [String: String]
-    private let own: any ObjectStores
+    fileprivate let own: any ObjectStores
     private let root: String
     private let state = Mutex(State())
 
@@ -115,11 +123,31 @@ final class CatalogSession: Sendable {
         (self.settings, self.own, self.root) = (settings, stores, url.hasSuffix("/v1") ? url : url + "/v1")
     }
 
-    fileprivate func stores(adding settings: [String: String]) -> any ObjectStores {
-        guard !settings.isEmpty else { return self.own }
-        return self.state.withLock { state in
-            if state.vended?.settings != settings { state.vended = (settings, self.own.adding(settings)) }
-            return state.vended?.stores ?? self.own
+    /// Returns the stores for a table's settings, of which later ones take precedence, or nil if the catalog has none.
+    fileprivate func stores(adding layers: [[String: String]]) -> (any ObjectStores)? {
+        self.state.withLock { state -> (any ObjectStores)? in
+            let (settings, defaults) = (
+                Self.storeSettings([state.overrides] + layers), Self.storeSettings([state.defaults])
+            )
+            guard !settings.isEmpty || !defaults.isEmpty else { return nil }
+            if let known = state.vended[settings] { return known }
+            if state.vended.count == Self.vendedLimit { state.vended = [:] }
+            state.vended[settings] = self.own.adding(settings, defaults: defaults)
+            return state.vended[settings]
+        }
+    }
+
+    private static func storeSettings(_ layers: [[String: String]]) -> [String: String] {
+        var settings: [String: String] = [:]
+        for layer in layers {
+            if layer["s3.access-key-id"] != nil { settings["s3.session-token"] = nil }
+            if let region = layer["client.region"] { settings["s3.region"] = region }
+            settings.merge(layer) { $1 }
+        }
+        // Weir loads new keys for each commit, and a feature that is switched off needs no warning.
+        return settings.filter { name, value in
+            name.hasPrefix("s3.") && name != "s3.session-token-expires-at-ms" && !name.hasPrefix("s3.signer.")
+                && !(name.hasSuffix("-enabled") && value == "false")
         }
     }
 
@@ -127,13 +155,14 @@ final class CatalogSession: Sendable {
     fileprivate func send(
         _ resource: String,
         _ body: JSONValue? = nil,
-        isRepeatable: Bool = true
+        isRepeatable: Bool = true,
+        token: String? = nil
     ) throws(QueryError) -> ServiceResponse {
         var request = ServiceRequest(body == nil ? "GET" : "POST", "\(try self.base())/\(resource)")
         (request.body, request.isRepeatable) = (body.map { Array($0.text.utf8) }, isRepeatable)
         if body != nil { request.headers["Content-Type"] = "application/json" }
         request.headers["X-Iceberg-Access-Delegation"] = self.settings["access-delegation"]
-        return try self.authorised(request)
+        return try self.authorised(request, token: token)
     }
 
     private func base() throws(QueryError) -> String {
@@ -145,16 +174,23 @@ final class CatalogSession: Sendable {
         let given = configuration["overrides"]?["prefix"]?.stringValue ?? self.settings["prefix"]
         let prefix = given ?? configuration["defaults"]?["prefix"]?.stringValue ?? ""
         let base = "\(self.root)/\(prefix.percentEncoded(keeping: "/%:"))".withoutFinalSlash
-        self.state.withLock { $0.base = base }
+        let (defaults, overrides) = (configuration["defaults"]?.properties, configuration["overrides"]?.properties)
+        self.state.withLock { ($0.base, $0.defaults, $0.overrides) = (base, defaults ?? [:], overrides ?? [:]) }
         return base
     }
 
-    private func authorised(_ request: ServiceRequest, mayRenew: Bool = true) throws(QueryError) -> ServiceResponse {
+    private func authorised(
+        _ request: ServiceRequest,
+        token: String? = nil,
+        mayRenew: Bool = true
+    ) throws(QueryError) -> ServiceResponse {
         var request = request
         (request.signingService, request.signingRegion) = (
             self.settings["signing-name"], self.settings["signing-region"]
         )
-        if request.signingService == nil { request.headers["Authorization"] = try self.token().map { "Bearer " + $0 } }
+        if request.signingService == nil {
+            request.headers["Authorization"] = (token == nil ? try self.token() : token).map { "Bearer " + $0 }
+        }
         let response = try self.own.send(request).value()
         guard [401, 419].contains(response.status), mayRenew, self.settings["credential"] != nil else {
             return response
@@ -164,7 +200,9 @@ final class CatalogSession: Sendable {
     }
 
     private func token() throws(QueryError) -> String? {
-        guard let credential = self.settings["credential"] else { return self.settings["token"] }
+        guard let credential = self.settings["credential"] else {
+            return self.state.withLock { $0.overrides["token"] ?? self.settings["token"] ?? $0.defaults["token"] }
+        }
         if let known = self.state.withLock({ $0.token }), known.renewal > .now { return known.text }
         let parts = credential.split(separator: ":", maxSplits: 1).map { String($0).percentEncoded() }
         var form = "grant_type=client_credentials&scope=" + self.settings["scope", default: "catalog"].percentEncoded()

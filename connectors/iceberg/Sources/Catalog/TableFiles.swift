@@ -13,17 +13,29 @@ struct TableFiles: Sendable {
 
     var stores: any ObjectStores
 
+    /// The stores for the locations to which the catalog has assigned credentials, longest prefix first.
+    var scopedStores: [(prefix: String, stores: any ObjectStores)] = []
+
     /// Whether the catalog supplied settings of the stores, which each process must obtain for itself.
     var hasCatalogSettings = false
 
     /// The recorded and the actual location of a table that has been moved.
     var move: (from: String, to: String)?
 
+    /// Removes the prefixes by which two spellings of a local path differ.
+    private static func plain(_ path: String) -> String {
+        String(path.dropFirst(["file://", "file:", "./"].first { path.hasPrefix($0) }?.count ?? 0))
+    }
+
     func url(of location: String) throws(QueryError) -> ObjectURL {
         var path = location
-        if let move = self.move, path.hasPrefix(move.from + "/") { path = move.to + path.dropFirst(move.from.count) }
+        if let move = self.move, case (let old, let own) = (Self.plain(move.from), Self.plain(path)),
+            own.hasPrefix(old + "/")
+        {
+            path = move.to + own.dropFirst(old.count)
+        }
         if let url = ObjectURL(path) { return url }
-        if let scheme = ["file://", "file:"].first(where: { path.hasPrefix($0) }) { path.removeFirst(scheme.count) }
+        if path.hasPrefix("file:") { path = Self.plain(path) }
         guard !path.contains("://") else {
             throw .unsupported("locations that start with '\(path.prefix { $0 != "/" })'")
         }
@@ -33,7 +45,8 @@ struct TableFiles: Sendable {
 
     func locate(_ location: String) throws(QueryError) -> (store: any ObjectStore, key: String) {
         let url = try self.url(of: location)
-        do { return (try self.stores.store(for: url), url.key) } catch { throw QueryError(error) }
+        let stores = self.scopedStores.first { location.hasPrefix($0.prefix) }?.stores ?? self.stores
+        do { return (try stores.store(for: url), url.key) } catch { throw QueryError(error) }
     }
 
     func get(_ location: String) throws(QueryError) -> Pending<StoredObject?> {
@@ -75,7 +88,9 @@ struct TableFiles: Sendable {
             }
             let name = try self.url(of: locations[index])
             guard let file = try running.removeFirst().file.value() else {
-                let help = "its snapshot may have expired; if the table was moved, set allow_moved_paths"
+                let help =
+                    "its snapshot may have expired"
+                    + (self.move == nil ? "; if the table was moved, set allow_moved_paths" : "")
                 throw QueryError("missing-file", "the file '\(name)' does not exist", help: help)
             }
             try explaining("in '\(name)'") { () throws(QueryError) in try body(index, file.bytes) }

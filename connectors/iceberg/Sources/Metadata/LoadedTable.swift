@@ -18,6 +18,9 @@ struct LoadedTable: Sendable {
     let path: String
     let files: TableFiles
 
+    /// The bearer token that the catalog requires for changes to this table, if it has supplied one.
+    var token: String?
+
     /// Returns the entries of a snapshot's manifest list.
     func manifests(of snapshotID: Int?) throws(QueryError) -> [AvroRecord] {
         guard let snapshotID else { return [] }

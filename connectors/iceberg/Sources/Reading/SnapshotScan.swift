@@ -51,9 +51,11 @@ final class SnapshotScan: Sendable {
         self.opener = { [sizes = listing.sizes, files = table.files] path throws(QueryError) in
             guard let size = sizes[path] else { throw QueryError.damaged("the snapshot has no file '\(path)'") }
             let (store, key) = try files.locate(path)
+            var object = ObjectVersion(key: key, byteCount: Int64(size))
+            object.isSizeRecorded = true
             return ConnectorFile(
                 name: store.name(of: key),
-                file: objects.open(ObjectVersion(key: key, byteCount: Int64(size)), in: store)
+                file: objects.open(object, in: store)
             )
         }
         (self.request, self.listing, self.columns) = (request, listing, columns)

@@ -26,7 +26,7 @@ final class DataWriter {
         var rowCount = 0
     }
 
-    let storages: [Storage]
+    private let storages: [Storage]
     private(set) var byteCount = 0
     private let schema: TableSchema
     private let manifest: ManifestWriter

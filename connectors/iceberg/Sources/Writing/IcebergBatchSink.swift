@@ -22,14 +22,23 @@ struct IcebergBatchSink: RowSink {
     }
 
     func makeWriter(partition: Int, attempt: Int, contentType: SinkContent) throws(ConnectorError) -> any SinkWriter {
-        let frames = FrameWriter(try self.target.writing(self.target.table), snapshotID: self.snapshotID)
+        let frames = FrameWriter(
+            try self.target.writing(self.target.table),
+            fields: self.target.fields,
+            snapshotID: self.snapshotID
+        )
         return Writer(self.target, frames, partition: partition, attempt: attempt)
     }
 
     func commit(_ parts: [SinkPart]) throws(ConnectorError) {
         try self.target.writing { () throws(QueryError) in
             let table = try self.target.table()
-            var staged = StagedFiles(tableUUID: table.metadata.uuid, snapshotID: self.snapshotID)
+            var staged = StagedFiles(
+                tableUUID: table.metadata.uuid,
+                schema: table.metadata.schema,
+                fields: self.target.fields,
+                snapshotID: self.snapshotID
+            )
             try staged.add(parts)
             for path in staged.manifests.compactMap({ $0[.manifestPath].string })
             where ObjectURL(path) == nil {

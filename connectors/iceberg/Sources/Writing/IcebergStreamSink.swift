@@ -132,7 +132,9 @@ final class SnapshotDelivery: PeekingDelivery {
 
     func open() throws(ConnectorError) -> Int64? {
         try self.call { () throws(QueryError) in
-            (self.marker, self.isOpen) = (try self.storedMarker(), true)
+            let table = try self.catalog.table()
+            try SnapshotMarker(streamKey: self.key).check(table, in: self.catalog)
+            (self.marker, self.isOpen) = (table.metadata.properties[self.key], true)
             return try CommitMarker.checkpoint(in: self.marker)
         }
     }
@@ -153,14 +155,19 @@ final class SnapshotDelivery: PeekingDelivery {
             }
             guard delivered >= recorded ?? 0 else { throw QueryError.markerChanged(self.key) }
             if self.pending?.checkpoint != checkpoint { try self.stage(checkpoint, records) }
-            if let pending = self.pending { try pending.files.commit(to: self.catalog, marker: pending.marker) }
+            do throws(QueryError) {
+                if let pending = self.pending { try pending.files.commit(to: self.catalog, marker: pending.marker) }
+            } catch {
+                if error.code == SchemaChange.code { self.pending = nil }
+                throw error
+            }
             self.marker = self.pending.take()?.marker.value
             return .delivered
         }
     }
 
     private func stage(_ checkpoint: Int64, _ records: () throws(ConnectorError) -> OutputBlock?) throws(QueryError) {
-        let writer = FrameWriter(try self.catalog.table(), hasDigest: true)
+        let writer = FrameWriter(try self.catalog.table(), fields: self.target.fields, hasDigest: true)
         defer { writer.discard() }
         while let block = try Result(catching: records).mapError({ QueryError($0) }).get() {
             guard ConnectorCaller.current?.isCancelled() != true else { throw .cancelled }

@@ -1,6 +1,7 @@
 internal import Columns
 internal import Compression
 internal import ConnectorKit
+internal import Parquet
 internal import TableKit
 
 /// The form in which rows reach the writer of data files, and in which checkpoints store them.
@@ -84,18 +85,24 @@ final class FrameEncoder: TableEncoder, RowEncoder {
 ///
 /// Isolation: one thread at a time.
 final class FrameWriter {
+    /// The columns of a schema's frames, and their conversion if files of that schema no longer fit the table.
+    private typealias Layout = (storages: [Storage], change: SchemaChange?)
+
     private let table: LoadedTable
+    private let fields: [Field]
     private let checksum: Int
     private var pending = TextWriter()
     private var writers: [Int: DataWriter] = [:]
+    private var layouts: [Int: Layout] = [:]
     private var staged: StagedFiles
 
     /// A checksum of the frames that does not depend on their order, or nil if the caller needs none.
     private(set) var digest: UInt64?
 
-    init(_ table: LoadedTable, snapshotID: Int = StagedFiles.randomID(), hasDigest: Bool = false) {
+    init(_ table: LoadedTable, fields: [Field], snapshotID: Int = StagedFiles.randomID(), hasDigest: Bool = false) {
         (self.table, self.checksum, self.digest) = (table, RowFrame.checksum(of: table.metadata), hasDigest ? 0 : nil)
-        self.staged = StagedFiles(tableUUID: table.metadata.uuid, snapshotID: snapshotID)
+        self.fields = fields
+        self.staged = StagedFiles(tableUUID: table.metadata.uuid, schema: table.metadata.schema, snapshotID: snapshotID)
     }
 
     /// Consumes bytes, which need not end with a frame.
@@ -119,7 +126,12 @@ final class FrameWriter {
 
     private func write(frame: Bytes) throws(QueryError) {
         guard frame.word(at: 16) == self.checksum else { throw .tableReplaced }
-        let id = Int(truncatingIfNeeded: frame.word(at: 8))
+        var id = Int(truncatingIfNeeded: frame.word(at: 8))
+        let (storages, change) = try self.layout(of: id)
+        var rows = try BatchCodec.decode(frame[RowFrame.headerBytes..<frame.count], as: storages)
+        if let change {
+            (rows, id) = (try change.convert(rows, to: self.table.metadata), self.table.metadata.schema.id)
+        }
         let writer =
             if let known = self.writers[id] { known } else {
                 try DataWriter(self.table, schemaID: id, snapshotID: self.staged.snapshotID)
@@ -128,7 +140,16 @@ final class FrameWriter {
         self.digest = self.digest.map {
             unsafe $0 &+ RowHashes.mix(UInt64(frame.count) << 32, UInt64(CRC32.checksum(frame.raw)))
         }
-        try writer.write(BatchCodec.decode(frame[RowFrame.headerBytes..<frame.count], as: writer.storages))
+        try writer.write(rows)
+    }
+
+    private func layout(of schemaID: Int) throws(QueryError) -> Layout {
+        if let known = self.layouts[schemaID] { return known }
+        let (old, new) = (try self.table.metadata.schema(schemaID), self.table.metadata.schema)
+        let change = old.id == new.id ? nil : SchemaChange(from: old, to: new, writing: self.fields)
+        let layout: Layout = (old.columns.map(\.type.storage), change?.conflict == nil ? nil : change)
+        self.layouts[schemaID] = layout
+        return layout
     }
 
     func finish() throws(QueryError) -> StagedFiles {

@@ -11,6 +11,10 @@ struct StagedFiles: Sendable {
     private static let pauseMillisecondsLimit: Int64 = 2_500
 
     let tableUUID: String
+
+    /// The table's schema when the files were written, and the fields that they fill if these are known.
+    let schema: TableSchema
+    var fields: [Field]?
     let snapshotID: Int
     var manifests: [AvroRecord] = []
     var byteCount = 0
@@ -23,18 +27,22 @@ struct StagedFiles: Sendable {
     func commit(to catalog: any Catalog, marker: CommitMarker) throws(QueryError) {
         var last: (outcome: CommitOutcome, sequence: JSONValue?)?
         var doubt: QueryError?
+        let history = marker.value == nil ? nil : SnapshotMarker(streamKey: marker.key)
         do throws(QueryError) {
             for attempt in 0...Self.attemptLimit {
                 let table = try catalog.table()
                 let sequence = table.metadata.document["last-sequence-number"]
                 guard table.metadata.uuid == self.tableUUID else { throw .tableReplaced }
+                try history?.check(table, in: catalog)
                 guard var update = try marker.update(of: table.metadata.properties),
                     (try? table.metadata.snapshot(self.snapshotID)) == nil
                 else { return }
                 if case .refused(let error) = last?.outcome, last?.sequence == sequence { throw error }
                 guard attempt < Self.attemptLimit else { break }
                 guard ConnectorCaller.current?.isCancelled() != true else { throw .cancelled }
+                try self.checkSchema(of: table, canRewrite: marker.value != nil)
                 update.snapshot = try self.snapshot(of: table)
+                if let history { update.properties[history.key] = update.snapshot.map(SnapshotMarker.value) }
                 let outcome = try catalog.commit(update, to: table)
                 if case .committed = outcome { return }
                 if case .unknown(let error) = outcome {
@@ -53,6 +61,17 @@ struct StagedFiles: Sendable {
             if error.cause == .transient { error.cause = .permanent }
             throw error
         }
+    }
+
+    /// Throws if the files no longer fit the table, or if the schema has changed and the caller can write them again.
+    private func checkSchema(of table: LoadedTable, canRewrite: Bool) throws(QueryError) {
+        guard table.metadata.schema.id != self.schema.id else { return }
+        let conflict = SchemaChange(from: self.schema, to: table.metadata.schema, writing: self.fields).conflict
+        guard canRewrite || conflict != nil else { return }
+        let detail = conflict.map { " (\($0))" } ?? ""
+        let message =
+            "its schema has changed\(detail) while the rows were being written, so they were not committed"
+        throw QueryError(SchemaChange.code, message, cause: .transient)
     }
 
     /// Writes the manifest list of the snapshot that follows the table's current one.

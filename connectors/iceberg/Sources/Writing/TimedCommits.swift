@@ -73,7 +73,7 @@ final class TimedCommits: Sendable {
         }
         guard let reader = try run?.makeReader() else { return }
         self.wakeWriters()
-        let writer = FrameWriter(try self.target.address.catalog.table())
+        let writer = FrameWriter(try self.target.address.catalog.table(), fields: self.target.fields)
         defer { writer.discard() }
         while let frames = try reader.next() { try writer.write(frames) }
         let staged = try writer.finish()

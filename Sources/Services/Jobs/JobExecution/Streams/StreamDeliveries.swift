@@ -195,8 +195,8 @@ struct StreamDeliveries {
                 .external,
                 retry: .never,
                 "checkpoint \(recorded) was delivered, but its commit marker is missing from the sink: brokers discard "
-                    + "the offsets of idle groups, or this is a different cluster or store; pass --allow-duplicates "
-                    + "to continue without it"
+                    + "the offsets of idle groups, the table was dropped and created again, or this is a different "
+                    + "cluster or store; pass --allow-duplicates to continue without it"
             )
         }
     }

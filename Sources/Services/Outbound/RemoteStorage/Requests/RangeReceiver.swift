@@ -73,7 +73,9 @@ final class RangeReceiver: BodyReceiver, @unchecked Sendable {
         } else if range == nil && head.status != 200 || range?.start ?? 0 > next {
             self.failure = .brief("the server sent another range than the one that was requested")
         } else if let total = range?.totalBytes ?? head.contentLength, total != self.object.byteCount {
-            self.failure = Self.changed.prefixed("it has \(total) bytes instead of \(self.object.byteCount)")
+            self.failure = ObjectFailure.changed.error(self.object.mismatchReason).prefixed(
+                "it has \(total) bytes instead of \(self.object.byteCount)"
+            )
         }
         self.skippedBytes = Int(next - (range?.start ?? 0))
     }

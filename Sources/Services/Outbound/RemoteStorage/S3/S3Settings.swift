@@ -11,38 +11,85 @@ struct S3Parameters: Hashable, Sendable {
         Self.credentialNames + [
             "endpoint", "region", "path-style-access", "retry-timeout", "stall-timeout", "max-requests",
         ]
+
+    /// The settings that become headers of requests.
+    private static let headerNames = ["sse-type", "sse-key", "acl", "storage-class", "requester-pays"]
+    private static let encryptions = ["s3": "AES256", "kms": "aws:kms", "dsse-kms": "aws:kms:dsse"]
     private static let aliases = [
         "access-key": "access-key-id", "secret-key": "secret-access-key", "endpoint-url": "endpoint",
+        "write-storage-class": "storage-class", "requester-pays-enabled": "requester-pays",
     ]
     private static let concurrencyLimit = 128
     private static let millisecondsLimit: Int64 = 365 * 86_400_000
 
     private var values: [String: String] = [:]
 
+    /// The warnings about settings that have no effect.
+    private(set) var warnings: Set<String> = []
+
     init(_ defaults: [String: String]) {
-        for (name, value) in defaults where name.hasPrefix("s3.") && !value.isEmpty {
-            let name = String(name.dropFirst(3).map { $0 == "_" || $0 == "." ? "-" : $0 })
-            self.values[Self.aliases[name] ?? name] = value
+        for (written, value) in defaults where written.hasPrefix("s3.") && !value.isEmpty {
+            let spelled = String(written.dropFirst(3).map { $0 == "_" || $0 == "." ? "-" : $0 })
+            let name = Self.aliases[spelled] ?? spelled
+            self.values[name] = value
+            if ["remote-signing-enabled", "signer"].contains(name), value != "false" {
+                self.warnings.insert(
+                    "\(written) has no effect, because Weir does not support remote signing; set "
+                        + "access_delegation = 'vended-credentials', or give the job keys for the bucket"
+                )
+            } else if !(Self.names + Self.headerNames).contains(name) {
+                self.warnings.insert("\(written) has no effect on requests to S3, because Weir has no such setting")
+            }
         }
     }
 
     subscript(name: String) -> String? { self.values[name] }
 
-    /// Adds the settings of a catalog that these parameters lack; the credentials of the two are never mixed.
-    func adding(_ other: S3Parameters, keepsEndpoint: Bool) -> S3Parameters {
-        var names = ["region"] + (keepsEndpoint || self["endpoint"] != nil ? [] : ["endpoint", "path-style-access"])
-        if Self.credentialNames.allSatisfy({ self[$0] == nil }) { names += Self.credentialNames.dropLast() }
+    /// Adds the settings of a catalog; the credentials and the encryption of different sources are never mixed.
+    func adding(_ other: S3Parameters, defaults: S3Parameters, keepsEndpoint: Bool) -> S3Parameters {
         var merged = self
-        for name in names where self[name] == nil { merged.values[name] = other[name] }
+        let address = ["region"] + (keepsEndpoint || self["endpoint"] != nil ? [] : ["endpoint", "path-style-access"])
+        for name in address { merged.values[name] = self[name] ?? other[name] ?? defaults[name] }
+        var sources = [other, self, defaults]
+        // A catalog cannot choose among the profiles of this machine.
+        (sources[0].values["profile"], sources[2].values["profile"]) = (nil, nil)
+        for group in [Self.credentialNames, ["sse-type", "sse-key"], ["acl"], ["storage-class"], ["requester-pays"]] {
+            guard let source = sources.first(where: { source in group.contains { source[$0] != nil } }) else {
+                continue
+            }
+            for name in group { merged.values[name] = source[name] }
+        }
+        // The profile also has the endpoint and the region, and keys take precedence over its credentials.
+        merged.values["profile"] = self["profile"]
+        merged.warnings = Set(other.warnings.union(defaults.warnings).map { "the catalog's setting " + $0 }).union(
+            self.warnings
+        )
         return merged
     }
 
     /// Refuses a misspelt name, which could send data to the wrong server; programs may use any other name.
     func checkNames() throws(ConnectorError) {
-        for name in self.values.keys.sorted() where !Self.names.contains(name) {
+        for name in self.values.keys.sorted() where !(Self.names + Self.headerNames).contains(name) {
             guard let nearest = NearestName.of(name, among: Self.names) else { continue }
             throw .permanent("there is no setting s3.\(name); did you mean s3.\(nearest)?")
         }
+    }
+
+    /// Returns the headers of a request that creates an object, or throws if it cannot be encrypted as requested.
+    func creationHeaders() throws(ConnectorError) -> [String: String] {
+        let type = self["sse-type"]?.lowercased() ?? "none"
+        guard type == "none" || Self.encryptions[type] != nil else {
+            throw .permanent("s3.sse.type must be none, s3, kms or dsse-kms")
+        }
+        guard self["sse-key"] == nil || type.hasSuffix("kms") else {
+            throw .permanent("s3.sse.key requires s3.sse.type=kms or dsse-kms")
+        }
+        let headers: [String: String?] = [
+            "x-amz-server-side-encryption": Self.encryptions[type],
+            "x-amz-server-side-encryption-aws-kms-key-id": self["sse-key"],
+            "x-amz-acl": self["acl"], "x-amz-storage-class": self["storage-class"]?.uppercased(),
+        ]
+        return headers.compactMapValues { $0 }
     }
 
     func flag(_ name: String) throws(ConnectorError) -> Bool? {
@@ -80,6 +127,7 @@ struct S3Settings: Sendable {
     }
 
     let login: Login
+    let parameters: S3Parameters
     let region: String
 
     /// Whether a parameter names the region, so that a bucket in another one is an error.
@@ -94,6 +142,7 @@ struct S3Settings: Sendable {
 
     init(_ parameters: S3Parameters, _ environment: AWSEnvironment, isRestricted: Bool) throws(ConnectorError) {
         try parameters.checkNames()
+        self.parameters = parameters
         guard !isRestricted || parameters["profile"] == nil else {
             throw .permanent("a program on a node cannot set s3.profile")
         }

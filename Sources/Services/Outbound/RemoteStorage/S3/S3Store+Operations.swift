@@ -53,7 +53,9 @@ extension S3Store: ObjectStore {
         let receiver = RangeReceiver(object, range: range)
         return self.send(Request(method: "GET", key: object.key, receiver: receiver), to: "read") {
             response throws(ConnectorError) in
-            guard response.status != 412, response.status != 416 else { throw RangeReceiver.changed }
+            guard response.status != 412, response.status != 416 else {
+                throw ObjectFailure.changed.error(object.mismatchReason)
+            }
             return response.isSuccess ? try receiver.result() : nil
         }
     }

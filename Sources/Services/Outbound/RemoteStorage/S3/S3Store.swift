@@ -18,6 +18,11 @@ final class S3Store: Sendable {
 
         /// Whether the request lists the bucket, in which case `key` is the prefix.
         var isListing = false
+
+        /// Whether the request writes a whole object or starts an upload.
+        var createsObject: Bool {
+            self.method == "PUT" && self.query.isEmpty || self.method == "POST" && self.query["uploads"] != nil
+        }
     }
 
     /// The facts that responses have revealed about the bucket.
@@ -27,9 +32,16 @@ final class S3Store: Sendable {
 
         /// Whether writes need `Content-MD5`, as they do under Object Lock.
         var needsMD5 = false
+
+        /// Whether a job has received the warnings about the settings.
+        var hasWarned = false
     }
 
     static let markerHeader = "x-amz-meta-weir-id"
+
+    /// The warnings that this process has shown, and the number after which only jobs receive further ones.
+    private static let shown = Mutex<Set<String>>([])
+    private static let shownLimit = 256
 
     let state: Mutex<State>
     let queue: RequestQueue
@@ -52,6 +64,7 @@ final class S3Store: Sendable {
     ) -> Pending<Value> {
         // The caller's thread computes the digest, which keeps the event loop free.
         let (digest, caller) = ((request.body ?? []).sha256.hexadecimal, ConnectorCaller.current)
+        self.warnOfSettings(caller)
         let operation = RemoteOperation<Value>(
             subject: "\(action) '\(self.name(of: request.key))'",
             receiver: request.receiver
@@ -72,6 +85,20 @@ final class S3Store: Sendable {
         return self.queue.start(operation)
     }
 
+    private func warnOfSettings(_ caller: ConnectorCaller?) {
+        let warnings = self.settings.parameters.warnings.sorted()
+        guard !warnings.isEmpty else { return }
+        let isDue = caller?.warn != nil && !self.state.withLock { exchange(&$0.hasWarned, with: true) }
+        for text in warnings {
+            let isNew = Self.shown.withLock { $0.count < Self.shownLimit && $0.insert(text).inserted }
+            if isDue {
+                caller?.warn?(text)
+            } else if isNew {
+                ProcessOutput.writeErrors(Array("warning: \(text)\n".utf8))
+            }
+        }
+    }
+
     private func unsigned(_ request: Request, _ state: State) throws(ConnectorError) -> OutboundRequest {
         // Servers and proxies that resolve these segments would leave the prefix, or even the bucket.
         let segments = (request.key + (request.isListing ? "*" : "")).utf8.split(separator: UInt8(ascii: "/"))
@@ -84,6 +111,8 @@ final class S3Store: Sendable {
         if !request.isListing { url += "/" + URLEncoding.encodePath(request.key.utf8) }
         if !request.query.isEmpty { url += "?" + URLEncoding.encodeQuery(request.query) }
         var headers = request.headers
+        if request.createsObject { headers.merge(try self.settings.parameters.creationHeaders()) { $1 } }
+        if try self.settings.parameters.flag("requester-pays") == true { headers["x-amz-request-payer"] = "requester" }
         if let receiver = request.receiver {
             headers["range"] = receiver.header
             if !receiver.object.tag.isEmpty { headers["if-match"] = "\"\(receiver.object.tag)\"" }
