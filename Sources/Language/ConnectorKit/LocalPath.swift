@@ -43,7 +43,7 @@ public enum LocalPath {
         if let windows = self.windowsProblem(text) { return windows }
         guard let scheme = self.scheme(of: text) else { return nil }
         guard scheme == "file" else {
-            return "accepts only local paths, but '\(text)' is remote; \(self.advice(for: scheme, text))"
+            return "does not support \(scheme):// URLs such as '\(text)'; \(self.advice(for: scheme, text))"
         }
         guard self.path(ofFileAddress: text) == nil else { return nil }
         return "cannot resolve '\(text)': a file URL needs three slashes; use 'file:///…' or a plain path"

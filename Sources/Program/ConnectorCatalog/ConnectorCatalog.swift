@@ -20,6 +20,9 @@ internal import TableKit
 package struct ConnectorCatalog: ListingResolver {
     package static var standard: ConnectorCatalog { ConnectorCatalog(defaults: [:]) }
 
+    /// The parameter that keeps a restored job from deleting output.
+    package static var keptOutputParameter: String { FilesConnector.keptOutputParameter }
+
     /// The connectors added by an application that embeds Weir.
     private static let added = Mutex<[any ConnectorFactory]>([])
 
@@ -42,7 +45,7 @@ package struct ConnectorCatalog: ListingResolver {
         let stores = RemoteStores(context)
         let formats = SchemaFormat.all(context)
         let own: [any ConnectorFactory] = [
-            FilesConnector(adding: FormatCatalog.typedFormats, stores: stores),
+            FilesConnector(adding: FormatCatalog.typedFormats, stores: stores, defaults: defaults),
             GeneratorConnector(),
             HTTPConnector(isForSubmittedProgram: context.isRestricted),
             IcebergConnector(context, stores: stores),

@@ -50,6 +50,7 @@ package final class ChangeDecoder {
     /// The decoder of records, or nil if the blocks come from a ``TableBatchSource``, whose offsets count rows.
     private let decoding: RecordDecoding?
     private let storages: [Storage]
+    private var folders: FolderDecoding?
     private var input: Input?
     private var consumed = 0
     /// The current file and the offset of its first record.
@@ -59,6 +60,7 @@ package final class ChangeDecoder {
 
     init(_ decoding: RecordDecoding?, of table: StreamInputTable, fields: [Int]) {
         self.decoding = decoding
+        self.folders = FolderDecoding(table, fields: fields)
         self.storages = fields.map { table.fields[$0].type.storage }
     }
 
@@ -122,11 +124,13 @@ package final class ChangeDecoder {
         let first = self.consumed
         let limit = min(block.count, first + decoding.recordLimit)
         var (end, byteCount) = (first, 0)
-        while end < limit, byteCount < Self.batchBytes {
+        let isByFile = self.folders != nil
+        while end < limit, byteCount < Self.batchBytes, !isByFile || block[end].split == block[first].split {
             byteCount &+= unsafe (block[end].value?.count ?? 0) &+ 1
             end &+= 1
         }
-        let decoded = try decoding.decode(block, in: first..<end)
+        let partitioned = try self.folders?.decode(block, in: first..<end)
+        let decoded = if let partitioned { partitioned } else { try decoding.decode(block, in: first..<end) }
         self.consumed = decoded.end ?? end
         let rejected = decoded.malformed.map { unsafe block[$0.index].value.map(Bytes.init)?.array ?? [] }
         return self.result(decoded, recordCount: self.consumed - first, rejected: rejected)

@@ -98,6 +98,7 @@ extension StreamFormats {
         var added = partitioning.map { ["sql:folders": SettingValue.list($0.folderKeys.map { .string($0) })] } ?? [:]
         switch options.traits.resource {
         case .files where isTyped:
+            self.formats.warnOfOtherColumns(stored.map { fields[$0] }, in: reference, format: format)
             encoding = .parts(try TypedParts(format: format, fields: stored.map { fields[$0] }, options: formatOptions))
         case .files: added["compression"] = formatOptions["compression"]?.value.setting(by: nil)
         case .entries: encoding = .mapEntries
@@ -106,7 +107,9 @@ extension StreamFormats {
         case .messages, .other: break
         }
         if case .records = encoding, options.isDebezium { accepts = .changes(primaryKey.isEmpty ? nil : primaryKey) }
-        let taken = options.traits.resource == .files ? ["partition_by"] + TableReference.updateOptions : []
+        let taken =
+            options.traits.resource == .files
+            ? ["partition_by"] + TableReference.updateOptions.filter { $0 != "append" } : []
         let settings = options.call(as: .streamSink, without: taken, adding: added)
         encoding = try self.checkSink(settings, options, RowSchema(fields: fields, primaryKey: primaryKey)) ?? encoding
         return StreamDestination(
@@ -190,9 +193,18 @@ extension StreamFormats {
             let help = "use format = 'json' or 'csv'"
             throw QueryError("unsupported", "a stream can write \(format.capitalisedName) only to files", help: help)
         }
-        if options.traits.resource == .files, let name = reference.updateOption {
-            let help = "remove it; a stream adds to its own output when it resumes from its checkpoint"
+        if options.traits.resource == .files,
+            let name = TableReference.updateOptions.first(where: { $0 != "append" && reference.isEnabled($0) })
+        {
+            let help = "remove it, or set append to add to the existing files"
             throw QueryError("unsupported", "the option \(name) applies only to batch queries", help: help)
+        }
+        guard !reference.isEnabled("append") || !reference.isEnabled("overwrite") else {
+            throw QueryError(
+                "option-value",
+                "the options append and overwrite cannot be combined",
+                help: "remove overwrite"
+            )
         }
         guard reference.metadata.isEmpty || options.hasMessages else {
             let help = "declare a second table without the metadata columns, and write to that table"

@@ -238,7 +238,7 @@ package struct StreamFormats: Sendable {
         }
         var added: [String: SettingValue] = ["format": .string(format == "json" ? "json" : "csv")]
         added["encoding"] = formatOptions["encoding"]?.text.map { .string($0) }
-        if options.follows { added["follow"] = .boolean(true) }
+        if options.follows { (added["follow"], added["folders"]) = (.boolean(true), .boolean(!options.isDebezium)) }
         if format != "json" {
             let given = ["delim", "sep", "delimiter", "separator"].lazy.compactMap { formatOptions[$0]?.text }.first
             added["separator"] = .string(given == "\\t" ? "\t" : given ?? (format == "tsv" ? "\t" : ","))

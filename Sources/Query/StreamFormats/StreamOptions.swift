@@ -120,6 +120,10 @@ struct StreamOptions {
         }
         let isMonitored = try self.table.takeDuration("source.monitor-interval") != nil
         self.follows = try self.table.take("follow", among: Self.flags) ?? isMonitored
+        // The connector knows this option only by its other name.
+        if self.follows, let option = self.table.rest.removeValue(forKey: "hive_partitioning") {
+            self.table.rest["folders"] = option
+        }
     }
 
     /// Converts the times that bound a topic from the session's time zone to UTC, which connectors assume.

@@ -144,8 +144,10 @@ struct FileFinder {
     }
 
     private mutating func find(_ text: String) throws(ConnectorError) {
+        let start = self.files.count
         if let reason = try self.search(for: text) { throw ConnectorError(.user, retry: .never, reason) }
         self.warnAboutSkippedDirectories(text)
+        if let warning = try TableLayout.check(self.files[start...], of: text) { self.remarks.append(warning) }
     }
 
     /// Finds the files that match one pattern.

@@ -14,6 +14,9 @@ public struct FilesConnector: ConnectorFactory {
     /// The access to buckets and web servers, or nil if only local paths can be used.
     let stores: (any ObjectStores)?
 
+    /// The parameters of the run.
+    let defaults: [String: String]
+
     private static let plainDeclarations = [
         Self.files(
             as: .batchSource,
@@ -29,6 +32,7 @@ public struct FilesConnector: ConnectorFactory {
             as: .batchSink,
             options: [
                 OptionDeclaration("roll-after", .refused("it applies only to streams; remove the option")),
+                OptionDeclaration("append", .refused("it applies only to streams; remove the option")),
                 OptionDeclaration("overwrite-partitions", .boolean),
                 OptionDeclaration.sorted, OptionDeclaration("partition-by", .texts("the name of a column")),
                 OptionDeclaration(
@@ -40,6 +44,7 @@ public struct FilesConnector: ConnectorFactory {
         Self.path(
             as: .streamSink,
             options: [
+                OptionDeclaration("append", .boolean),
                 OptionDeclaration("directories", .word(DatedDirectories.allCases.map(\.rawValue))),
                 OptionDeclaration(
                     "partition-by",
@@ -100,8 +105,8 @@ public struct FilesConnector: ConnectorFactory {
     public init() { self.init(adding: []) }
 
     /// Creates the connector with more typed formats than Parquet, whose options are built in.
-    package init(adding formats: [TypedFormat], stores: (any ObjectStores)? = nil) {
-        self.stores = stores
+    package init(adding formats: [TypedFormat], stores: (any ObjectStores)? = nil, defaults: [String: String] = [:]) {
+        (self.stores, self.defaults) = (stores, defaults)
         let added = formats.filter { !Self.fileFormats.contains($0.name) }
         self.typed = [TypedFormat("parquet")] + added
         self.declarations = Self.plainDeclarations.map {
@@ -189,6 +194,7 @@ public struct FilesConnector: ConnectorFactory {
         if let superseded { options.update = .append(superseding: superseded) }
         // The narrower option takes precedence, so that --overwrite does not remove the other partitions.
         if options.update != nil { options.replacesOutput = false }
+        if options.replacesOutput || options.update == .replacePartitions { try self.checkMayReplace(path) }
         if let folder = try BucketFolder(path, in: self.stores) { return BucketSink(folder, options: options) }
         return PathSink(path: FileFinder.normalised(path), options: options)
     }
@@ -198,6 +204,9 @@ public struct FilesConnector: ConnectorFactory {
         guard try self.accepts(call, as: .streamSink), let path = call.paths.first else { return nil }
         var options = try self.options(of: call)
         options.folderKeys = keys ?? []
+        options.appends = call.boolean("append") == true || self.defaults[Self.keptOutputParameter] != nil
+        options.assumesMoved = self.defaults[BucketStreamSink.movedParameter] == "true"
+        if options.appends { options.replacesOutput = false }
         if let folder = try BucketFolder(path, in: self.stores) { return BucketStreamSink(folder, options: options) }
         return PathStreamSink(path: FileFinder.normalised(path), options: options)
     }

@@ -91,7 +91,7 @@ extension OutputDirectory {
         guard
             lines.allSatisfy({ $0.count == 2 && Self.isPartitionPath(Self.parent(of: $0[0])) && !$0[1].contains("/") })
         else { throw ConnectorError(.external, retry: .never, "cannot read '\(list)': it is damaged") }
-        let folders = try self.makeFolders(above: lines.map { $0[0] })
+        let folders = Set(lines.flatMap { Self.folders(above: $0[0]) }).sorted().map(self.file)
         for line in lines {
             let (target, draft) = (line[0], FileFinder.join(Self.parent(of: list), line[1]))
             guard let bytes = try Self.status(draft)?.size else { continue }
@@ -100,10 +100,10 @@ extension OutputDirectory {
                 let name = PendingParts.name(of: target.split(separator: "/").last ?? "")
                 try pending.inFolder(Self.parent(of: target)).add(draft, named: name)
             } else {
-                try self.move(draft, to: self.file(target))
+                try self.publish(draft, as: target)
             }
         }
-        for folder in folders + [self.path] { try Self.synchronize(folder) }
+        try self.synchronize(folders: folders)
         try self.remove(list)
         return true
     }

@@ -310,7 +310,7 @@ struct OutputDirectory {
             // Advising :overwrite would make a nightly job delete the partitions of all other days.
             let advice =
                 isStream
-                ? "resume the stream that wrote them from its checkpoint"
+                ? "resume the stream that wrote them from its checkpoint, set the option append to add to them"
                 : "set :overwrite-partitions true to replace only the partitions that receive rows"
             let message =
                 "cannot write to '\(self.path)': the directory is not empty, and has partitions such as '\(folder)'; "
@@ -323,7 +323,7 @@ struct OutputDirectory {
                 + "program has already written there; give each job its own directory, submit the job only once, "
                 + "or set :overwrite true to keep only the last output"
             : "cannot write to '\(self.path)': the directory is not empty (\(shown)); choose another one, remove "
-                + "it, set :overwrite true, or pass --overwrite"
+                + "it, \(isStream ? "set the option append to add to it, " : "")set :overwrite true, or pass --overwrite"
         throw ConnectorError(.user, retry: .never, message)
     }
 

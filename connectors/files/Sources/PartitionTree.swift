@@ -10,6 +10,9 @@ struct PartitionTree {
 
     private let directory: OutputDirectory
 
+    /// The format of the table that the directory belongs to, if any.
+    private var table: TableLayout?
+
     init(_ directory: OutputDirectory) throws(ConnectorError) {
         self.directory = directory
         try self.list("", depth: 0)
@@ -18,6 +21,7 @@ struct PartitionTree {
     /// Creates the tree of the objects below a prefix from their relative keys.
     init(path: String, names: [String]) {
         self.directory = OutputDirectory(path: path)
+        self.table = names.lazy.compactMap(TableLayout.owning).first
         for (folder, name) in names.map(BucketName.split) where !name.hasPrefix(".") && !name.hasPrefix("_") {
             guard folder.split(separator: "/").allSatisfy(OutputDirectory.isPartitionFolder) else { continue }
             self.files[folder, default: []].append(name)
@@ -31,6 +35,8 @@ struct PartitionTree {
                 try OutputDirectory.status(inner.file(name))?.kind == .directory
             {
                 try self.list(folder + name + "/", depth: depth + 1)
+            } else if depth == 0, let table = TableLayout.owning(name + "/") {
+                self.table = table
             } else if name == PendingParts.folder, depth > 0 {
                 self.pendingFolders.append(folder)
             } else if !name.hasPrefix("."), !name.hasPrefix("_") {
@@ -89,6 +95,10 @@ struct PartitionTree {
             keys.isEmpty ? "not partitioned" : "partitioned by (\(keys.joined(separator: ", ")))"
         }
         let format = suffix.split(separator: ".").first { $0 != "zst" }
+        if format != nil, let table = self.table {
+            let reason = "it is \(table.title), whose log Weir cannot update; choose another directory"
+            throw ConnectorError(.user, retry: .never, "cannot write to '\(self.directory.path)': \(reason)")
+        }
         for (folder, names) in self.files.sorted(by: { $0.key < $1.key }) {
             let parts = names.filter { $0.hasPrefix(OutputDirectory.partPrefix) }
             var problem: String?

@@ -35,6 +35,12 @@ struct PathSinkOptions: Sendable {
 
     /// The keys of a stream's partition folders, if the key of each record is the path of its folder.
     var folderKeys: [String] = []
+
+    /// Whether a stream without a checkpoint adds to existing output.
+    var appends = false
+
+    /// Whether the user has confirmed that the missing objects of a checkpoint were published and then moved.
+    var assumesMoved = false
 }
 
 /// The `distributed-path` sink, which writes a directory of part files and commits it atomically.

@@ -16,13 +16,22 @@ private import Synchronization
 /// | `.weir-pending/`              | with `:roll-after`, committed parts that ``PendingParts`` has yet to merge     |
 /// | `_SUCCESS`                    | the marker that the stream has ended                                           |
 ///
-/// A file is renamed after its checkpoint is stored. The rename is retried after a crash. If the final name already
-/// exists, the rename is assumed to have succeeded.
+/// A file is renamed after its checkpoint is stored, and a resumed run renames those that are still staged. Other
+/// programs may move a file as soon as it has its final name.
 public final class PathStreamSink: StreamSink {
     private struct State: ~Copyable {
         var lock: RunLock?
         var createdDirectories: [String] = []
+
+        /// The tokens that were committed when the stream resumed.
+        var resumedTokens: Set<String> = []
+
+        /// The newest epoch in the directory when an appending run started.
+        var usedEpoch: Int64 = 0
     }
+
+    /// The epoch in the name of an existing file from which a stream cannot append, because its own could overflow.
+    private static let epochLimit: Int64 = 1 << 59
 
     let path: String
     let options: PathSinkOptions
@@ -53,6 +62,7 @@ public final class PathStreamSink: StreamSink {
             let output = OutputDirectory(path: self.path)
             state.createdDirectories = try output.create(isDurable: true)
             state.lock = try output.prepare { () throws(ConnectorError) in
+                if self.options.appends { return try self.prepareToAppend(to: output) }
                 let folders = self.options.folderKeys.isEmpty ? [] : try output.partitionFolders()
                 // Check before removing anything, so that a run that mistakenly starts afresh does not delete the files
                 // needed to resume.
@@ -74,17 +84,71 @@ public final class PathStreamSink: StreamSink {
                 return try output.makeStage(self.stageName, isDurable: true)
             }
             if state.lock == nil { throw output.isTaken(by: nil) }
+            if self.options.appends { state.usedEpoch = try self.usedEpoch() }
         }
+    }
+
+    private func prepareToAppend(to output: OutputDirectory) throws(ConnectorError) -> RunLock {
+        try PartitionTree(output).checkAccepts(keys: self.options.folderKeys, suffix: self.options.streamSuffix)
+        guard try self.newestEpoch(besides: []) ?? 0 < Self.epochLimit else {
+            let reason = "no part number can follow those of its files; choose another directory"
+            throw ConnectorError(.user, retry: .never, "cannot append to '\(self.path)': \(reason)")
+        }
+        var staged: [String] = []
+        for name in try output.names() where name.hasPrefix(OutputDirectory.stagePrefix) {
+            staged += try OutputDirectory(path: output.file(name)).names()
+        }
+        try output.removeLeftovers()
+        if staged.contains(where: { OutputDirectory.place(of: $0) != nil }) {
+            ConnectorCaller.current?.warn?(
+                "the output that an interrupted job had not published in '\(self.path)' is discarded"
+            )
+        }
+        try output.remove(output.file(OutputDirectory.successName))
+        try self.pending.roll()
+        return try output.makeStage(self.stageName, isDurable: true)
+    }
+
+    private func usedEpoch() throws(ConnectorError) -> Int64 {
+        min(try self.newestEpoch(besides: []) ?? 0, Self.epochLimit)
+    }
+
+    /// Returns the tokens whose files have not left their staging directory.
+    private func staged(_ tokens: [String], in output: OutputDirectory) throws(ConnectorError) -> [String] {
+        var (staged, unproven) = ([String](), Int64?.none)
+        for token in tokens where token != PendingParts.dueToken {
+            guard try OutputDirectory.status(self.path) != nil else {
+                let message =
+                    "cannot resume writing to '\(self.path)': the directory with the checkpoint's output does not "
+                    + "exist; check the path and its disk, or create the directory if its files were moved on purpose"
+                throw ConnectorError(.user, retry: .never, message)
+            }
+            let (stage, name) = BucketName.split(token)
+            if try OutputDirectory.status(output.file(token)) != nil {
+                staged.append(token)
+            } else if try OutputDirectory.status(output.file(stage)) == nil {
+                unproven = OutputDirectory.place(of: name).flatMap { OutputDirectory.streamPartEpoch($0.name) }
+            }
+        }
+        if let unproven, try self.newestEpoch(besides: []) ?? 0 < unproven {
+            ConnectorCaller.current?.warn?(
+                "the files of checkpoint \(unproven) are no longer in '\(self.path)'; they are assumed to have been "
+                    + "moved, and are not written again"
+            )
+        }
+        return staged
     }
 
     public func resumeStream(keeping tokens: [String]) throws(ConnectorError) {
         try self.state.withLock { state throws(ConnectorError) in
             let output = OutputDirectory(path: self.path)
+            let staged = try self.staged(tokens, in: output)
+            state.resumedTokens = Set(tokens)
             state.createdDirectories = try output.create(isDurable: true)
             state.lock = try output.prepare { () throws(ConnectorError) in
                 try output.remove(output.file(OutputDirectory.successName))
                 // Publish the part files covered by the checkpoint before removing that run's other files.
-                try self.commitEpoch(tokens)
+                try self.publish(staged)
                 // Merge the earlier run's pending parts now, because this run may have different columns or options.
                 try self.pending.roll()
                 try PartitionTree(output).checkAccepts(keys: self.options.folderKeys)
@@ -92,6 +156,7 @@ public final class PathStreamSink: StreamSink {
                 return try output.makeStage(self.stageName, isDurable: true)
             }
             if state.lock == nil { throw output.isTaken(by: nil) }
+            if self.options.appends { state.usedEpoch = try self.usedEpoch() }
         }
     }
 
@@ -99,7 +164,7 @@ public final class PathStreamSink: StreamSink {
         let own = Set(tokens.compactMap { $0.split(separator: "/").last.map { PendingParts.name(of: $0) } })
         let output = OutputDirectory(path: self.path)
         var names = try output.names() + self.pending.partNames()
-        for directory in try output.datedDirectories() {
+        for directory in names.filter(DatedDirectories.isName) {
             let inside = try OutputDirectory(path: output.file(directory)).names()
             names += inside.map { OutputDirectory.stagedName($0, in: directory) }
         }
@@ -113,6 +178,10 @@ public final class PathStreamSink: StreamSink {
     }
 
     public func commitEpoch(_ tokens: [String]) throws(ConnectorError) {
+        try self.publish(self.state.withLock { state in tokens.filter { !state.resumedTokens.contains($0) } })
+    }
+
+    private func publish(_ tokens: [String]) throws(ConnectorError) {
         let output = OutputDirectory(path: self.path)
         for token in tokens where token.hasSuffix(FolderStreamWriter.suffix) {
             if try output.publishFolders(listedIn: token, pending: self.pending) { continue }
@@ -159,7 +228,7 @@ public final class PathStreamSink: StreamSink {
         content: SinkContent,
         wake: @escaping @Sendable () -> Void
     ) throws(ConnectorError) -> any StreamWriter {
-        let writer: any StreamWriter =
+        var writer: any StreamWriter =
             if !self.options.folderKeys.isEmpty {
                 FolderStreamWriter(root: self.path, stageName: self.stageName, subtask: subtask, options: self.options)
             } else if let directories = self.options.directories {
@@ -178,6 +247,7 @@ public final class PathStreamSink: StreamSink {
                     options: self.options
                 )
             }
+        if self.options.appends { writer = AppendingWriter(writer, after: self.state.withLock { $0.usedEpoch }) }
         return self.options.rollAfter == nil ? writer : RollingWriter(writer, schedule: self.pending.schedule)
     }
 }
@@ -217,18 +287,39 @@ extension OutputDirectory {
             let from = self.file(path)
             var to = self.file(place.name)
             if let directory = place.directory {
-                try self.makeDirectory(directory)
                 to = FileFinder.join(self.file(directory), place.name)
                 changed.insert(self.file(directory))
             }
-            try self.beforeChange?()
-            guard PathCalls.rename(from, to: to) == 0 else {
-                let failure = SystemFailure.last
-                if try Self.status(to) != nil { continue }
-                throw failure.error("rename '\(from)' to '\(to)'")
+            if try Self.status(from) == nil, try Self.status(to) != nil { continue }
+            try self.publish(from, as: FileFinder.join(place.directory ?? "", place.name))
+        }
+        try self.synchronize(folders: changed.sorted())
+    }
+
+    /// The number of times that a file's folders are created while another program removes them, before a commit fails.
+    private static let folderAttemptLimit = 8
+
+    /// Renames a file to a relative path, and creates the folders on that path.
+    func publish(_ file: String, as name: String) throws(ConnectorError) {
+        for attempt in 1...Self.folderAttemptLimit {
+            do throws(ConnectorError) {
+                _ = try self.makeFolders(above: [name])
+                return try self.move(file, to: self.file(name))
+            } catch {
+                let isFolderMissing = try Self.status(Self.parent(of: self.file(name))) == nil
+                guard isFolderMissing, attempt < Self.folderAttemptLimit else { throw error }
             }
         }
-        for directory in changed.sorted() + [self.path] { try Self.synchronize(directory) }
+    }
+
+    /// Syncs this directory, and those of the given folders that no other program has moved.
+    func synchronize(folders: [String]) throws(ConnectorError) {
+        for folder in folders {
+            do throws(ConnectorError) { try Self.synchronize(folder) } catch {
+                guard try Self.status(folder) == nil else { throw error }
+            }
+        }
+        try Self.synchronize(self.path)
     }
 
     /// Removes a staging directory if it contains no part files.
@@ -312,4 +403,27 @@ final class PathStreamWriter: StreamWriter {
         self.part?.discard()
         self.part = nil
     }
+}
+
+/// A writer whose files never take the name of an existing file.
+///
+/// Checkpoints skip the used numbers, but a subtask whose input ends before its first barrier does not know them.
+private final class AppendingWriter: StreamWriter {
+    private let writer: any StreamWriter
+    private var epoch: Int64
+
+    init(_ writer: any StreamWriter, after epoch: Int64) { (self.writer, self.epoch) = (writer, epoch) }
+
+    func write(_ records: OutputBlock, from first: Int) throws(ConnectorError) -> Int {
+        try self.writer.write(records, from: first)
+    }
+
+    func flush() throws(ConnectorError) -> Bool { try self.writer.flush() }
+
+    func endEpoch(_ checkpoint: Int64) throws(ConnectorError) -> [String] {
+        self.epoch = max(checkpoint, self.epoch + 1)
+        return try self.writer.endEpoch(self.epoch)
+    }
+
+    func close() { self.writer.close() }
 }

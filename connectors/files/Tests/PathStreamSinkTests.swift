@@ -1,5 +1,7 @@
 import ConnectorKit
+import CoreTypes
 import Foundation
+import SeedKit
 import Testing
 
 @testable import FilesConnector
@@ -109,6 +111,35 @@ import Testing
         }
         #expect(contents == ["", "a\n", "b\n", "c again\n"])
         #expect(self.directory.names().filter { $0.contains(".weir-tmp") } == [])
+    }
+
+    @Test(arguments: Seeds.first(10))
+    func `each row appears once despite crashes and a program that moves the files`(seed: UInt64) throws {
+        var (random, tokens, moved) = (SplitMix64(seed: seed), [String](), [UInt8]())
+        func move(all: Bool) throws {
+            for name in self.visibleNames() where all || Bool.random(using: &random) {
+                moved += try self.directory.read("out/\(name)")
+                try FileManager.default.removeItem(atPath: self.directory.file("out/\(name)"))
+            }
+        }
+
+        for epoch in Int64(1)...8 {
+            let options = PathSinkOptions(rollAfter: Bool.random(using: &random) ? nil : .seconds(86_400))
+            let sink = PathStreamSink(path: self.directory.file("out"), options: options)
+            try sink.resumeStream(keeping: tokens)
+            try move(all: false)
+            try sink.commitEpoch(tokens)
+            let writer = try sink.writer(0)
+            try writer.write("\(epoch)")
+            tokens = try writer.endEpoch(epoch)
+            if Bool.random(using: &random) { try sink.commitEpoch(tokens) }
+            if Bool.random(using: &random) { sink.abortStream() }
+            try move(all: false)
+        }
+        try self.makeSink().resumeStream(keeping: tokens)
+        try move(all: true)
+
+        #expect(moved.sorted() == Array("12345678".utf8), "seed \(seed)")
     }
 
     @Test func `resuming a finished run removes the success marker until the new run ends`() throws {

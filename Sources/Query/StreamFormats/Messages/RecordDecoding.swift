@@ -15,8 +15,12 @@ struct RecordDecoding {
     private let unchanged: UnchangedValues?
     private let isAllInValue: Bool
 
-    init(_ table: StreamInputTable, fields: [Int]) throws(QueryError) {
-        let layout = table.layout
+    /// The values of the columns that come from the folder names of the current file.
+    var folderValues: [Int: Scalar] = [:]
+
+    init(_ table: StreamInputTable, fields: [Int], folderColumns: Set<Int> = []) throws(QueryError) {
+        var layout = table.layout
+        layout.valueColumns.removeAll(where: folderColumns.contains)
         var request = DecodeRequest(
             fields: layout.valueColumns.map { layout.fields[$0] },
             columns: fields.compactMap(layout.valueColumns.firstIndex)
@@ -70,7 +74,7 @@ struct RecordDecoding {
                     return try metadata.column(field, of: records, in: block, malformed: &malformed)
                 }
                 guard !self.layout.valueColumns.contains(index) else { return stored.removeFirst() }
-                return Column(field.type.storage, repeating: .null, count: records.count)
+                return Column(field.type.storage, repeating: self.folderValues[index] ?? .null, count: records.count)
             }
             decoded.reject(malformed)
         }

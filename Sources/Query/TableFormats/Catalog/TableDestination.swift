@@ -86,6 +86,11 @@ extension FormatCatalog {
         if reference.isOfFiles {
             let suffix = "." + (formatName == "tsv" ? "tsv" : format.extensions[0]) + (compression?.suffix ?? "")
             sink = try self.fileSink(reference, options: options, partSuffix: isFile ? nil : suffix)
+            self.warnOfOtherColumns(
+                partitioning?.stored.map { fields[$0] } ?? fields,
+                in: reference,
+                format: format.names[0]
+            )
         } else {
             do { sink = try self.connectors.makeSink(self.call(reference, as: .batchSink, format)) } catch {
                 throw QueryError(error)
@@ -192,7 +197,9 @@ extension TableReference {
     package static let updateOptions = ["append", "overwrite_partitions", "overwrite_or_ignore"]
 
     /// The first of ``updateOptions`` that is enabled.
-    package var updateOption: String? {
-        Self.updateOptions.first { ["true", "on", "1"].contains(self.options[$0]?.text?.lowercased()) }
+    package var updateOption: String? { Self.updateOptions.first(where: self.isEnabled) }
+
+    package func isEnabled(_ option: String) -> Bool {
+        ["true", "on", "1"].contains(self.options[option]?.text?.lowercased())
     }
 }

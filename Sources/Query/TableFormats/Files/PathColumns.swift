@@ -1,5 +1,5 @@
 internal import Columns
-internal import ConnectorKit
+package import ConnectorKit
 internal import CoreTypes
 
 /// The columns that are derived from the paths of a table's files.
@@ -94,12 +94,18 @@ extension Source {
     /// Returns the `key=value` pairs in the directory names of a file's path.
     func folders(of resource: String) -> [(key: String, value: String?)] {
         let split = Split(id: SplitID(rawValue: 0), resource: resource, start: 0, end: nil, weightBytes: 1)
-        guard let place = self.place(of: split) else { return [] }
+        return self.place(of: split)?.folders ?? []
+    }
+}
+
+extension SplitPlace {
+    /// The `key=value` pairs in the directory names, as SQL reads them.
+    package var folders: [(key: String, value: String?)] {
         // Older versions of DuckDB write `NULL` for a missing value, so Weir escapes the literal string `NULL`.
         let isNull = { (field: SplitPlace.Field) in
-            field.value == "NULL" && "/\(resource)".contains("/\(field.name)=NULL/")
+            field.value == "NULL" && "/\(self.file)".contains("/\(field.name)=NULL/")
         }
-        return place.fields.map { ($0.name, isNull($0) ? nil : $0.value) }
-            + place.emptyFields.map { ($0, nil) }
+        return self.fields.map { ($0.name, isNull($0) ? nil : $0.value) }
+            + self.emptyFields.map { ($0, nil) }
     }
 }

@@ -66,6 +66,7 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
 
     func poll(into block: MessageBlock) throws(ConnectorError) {
         block.removeAll()
+        block.reader = self
         self.cutter.startBlock()
         while block.count == 0, try self.receive() {
             if self.current.map({ self.splits[$0.index].isPaused }) ?? true {

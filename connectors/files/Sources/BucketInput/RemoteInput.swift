@@ -85,15 +85,17 @@ final class RemoteInput: Sendable {
         let isFolder = KeyPattern(url.key, isRecursive: nil).prefix == url.key
         let whole = isFolder && self.isRecursive != false ? url.folderPrefix : nil
         let found: [ObjectVersion]
+        var warning: String?
         do {
             found = try CommittedObjects.select(in: store, wholeFolder: whole, noting: note) {
                 () throws(ConnectorError) in
-                try self.matches(of: url, in: store, isFolder: isFolder, hasFolders: &hasFolders)
+                try self.matches(of: url, in: store, isFolder: isFolder, hasFolders: &hasFolders, warning: &warning)
             }
         } catch {
             guard error.objectFailure == .denied, !named.isEmpty else { throw error }
             return named
         }
+        if let warning { note(warning) }
         if found.isEmpty, let denial { throw denial }
         return found.isEmpty ? named : found
     }
@@ -102,7 +104,8 @@ final class RemoteInput: Sendable {
         of url: ObjectURL,
         in store: any ObjectStore,
         isFolder: Bool,
-        hasFolders: inout Bool
+        hasFolders: inout Bool,
+        warning: inout String?
     ) throws(ConnectorError) -> [ObjectVersion] {
         let folder = url.folderPrefix
         let pattern =
@@ -114,7 +117,7 @@ final class RemoteInput: Sendable {
             // A key may contain literal wildcard characters, as in "a[1].txt".
             if page.folders.contains(folder) || page.objects.contains(where: { $0.key.utf8.starts(with: folder.utf8) })
             {
-                return try self.matches(of: url, in: store, isFolder: true, hasFolders: &hasFolders)
+                return try self.matches(of: url, in: store, isFolder: true, hasFolders: &hasFolders, warning: &warning)
             }
             if !url.key.contains("*"), let exact = page.objects.first(where: { $0.key == url.key }) { return [exact] }
         }
@@ -123,11 +126,13 @@ final class RemoteInput: Sendable {
         if page.objects.contains(where: { $0.byteCount == 0 }) {
             markers.formUnion(page.objects.lazy.map { BucketName.split($0.key).folder })
         }
-        return page.objects.filter { object in
+        let objects = page.objects.filter { object in
             let match = pattern.match(object.key)
             if match == .skippedFolder { hasFolders = true }
             return match == .file && (object.byteCount > 0 || !markers.contains(object.key + "/"))
         }
+        warning = try TableLayout.check(objects, from: page, of: pattern.prefix, isFolder: isFolder, in: store)
+        return objects
     }
 
     /// Opens the listed version of a resource, or returns nil if it is a local file.

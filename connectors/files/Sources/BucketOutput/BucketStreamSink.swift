@@ -5,7 +5,8 @@ private import Synchronization
 /// The streaming `distributed-path` sink for a folder in a bucket.
 ///
 /// Writers upload part files under their final keys, and a checkpoint stores the uploads. After the checkpoint, the
-/// sink records it in the ``BucketOwner`` and completes them. A resumed run completes the same uploads again.
+/// sink records it in the ``BucketOwner`` and completes them. It then records that they are published, after which
+/// other programs may move the files. A resumed run completes the same uploads again.
 final class BucketStreamSink: FileStreamSink, RemoteSink, ReadableSink {
     /// A position in the output: the owner's version at which a run began, and one of that run's checkpoints.
     private typealias Position = (Int64, Int64)
@@ -27,7 +28,11 @@ final class BucketStreamSink: FileStreamSink, RemoteSink, ReadableSink {
         var warn: (@Sendable (String) -> Void)?
     }
 
-    static let advice = "its rows are missing, so start from an earlier checkpoint or savepoint"
+    static let movedParameter = "files.assume-moved"
+
+    private static let advice =
+        "in that case its rows are missing, so start from an earlier savepoint; if instead the file appeared and "
+        + "another program moved it, resume once with -D \(BucketStreamSink.movedParameter)=true"
 
     let folder: BucketFolder
     let options: PathSinkOptions
@@ -56,6 +61,7 @@ final class BucketStreamSink: FileStreamSink, RemoteSink, ReadableSink {
     // MARK: Start
 
     func prepareStream() throws(ConnectorError) {
+        if self.options.appends { return try self.prepareToAppend() }
         func obsolete(_ runs: [String]) throws(ConnectorError) -> [String] {
             let contents = try self.folder.contents(unfinished: runs)
             let names = try self.folder.replaced(among: contents.names, options: self.options, isStream: true)
@@ -65,7 +71,8 @@ final class BucketStreamSink: FileStreamSink, RemoteSink, ReadableSink {
             var names: [String] = []
             try state.fence.take { owner throws(ConnectorError) in
                 names = try obsolete(owner.runs)
-                guard owner.checkpoint == 0 || owner.isSettled || self.options.replacesOutput else {
+                guard owner.checkpoint == 0 || owner.isSettled && !owner.isStreaming || self.options.replacesOutput
+                else {
                     throw self.folder.streamRefusal
                 }
                 try self.folder.checkIsNoObject()
@@ -80,6 +87,15 @@ final class BucketStreamSink: FileStreamSink, RemoteSink, ReadableSink {
             try self.folder.remove(names)
             self.begin(&state, at: (0, 0))
         }
+    }
+
+    /// Continues the existing output, whose position remains until this run commits.
+    private func prepareToAppend() throws(ConnectorError) {
+        try self.folder.checkIsNoObject()
+        self.state.withLock { $0.observed = nil }
+        try self.resume([], suffix: self.options.streamSuffix)
+        guard self.state.withLock({ $0.fence.owner.checkpoint > 0 && !$0.fence.owner.isSettled }) else { return }
+        self.warn?("an interrupted stream may not have published all of its last checkpoint in '\(self.summary)'")
     }
 
     private func begin(_ state: inout State, at position: Position) {
@@ -102,7 +118,10 @@ final class BucketStreamSink: FileStreamSink, RemoteSink, ReadableSink {
     }
 
     func resumeStream(keeping texts: [String]) throws(ConnectorError) {
-        let tokens = try self.folder.tokens(texts)
+        try self.resume(self.folder.tokens(texts), suffix: "")
+    }
+
+    private func resume(_ tokens: [BucketToken], suffix: String) throws(ConnectorError) {
         let position = Self.position(of: tokens)
         try self.state.withLock { state throws(ConnectorError) in
             let observed = state.observed
@@ -113,7 +132,10 @@ final class BucketStreamSink: FileStreamSink, RemoteSink, ReadableSink {
                 }
                 let contents = try self.folder.contents(unfinished: owner.runs)
                 (garbage, names) = (contents.garbage, contents.names)
-                try PartitionTree(path: self.summary, names: names).checkAccepts(keys: self.options.folderKeys)
+                try PartitionTree(path: self.summary, names: names).checkAccepts(
+                    keys: self.options.folderKeys,
+                    suffix: suffix
+                )
                 // The files of a batch job must not look uncommitted once its manifest is gone.
                 owner.runs.removeAll { $0 == contents.manifest?.run }
                 if position > owner.position { (owner.position, owner.isSettled) = (position, false) }
@@ -122,8 +144,13 @@ final class BucketStreamSink: FileStreamSink, RemoteSink, ReadableSink {
             try self.folder.remove(garbage)
             try self.folder.remove(names.filter { $0 == OutputDirectory.successName })
             let werePublished = state.fence.owner.hasPublished(position)
-            try self.folder.complete(tokens.flatMap(\.uploads), werePublished: werePublished, advice: Self.advice)
+            try self.folder.complete(
+                tokens.flatMap(\.uploads),
+                werePublished: werePublished || self.options.assumesMoved,
+                advice: Self.advice
+            )
             self.begin(&state, at: position)
+            if !tokens.isEmpty, !werePublished { try self.settle(&state) { _ in } }
             // The earlier run's parts are merged now, because this run may have other columns or options.
             try self.roll(&state)
         }
@@ -188,6 +215,7 @@ final class BucketStreamSink: FileStreamSink, RemoteSink, ReadableSink {
                 try self.folder.complete(tokens.flatMap(\.uploads), advice: Self.advice)
                 state.published = position
                 self.shared.withLock { $0.uncommittedCount -= tokens.count }
+                try self.settle(&state) { _ in }
                 // Only a checkpoint of this run proves that no newer checkpoint names an upload of an earlier owner.
                 if !state.fence.earlierRuns.isEmpty {
                     try self.folder.abortUploads(of: state.fence.earlierRuns)
@@ -229,7 +257,10 @@ final class BucketStreamSink: FileStreamSink, RemoteSink, ReadableSink {
 
     private func finishMerge(_ state: inout State) throws(ConnectorError) {
         guard case let owner = state.fence.owner, !owner.merged.isEmpty else { return }
-        try self.folder.complete(self.folder.tokens(owner.merged).flatMap(\.uploads), advice: Self.advice)
+        let uploads = try self.folder.tokens(owner.merged).flatMap(\.uploads)
+        try self.folder.complete(uploads, werePublished: self.options.assumesMoved, advice: Self.advice)
+        // Other programs may move the merged files while the parts are being removed.
+        try state.fence.confirm { $0.merged = [BucketToken(uploads: []).text] }
         try self.folder.remove(owner.obsolete.map { BucketMerge.folder + $0 })
         try state.fence.confirm { ($0.merged, $0.obsolete) = ([], []) }
     }

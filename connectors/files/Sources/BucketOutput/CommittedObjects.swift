@@ -4,7 +4,7 @@ internal import ObjectStorage
 /// The filter that hides the part files of unfinished commits, and those that a commit has replaced, from readers.
 struct CommittedObjects {
     private let store: any ObjectStore
-    private var manifests: [String: (run: String, files: Set<String>)?] = [:]
+    private var manifests: [String: (run: String, files: Set<String>, replaced: Set<String>)?] = [:]
     private var unfinishedRuns: [String: [String]] = [:]
 
     /// Returns the committed objects of a listing, without any request unless it has batch output of Weir.
@@ -33,7 +33,7 @@ struct CommittedObjects {
             let others = hidden.count > 1 ? " and \(hidden.count - 1) more" : ""
             note(
                 "skipped the part file '\(store.name(of: key))'\(others), which no _SUCCESS lists: a job is committing "
-                    + "there or was interrupted, or another program added the file"
+                    + "there or was interrupted, or the file was copied from other output"
             )
         }
         return objects.filter { !hidden.contains($0.key) }
@@ -56,7 +56,13 @@ struct CommittedObjects {
         }
         for key in others where !self.manifests.isEmpty {
             let listed = Self.roots(of: key).compactMap { self.isListed(key, in: $0) }
-            if !listed.isEmpty, !listed.contains(true) { hidden.insert(key) }
+            // The files of other programs are data, unless a commit has replaced them.
+            let isManaged =
+                BucketName.run(of: key) != nil
+                || Self.roots(of: key).contains {
+                    self.manifests[$0]??.replaced.contains(BucketName.relative(key, to: $0)) == true
+                }
+            if isManaged, !listed.isEmpty, !listed.contains(true) { hidden.insert(key) }
         }
         return hidden
     }
@@ -82,7 +88,9 @@ struct CommittedObjects {
         do {
             // The owner is read first, because a run removes its name there after it has written the manifest.
             self.unfinishedRuns[root] = try self.store.owner(of: root).owner.runs
-            self.manifests[root] = .some(try self.store.manifest(of: root).manifest.map { ($0.run, Set($0.files)) })
+            self.manifests[root] = .some(
+                try self.store.manifest(of: root).manifest.map { ($0.run, Set($0.files), Set($0.replaced)) }
+            )
         } catch {
             // The reader's permissions may cover only one partition.
             guard error.objectFailure == .denied else { throw error }

@@ -87,6 +87,7 @@ final class FollowingReader: FileStreamReader, ScanningReader {
 
     func poll(into block: MessageBlock) throws(ConnectorError) {
         block.removeAll()
+        block.reader = self
         self.runs.removeAll(keepingCapacity: true)
         defer {
             self.files.warn(self.warnings)

@@ -79,7 +79,12 @@ extension StreamRunner {
         if self.recovery.start.state == nil { try self.warnOfExistingEntries() }
         for (name, sink) in self.sinks {
             guard let manifest = self.recovery.manifest else {
-                try self.job.waiting(for: sink.summary) { () throws(ConnectorError) in try sink.prepareStream() }
+                let newest = try self.job.waiting(for: sink.summary) { () throws(ConnectorError) -> Int64? in
+                    try sink.prepareStream()
+                    return try sink.newestEpoch(besides: [])
+                }
+                // A stream that appends continues the numbers of the existing output.
+                if let newest, newest < .max { self.coordinator.skipNumbers(through: newest) }
                 continue
             }
             let tokens = manifest.deliveries.filter { $0.sink == name.rawValue }.map(\.token)
@@ -87,6 +92,7 @@ extension StreamRunner {
                 try sink.newestEpoch(besides: tokens)
             }
             if let newest, newest > manifest.number { try self.refuseRepetition(of: newest, from: manifest.number) }
+            if let newest, newest < .max { self.coordinator.skipNumbers(through: newest) }
             try self.job.waiting(for: sink.summary) { () throws(ConnectorError) in
                 try sink.resumeStream(keeping: tokens)
                 try sink.commitEpoch(tokens)

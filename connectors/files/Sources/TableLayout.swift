@@ -1,0 +1,96 @@
+internal import ConnectorKit
+internal import ObjectStorage
+
+/// A table format whose folder keeps replaced and uncommitted files, so that only its log defines its rows.
+struct TableLayout {
+    private static let all = [
+        TableLayout(title: "a Delta table", log: "_delta_log/"),
+        TableLayout(title: "a Hudi table", log: ".hoodie/"),
+        TableLayout(
+            title: "an Iceberg table",
+            log: "metadata/",
+            entry: "snap-",
+            data: "/data/",
+            advice: "use iceberg_scan"
+        ),
+        TableLayout(title: "a Paimon table", log: "snapshot/", entry: "snapshot-", data: "/bucket-"),
+    ]
+
+    let title: String
+
+    /// The folder of the log, and the start of the name of a file in it.
+    let log: String
+    var entry = ""
+
+    /// A part of the path of every data file below the table's folder.
+    var data = "/"
+    var advice = "export its rows with a program that reads the format"
+
+    /// Returns the format whose log contains a relative path, if the folder's name is sufficient to identify it.
+    static func owning(_ path: String) -> TableLayout? { self.all.first { $0.entry.isEmpty && path.hasPrefix($0.log) } }
+
+    /// Refuses a folder that has the data files of a table, and returns a warning if a pattern selects such files.
+    private static func check(
+        _ paths: some Sequence<String>,
+        folder: String?,
+        name: (_ root: String) -> String,
+        hasLog: (TableLayout, _ root: String, _ file: String) -> Bool
+    ) throws(ConnectorError) -> String? {
+        var seen: Set<String> = []
+        for path in paths where path.hasSuffix(".parquet") {
+            var root = BucketName.split(path).folder
+            guard seen.insert(root).inserted else { continue }
+            for _ in 0..<FileFinder.depthLimit {
+                let inner = "/" + BucketName.relative(path, to: root)
+                for layout in self.all
+                where inner.indices.contains(where: { inner[$0...].hasPrefix(layout.data) })
+                    && seen.insert(root + "\0" + layout.log).inserted
+                {
+                    guard hasLog(layout, root, path) else { continue }
+                    let reason = "its files include deleted and replaced rows; \(layout.advice)"
+                    guard let folder else { return "'\(name(root))' is \(layout.title), so \(reason)" }
+                    let message =
+                        "cannot read '\(folder)' as plain files: '\(name(root))' is \(layout.title), so \(reason), or "
+                        + "read all files anyway with '\(FileFinder.join(folder, "**/*.parquet"))'"
+                    throw ConnectorError(.user, retry: .never, message)
+                }
+                let (outer, last) = BucketName.split(String(root.dropLast()))
+                guard !last.isEmpty, !GlobPattern.isHidden(last) else { break }
+                root = outer
+            }
+        }
+        return nil
+    }
+
+    /// Checks the local files that one pattern matches.
+    static func check(_ files: ArraySlice<FileFinder.File>, of pattern: String) throws(ConnectorError) -> String? {
+        let kind = (try? FileStatus(of: pattern))?.kind
+        guard kind != .file else { return nil }
+        return try self.check(files.lazy.map(\.path), folder: kind == nil ? nil : pattern) {
+            $0.isEmpty ? "." : $0
+        } hasLog: { layout, root, _ in
+            (try? DirectoryListing.ifExists(root + layout.log))?.names.contains { $0.hasPrefix(layout.entry) } == true
+        }
+    }
+
+    /// Checks the objects that were selected from the listing of a prefix, without any request for ordinary files.
+    static func check(
+        _ objects: [ObjectVersion],
+        from page: ObjectPage,
+        of prefix: String,
+        isFolder: Bool,
+        in store: any ObjectStore
+    ) throws(ConnectorError) -> String? {
+        guard objects.contains(where: { $0.key.hasSuffix(".parquet") }) else { return nil }
+        let folders = Set(page.objects.lazy.map { BucketName.split($0.key).folder }).union(page.folders)
+        return try self.check(objects.lazy.map(\.key), folder: isFolder ? store.name(of: prefix) : nil) {
+            store.name(of: $0)
+        } hasLog: { layout, root, file in
+            // The log may be outside the listing. The writers of these formats put a UUID in each file name.
+            let hasUUID = BucketName.split(file).file.count { $0 == "-" } >= 4
+            guard root.hasPrefix(prefix) ? folders.contains(root + layout.log) : hasUUID else { return false }
+            let log = try? store.list(prefix: root + layout.log + layout.entry, isRecursive: false, after: nil).wait()
+            return log?.objects.isEmpty == false
+        }
+    }
+}
