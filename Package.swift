@@ -480,7 +480,7 @@ let programs: [Target] = [
     target(
         "Program/CommandLineTool",
         [
-            "BackupCore", "BackupStorage", "ObjectStorage",
+            "BackupCore", "BackupStorage", "CatalogCore", "ObjectStorage",
             "PostgresConnector", "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ClusterCore", "RaftKV", "Engine",
             "ConnectorKit",
             "ConnectorCatalog", "Credentials", "Environment", "Linearizability", "PathCalls", "Platform",

@@ -147,8 +147,9 @@ struct ListBackupsCommand: ToolCommand {
             }
             console.write(text: TextTable.text([["BACKUP", "TIME", "JOBS", "SPACES"]] + rows))
             let jobs = (backups.last?.manifest.jobs ?? []).map { job in
+                let secrets: [String] = job.secrets.map { "-D \($0)" } + job.storedSecrets.map { "CREATE SECRET \($0)" }
                 let needs =
-                    job.secrets.map { "-D \($0)" } + (job.isMasked ? ["--program"] : [])
+                    secrets + (job.isMasked ? ["--program"] : [])
                     + (job.readsChanges ? ["--without-state"] : [])
                 let cells = [job.id, job.submission.name ?? "", job.isRunning ? "running" : "stopped"]
                 return (cells + [job.streams, needs].map { $0.joined(separator: ", ") }).map { PlainText.line($0) }

@@ -1,6 +1,7 @@
 import APIClient
 import ArgumentParser
 import BackupStorage
+import CatalogCore
 import ClusterService
 import ControlAPI
 import Environment
@@ -106,7 +107,9 @@ struct DataRestore {
                 return .refused
             }
             let server = ServerOptions(self.address)
-            let known = Set(try server.reply(.get, "/v1/data", as: DataSizesDocument.self).0.spaces.map(\.name))
+            let sizes = try server.reply(.get, "/v1/data", as: DataSizesDocument.self).0.spaces
+            // A catalog that has only secrets consists of its head row, which the restore resets.
+            let known = Set(sizes.filter { $0.name != CatalogRows.space || $0.rows > 1 }.map(\.name))
             for space in spaces where known.contains(space) {
                 guard self.replace else {
                     console.note(

@@ -1,6 +1,7 @@
 import APIClient
 import ArgumentParser
 import ClusterService
+import ConnectorCatalog
 import ControlAPI
 import CoreTypes
 import FluentSyntax
@@ -207,7 +208,10 @@ struct SubmitCommand: ToolCommand {
         submission.restartDelay = self.restartDelay.map { UInt32(clamping: $0.lowerBound) }
         submission.longestRestartDelay = self.restartDelay.map { UInt32(clamping: $0.upperBound) }
         submission.from = self.from
-        if self.takeOver { submission.takeOver = true }
+        if self.takeOver {
+            submission.takeOver = true
+            submission.args?[ConnectorCatalog.keptOutputParameter] = "0"
+        }
         // Encoding strings cannot fail.
         guard let body = try? JSONEncoder().encode(submission) else { return .refused }
         var quiet = self.options

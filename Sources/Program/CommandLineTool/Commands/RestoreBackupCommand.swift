@@ -2,11 +2,14 @@ import APIClient
 import ArgumentParser
 import BackupCore
 import BackupStorage
+import CatalogCore
+import ConnectorCatalog
 import CoreTypes
 import FluentSyntax
 import Foundation
 import JobPlan
 import ObjectStorage
+import Platform
 
 /// `weir backup restore URL`, which restores the data of a backup and starts its jobs.
 struct RestoreBackupCommand: ToolCommand {
@@ -38,6 +41,9 @@ struct RestoreBackupCommand: ToolCommand {
 
     @Flag(help: "Before restoring, remove the cluster's existing copies of the spaces in the backup.")
     var replace = false
+
+    @Flag(help: "Let the programs' batch jobs replace their earlier output. Streams always keep theirs.")
+    var overwrite = false
 
     @OptionGroup var bucket: BucketOptions
     @OptionGroup var address: ServerAddress
@@ -74,6 +80,11 @@ struct RestoreBackupCommand: ToolCommand {
             }
             if jobs.contains(where: { $0.submission.takeOver == true }) {
                 console.note("warning: output that the lost cluster wrote after the backup will be written again")
+            }
+            for job in jobs where self.withoutState.contains(job.id) {
+                console.note(
+                    "warning: \(job.id) adds to its earlier output, so input that it reads again appears twice"
+                )
             }
             if backup.manifest.spaceCount > 0, jobs.contains(where: { !QueryFile.isSQL($0.submission.name ?? "") }) {
                 console.note(
@@ -132,10 +143,13 @@ struct RestoreBackupCommand: ToolCommand {
         for (name, value) in self.bucket.values where name.hasPrefix("\(job.id):") {
             args[String(name.dropFirst(job.id.count + 1))] = value
         }
+        args[ConnectorCatalog.keptOutputParameter] = String(
+            self.overwrite ? 0 : SystemWallClock().millisecondsSince1970
+        )
         job.submission.args = args
+        if self.overwrite { job.submission.overwrite = true }
         if self.withoutState.contains(job.id) {
-            // A stream without state would replace the output of the lost cluster.
-            (job.submission.from, job.submission.takeOver, job.submission.overwrite) = (nil, nil, false)
+            (job.submission.from, job.submission.takeOver, job.submission.overwrite) = (nil, nil, self.overwrite)
         } else if !job.streams.isEmpty {
             (job.submission.from, job.submission.takeOver) = (backup.folder[job.id].url.text, true)
         }
@@ -165,8 +179,12 @@ struct RestoreBackupCommand: ToolCommand {
             !name.hasPrefix("s3.") && !backup.manifest.jobs.contains { name.hasPrefix("\($0.id):") }
                 && !jobs.contains { $0.submission.args?[name] != nil }
         }.map { "no job was submitted with the parameter \($0); to add it to a job, use -D JOB:name=value" }
+        let secrets = jobs.allSatisfy(\.storedSecrets.isEmpty) ? [] : try self.existingSecrets()
         for job in jobs {
             let title = "\(job.id) (\(job.submission.name ?? ""))"
+            problems += job.storedSecrets.filter { !secrets.contains($0) }.map {
+                "\(title) needs a stored secret that backups do not contain; run CREATE SECRET \($0) AS '…' first"
+            }
             problems += job.secrets.filter { job.submission.args?[$0] == nil }.map {
                 "\(title) needs a secret that backups do not contain; add -D \(job.id):\($0)@FILE"
             }
@@ -190,6 +208,12 @@ struct RestoreBackupCommand: ToolCommand {
         return problems
     }
 
+    private func existingSecrets() throws -> [String] {
+        struct Listing: Decodable { let rows: [[String: String]] }
+        let listing = try self.server.reply(.post, "/v1/sql", body: Array("SHOW SECRETS".utf8), as: Listing.self).0
+        return listing.rows.flatMap(\.values)
+    }
+
     private func start(_ job: BackupManifest.Job, _ console: Console) throws -> CommandStatus {
         let body = Array(try JSONEncoder().encode(job.submission))
         let started = try self.server.reply(.post, "/v1/jobs", body: body, as: JobDocument.self).0
@@ -197,6 +221,16 @@ struct RestoreBackupCommand: ToolCommand {
         console.write("\(started.id) resumes \(job.id) (\(started.program))")
         console.flush()
         return DeploymentWait(id: started.id, options: self.server, console: console).run()
+    }
+}
+
+extension BackupManifest.Job {
+    /// The secrets of the SQL catalog that the job uses, and that no parameter supplies.
+    var storedSecrets: [String] {
+        PinnedObjects(in: Array(self.submission.source.utf8)).secrets.sorted().filter {
+            self.submission.args?[PinnedObjects.parameter($0)] == nil
+                && !self.secrets.contains(PinnedObjects.parameter($0))
+        }
     }
 }
 

@@ -140,6 +140,7 @@ struct RunCommand: ToolCommand {
         options.settings.checkpointInterval = self.streaming.checkpointInterval
         options.settings.untilIdle = self.streaming.untilIdle
         options.streaming = self.streaming.options
+        if self.streaming.takeOver { options.parameters[ConnectorCatalog.keptOutputParameter] = "0" }
         let parameters = options.parameters
         options.streaming.remote = self.streaming.savepoint.map { address in
             RemoteSavepoint(address) { try BucketOptions.folder($0, parameters) }
