@@ -14,6 +14,8 @@ package enum NarrowType: UInt8, Hashable, Sendable {
     case widenedFloat
     /// `CHAR(n)`, `jsonb`, and text that a database sorts in another order, which only the binder distinguishes.
     case padded, jsonb, label
+    /// The text of a database's value that has its own equality and functions, such as `citext` or a range.
+    case opaque
 
     /// The values of an integer type.
     package var range: ClosedRange<Int128>? {
@@ -31,7 +33,7 @@ package enum NarrowType: UInt8, Hashable, Sendable {
     /// The type as which queries process the values.
     package var widened: SQLType? {
         switch self {
-        case .wide, .padded, .jsonb, .label: nil
+        case .wide, .padded, .jsonb, .label, .opaque: nil
         case .tinyint, .smallint, .utinyint, .usmallint: .integer
         case .uinteger: .bigint
         case .ubigint: .decimal(precision: 20, scale: 0)

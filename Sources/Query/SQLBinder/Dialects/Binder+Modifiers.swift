@@ -17,6 +17,8 @@ enum TypeModifier: Hashable, Sendable {
     case providedNumber
     /// A value of a database, such as an enum, that Weir can order only as text.
     case label
+    /// A value of a database, such as `citext` or a range, whose equality and functions also differ from those of text.
+    case opaque
     case jsonb
 
     /// Creates the modifier that a connector or a materialized view has recorded in a field.
@@ -25,6 +27,7 @@ enum TypeModifier: Hashable, Sendable {
         case .uuid: self = .providedUUID
         case .padded: self = .length(.max, isPadded: true)
         case .label: self = .label
+        case .opaque: self = .opaque
         case .jsonb: self = .jsonb
         default: return nil
         }
@@ -35,6 +38,7 @@ enum TypeModifier: Hashable, Sendable {
         case .uuid, .providedUUID: .uuid
         case .length(_, isPadded: true): .padded
         case .label: .label
+        case .opaque: .opaque
         case .jsonb: .jsonb
         default: nil
         }
@@ -129,7 +133,7 @@ extension Binder {
             return isPadded ? try .makeCall("rtrim", [text], at: range) : text
         case .secondPlaces(let places): return try .makeCall("::time", [value, .bigint(places)], at: range)
         case .uuid: return try .makeCall(isLenient ? "::uuid?" : "::uuid", [value], at: range)
-        case .plainNumeric, .providedUUID, .providedNumber, .label, .jsonb, nil: return value
+        case .plainNumeric, .providedUUID, .providedNumber, .label, .opaque, .jsonb, nil: return value
         }
     }
 
@@ -137,7 +141,7 @@ extension Binder {
     func trackModifiers(of table: TableDefinition, in rows: BoundQuery) {
         for (field, column) in zip(rows.fields, rows.plan.columns) {
             guard let modifier = table.modifiers[field.name],
-                table.enforcesModifiers || [.providedUUID, .providedNumber, .label].contains(modifier)
+                table.enforcesModifiers || [.providedUUID, .providedNumber, .label, .opaque].contains(modifier)
             else { continue }
             self.modifiers[column.expression] = modifier
         }

@@ -38,6 +38,7 @@ extension Binder {
     ///
     /// JSON values whose shape was sampled are converted to nested types if they are written to Parquet or Avro.
     private func narrowed(_ rows: BoundQuery, for destination: TableReference?, declared: [Field]?) -> BoundQuery {
+        self.warnOfOpaqueValues(in: rows.plan)
         var inference = NarrowTypeInference(declared: self.narrowTypes)
         let plan = inference.rewrite(rows.plan)
         let storesTypes = destination?.storesTypes == true
