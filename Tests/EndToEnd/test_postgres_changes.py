@@ -56,9 +56,10 @@ class WithDatabase(harness.WithDirectory):
         return subprocess.run([harness.WEIR, *arguments], cwd=self.directory, capture_output=True, text=True, timeout=60,
                               env=os.environ | {"WEIR_SERVER": f"127.0.0.1:{self.server.port}"})
 
-    def start(self, program, *options, state=STATE, user="postgres"):
+    def start(self, program, *options, state=STATE, user="postgres", url=None):
         path = self.write("job.fl" if program.startswith("(") else "job.sql", program)
-        self.job = serving.Running(harness.WEIR, self.directory, path, "-D", f"postgres.url={self.server.url(user=user)}", *state, *options)
+        self.job = serving.Running(harness.WEIR, self.directory, path, "-D", f"postgres.url={url or self.server.url(user=user)}",
+                                   *state, *options)
         self.addCleanup(self.job.stop)
 
     def kill(self):

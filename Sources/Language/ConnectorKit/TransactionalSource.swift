@@ -37,6 +37,9 @@ package protocol TransactionalReader: RemoteStreamReader {
     /// The position after the last transaction that has been delivered completely, or 0 until the snapshot has been.
     var position: Int64 { get }
 
+    /// A value that identifies the log before ``position``, and that a resumed split has as its `recordTime`.
+    var historyMark: Int64? { get }
+
     /// Notes that a checkpoint may contain the current position.
     func noteCheckpoint()
 

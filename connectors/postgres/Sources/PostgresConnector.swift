@@ -53,7 +53,9 @@ package struct PostgresConnector: TableConnector {
 
     private func address(_ call: ConnectorSettings, as role: ConnectorRole) throws(QueryError) -> TableAddress {
         do { _ = try self.accepts(call, as: role) } catch { throw QueryError(error) }
-        do { return try TableAddress(call, self.context) } catch { throw error.queryError("use the PostgreSQL table") }
+        do { return try TableAddress(call, self.context, isWritten: role != .batchSource) } catch {
+            throw error.queryError("use the PostgreSQL table")
+        }
     }
 
     package func schema(
@@ -140,7 +142,7 @@ package struct PostgresConnector: TableConnector {
 
     private func recordTarget(_ call: ConnectorSettings) throws(ConnectorError) -> SinkTarget {
         _ = try self.accepts(call, as: .batchSink)
-        do { return SinkTarget(try TableAddress(call, self.context), schema: nil) } catch {
+        do { return SinkTarget(try TableAddress(call, self.context, isWritten: true), schema: nil) } catch {
             throw call.error("\(error)")
         }
     }
@@ -152,12 +154,12 @@ struct TableAddress: Sendable, CustomStringConvertible, CustomReflectable {
     let server: PostgresServer
     let outage: Outage
 
-    init(_ call: ConnectorSettings, _ context: ConnectorContext) throws(PostgresError) {
+    init(_ call: ConnectorSettings, _ context: ConnectorContext, isWritten: Bool) throws(PostgresError) {
         guard call.texts.isEmpty != (call.text("query") == nil) else {
             throw PostgresError("it needs either the name of a table (table_name in SQL) or the option query")
         }
         self.call = call
-        self.server = try PostgresServer(call, context)
+        self.server = try PostgresServer(call, context, needsPrimary: isWritten)
         self.outage = Outage(self.server, call)
     }
 

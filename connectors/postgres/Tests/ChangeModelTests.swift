@@ -14,6 +14,9 @@ private struct ModelServer {
     private(set) var history: [(end: Int64, tables: Tables, messages: [[UInt8]])] = [(10, [[:], [:]], [])]
     var confirmed: Int64 = 10
 
+    /// The commit time, which a restore does not turn back.
+    var clock: Int64 = 0
+
     var end: Int64 { self.history[self.history.count - 1].end }
 
     static func number(_ value: some BinaryInteger, _ width: Int) -> [UInt8] {
@@ -41,6 +44,7 @@ private struct ModelServer {
     mutating func commit(using random: inout SplitMix64) {
         var (tables, changes) = (self.history[self.history.count - 1].tables, [[UInt8]]())
         let end = self.end + 10
+        self.clock += 1
         for _ in 0..<random.next() % 6 {
             let (table, key, other) = (Int(random.next() % 2), Int64(random.next() % 6), Int64(random.next() % 6))
             let (oid, text) = (
@@ -68,7 +72,8 @@ private struct ModelServer {
             }
         }
         let (begin, commit) = (
-            Self.message("B", Self.number(0, 20)), Self.message("C", Self.number(0, 9), Self.number(end, 8))
+            Self.message("B", Self.number(end - 5, 8), Self.number(self.clock, 8), Self.number(0, 4)),
+            Self.message("C", Self.number(0, 9), Self.number(end, 8))
         )
         self.history.append((end, tables, changes.isEmpty ? [Self.keepalive(end)] : [begin] + changes + [commit]))
     }
@@ -94,7 +99,7 @@ private struct ModelJob {
 
     var server = ModelServer()
     var tables: Tables = [[:], [:]]
-    var checkpoints: [(position: Int64, tables: Tables)] = [(10, [[:], [:]])]
+    var checkpoints: [(position: Int64, tables: Tables, mark: Int64?)] = [(10, [[:], [:]], nil)]
     var queue = ChangeQueue<Never>(memberCount: 2, position: 10)
     var assembler = ChangeAssembler(tables: [], position: 0)
     var feedback = SlotFeedback(confirmed: 0)
@@ -103,10 +108,11 @@ private struct ModelJob {
     mutating func reconnect() throws {
         let (position, slot) = (self.queue.received, SlotState(name: "s", confirmed: self.server.confirmed))
         try SlotState.check(slot, named: "s", resumingAt: position, endOfLog: self.server.end)
-        self.assembler = ChangeAssembler(tables: [1, 2], position: position)
+        let history = HistoryCheck(self.queue.receivedMark, confirmed: slot.confirmed, end: position)
+        self.assembler = ChangeAssembler(tables: [1, 2], position: position, history: history)
         for member in 0..<2 { self.assembler.define(member, as: Self.layout) }
         (self.inFlight, self.feedback) = (
-            self.server.messages(after: position), SlotFeedback(confirmed: slot.confirmed)
+            self.server.messages(after: self.assembler.received), SlotFeedback(confirmed: slot.confirmed)
         )
     }
 
@@ -117,7 +123,7 @@ private struct ModelJob {
             withExtendedLifetime(message) {}
         }
         if publishes, let pages = self.assembler.takeCommitted() {
-            self.queue.add(.init(pages: pages, end: self.assembler.position))
+            self.queue.add(.init(pages: pages, end: self.assembler.position, mark: self.assembler.mark))
         }
     }
 
@@ -146,10 +152,13 @@ private struct ModelJob {
         case 9:
             self.checkpoints.removeLast(Int.random(in: 0..<self.checkpoints.count, using: &random))
             let restored = self.checkpoints[self.checkpoints.count - 1]
-            (self.queue, self.tables) = (ChangeQueue(memberCount: 2, position: restored.position), restored.tables)
+            let mark = CommitMark(stored: restored.mark, before: restored.position)
+            self.queue = ChangeQueue(memberCount: 2, position: restored.position, mark: mark)
+            self.tables = restored.tables
             try self.reconnect()
         case 10..<20 where self.queue.allowsBarrier:
-            self.checkpoints = Array(self.checkpoints.suffix(2)) + [(self.queue.position, self.tables)]
+            let mark = self.queue.mark.stored(before: self.queue.position)
+            self.checkpoints = Array(self.checkpoints.suffix(2)) + [(self.queue.position, self.tables, mark)]
         case 20..<45: try self.deliver(Int(random.next() % 2))
         default: try self.receive(publishes: random.next() % 2 == 0)
         }
@@ -181,6 +190,45 @@ private struct ModelJob {
         #expect(job.queue.position == job.server.end)
         #expect(job.tables == job.server.history.last?.tables)
         #expect(job.server.confirmed == job.checkpoints[0].position)
+    }
+
+    @Test(arguments: Seeds.first(200))
+    func `a restored server is refused if and only if changes differ before the position`(seed: UInt64) throws {
+        var (job, random) = (ModelJob(), SplitMix64(seed: seed))
+        try job.reconnect()
+        for step in 0..<Int64(60) { try job.step(now: step, using: &random) }
+        var copy = job.server
+        for step in 60..<Int64(120) { try job.step(now: step, using: &random) }
+        copy.clock = job.server.clock
+        while copy.end < job.server.end { copy.commit(using: &random) }
+        let divergent = zip(job.server.history, copy.history).filter {
+            $0.end <= job.queue.received && $0.messages != $1.messages
+        }
+        let differs = divergent.flatMap { $0.messages + $1.messages }.contains { message in
+            message.count > 25 && "IUDT".utf8.contains(message[25])
+        }
+
+        job.server = copy
+        let refusals = (0..<2).map { _ in
+            do {
+                try job.reconnect()
+                while !job.inFlight.isEmpty { try job.receive(publishes: true) }
+                return false
+            } catch {
+                return error as? PostgresError == HistoryCheck.diverged
+            }
+        }
+
+        #expect(refusals == [differs, differs], "seed \(seed)")
+    }
+
+    @Test func `a stored mark keeps large positions, and forgets a transaction that is terabytes old`() {
+        let mark = CommitMark(position: 1 << 50 - 8, microseconds: 123_456_789)
+
+        let read = [1 << 50 + 8, 1 << 51].map { CommitMark(stored: mark.stored(before: $0), before: $0) }
+
+        #expect(read[0] == mark)
+        #expect(read[1]?.isTransaction == false)
     }
 
     @Test func `the status is sent every five seconds without any progress`() {

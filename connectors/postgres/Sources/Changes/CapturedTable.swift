@@ -12,7 +12,7 @@ struct CapturedTable {
     /// The `attnum` of each of the relation's columns.
     private let numbers: [Int]
 
-    /// The columns that the server sends.
+    /// The columns that every version of the server sends.
     var columns: [PostgresColumn] { self.relation.columns.filter { !$0.isGenerated } }
 
     init(named name: String, _ connection: PostgresConnection) throws(PostgresError) {
@@ -69,13 +69,18 @@ struct CapturedTable {
         """
     }
 
+    /// Returns the condition that the row `c` of `pg_class` has a stored (`s`) or a virtual (`v`) generated column.
+    static func hasGeneratedColumn(ofKind kind: String) -> String {
+        "EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attgenerated = '\(kind)' AND NOT attisdropped)"
+    }
+
     private func checkParts(_ connection: PostgresConnection) throws(PostgresError) {
         let table = self.relation
         let query = """
-            SELECT oid::regclass, relkind, relpersistence, relreplident, oid = \(table.oid) FROM pg_class
-            WHERE oid IN (\(Self.tree(of: [table.oid]))) ORDER BY oid
+            SELECT oid::regclass, relkind, relpersistence, relreplident, oid = \(table.oid), \(Self.hasGeneratedColumn(ofKind: "v"))
+            FROM pg_class c WHERE oid IN (\(Self.tree(of: [table.oid]))) ORDER BY oid
             """
-        for part in try connection.rows(query, width: 5) {
+        for part in try connection.rows(query, width: 6) {
             guard table.kind == "p" || part[4] == "t" else {
                 throw PostgresError(
                     "\(part[0]) inherits from \(table), and the server does not publish their changes as one table",
@@ -86,6 +91,14 @@ struct CapturedTable {
                 throw PostgresError(
                     "the changes of \(part[0]) are not logged",
                     help: "run ALTER TABLE \(part[0]) SET LOGGED"
+                )
+            }
+            guard part[3] != "f" || part[5] == "f" else {
+                let key = table.primaryKey.isEmpty ? "ADD PRIMARY KEY (…), " : ""
+                throw PostgresError(
+                    "\(part[0]) has REPLICA IDENTITY FULL and a virtual generated column, so its updates and deletions "
+                        + "would fail once it is published",
+                    help: "run ALTER TABLE \(part[0]) \(key)REPLICA IDENTITY DEFAULT"
                 )
             }
             let isIntermediate = part[1] == "p" && part[4] == "f"
@@ -106,6 +119,22 @@ struct CapturedTable {
         var letters = [Character](repeating: "-", count: self.numbers.last ?? 0)
         for (column, number) in zip(self.relation.columns, self.numbers) { letters[number - 1] = column.type.category }
         return String(letters)
+    }
+
+    /// Returns the value of ``TableBookmark/columnDigests``.
+    func columnDigests(for schema: RowSchema?) throws(PostgresError) -> [Int: UInt32] {
+        let used = schema == nil ? [] : try self.layout(for: schema).columns
+        return Dictionary(used.map { (self.number(of: $0), TableBookmark.digest(ofColumn: $0.name.lowercased())) }) {
+            $1
+        }
+    }
+
+    private func number(of column: PostgresColumn) -> Int {
+        self.relation.columns.firstIndex(of: column).map { self.numbers[$0] } ?? 0
+    }
+
+    private func replaced(_ column: PostgresColumn) -> PostgresError {
+        PostgresError("\(self.title(column)) has been replaced by another column", help: SlotState.restartAdvice)
     }
 
     /// Returns the columns and the key of a SQL table.
@@ -183,6 +212,8 @@ struct CapturedTable {
             guard number <= known.count else {
                 throw PostgresError("\(self.title(column)) was added after the snapshot", help: SlotState.restartAdvice)
             }
+            let (digest, digests) = (TableBookmark.digest(ofColumn: column.name.lowercased()), bookmark.columnDigests)
+            guard digests[number] == digest || !digests.values.contains(digest) else { throw self.replaced(column) }
             let (old, new) = (known[number - 1], column.type.category)
             guard old == new || (old, new) == ("i", "n") else {
                 throw PostgresError(
@@ -194,26 +225,41 @@ struct CapturedTable {
         }
     }
 
+    private func hasDroppedColumn(before column: PostgresColumn, since bookmark: TableBookmark) -> Bool {
+        bookmark.categories.prefix(self.number(of: column)).enumerated().contains {
+            $1 != "-" && !self.numbers.contains($0 + 1)
+        }
+    }
+
     /// Returns the layout of the changes that follow a `Relation` message, whose columns have the given types.
     func layout(
         for schema: RowSchema?,
         after message: LogRelation,
-        types: [PostgresType]
+        types: [PostgresType],
+        since bookmark: TableBookmark
     ) throws(PostgresError) -> ChangeLayout {
         let (current, now) = (try self.layout(for: schema), self.columns)
-        var names = message.names
+        // Generated columns are published only so that the application can update the table.
+        let generated = self.relation.columns.filter(\.isGenerated).map(\.name)
+        let kept = message.names.indices.filter { !generated.contains(message.names[$0]) }
+        let identity = message.identity.compactMap(kept.firstIndex)
+        guard message.hasOldRows || identity.count == message.identity.count else { throw self.changedKey }
+        var names = kept.map { message.names[$0] }
         // A query can continue after a column has been renamed and has received its old name again.
         if schema != nil, names.count == now.count, zip(names, now).count(where: { $0 != $1.name }) == 1 {
             names = now.map(\.name)
         }
         // Only the catalogue has the number of an array's dimensions.
-        let sent = zip(names, types).map { name, type in
+        let sent = zip(names, kept.map { types[$0] }).map { name, type in
             now.first { $0.name == name && $0.type.declared == type.declared } ?? PostgresColumn(name: name, type: type)
         }
-        var (positions, key) = (Array(sent.indices), message.identity)
+        var (positions, key) = (Array(sent.indices), identity)
         if let schema {
             positions = try zip(current.columns, schema.fields).map { column, field throws(PostgresError) in
                 if let found = names.firstIndex(of: column.name), sent[found].type.isReadable(as: field.type) {
+                    // This detects names that were exchanged only for a while.
+                    let hasMoved = names.count == now.count && now[found] != column
+                    if hasMoved, !self.hasDroppedColumn(before: column, since: bookmark) { throw self.replaced(column) }
                     return found
                 }
                 throw PostgresError(
@@ -223,9 +269,7 @@ struct CapturedTable {
             }
             key = current.key
             // The server allows only inserts while a published table has no replica identity.
-            guard
-                message.hasOldRows || message.identity.isEmpty
-                    || key.map({ positions[$0] }).sorted() == message.identity
+            guard message.hasOldRows || identity.isEmpty || key.map({ positions[$0] }).sorted() == identity
             else { throw self.changedKey }
         } else if message.hasOldRows {
             key = self.keys[0].allSatisfy(names.contains) ? self.keys[0].compactMap(names.firstIndex) : []
@@ -233,8 +277,8 @@ struct CapturedTable {
         return ChangeLayout(
             table: current.table,
             columns: positions.map { sent[$0] },
-            positions: positions,
-            width: sent.count,
+            positions: positions.map { kept[$0] },
+            width: message.names.count,
             key: key,
             isForRecords: schema == nil
         )

@@ -33,9 +33,8 @@ final class ChangeChannel: Sendable {
     static var now: Int64 { SystemMonotonicClock().nanoseconds / 1_000_000 }
 
     /// Starts the thread that reads the slot.
-    init(_ capture: SlotCapture, position: Int64, scratchDirectory: String, wake: @escaping @Sendable () -> Void) {
-        let queue = Queue(memberCount: capture.members.count, position: position)
-        self.state = Mutex(State(queue: queue, isNeeded: position != LogPosition.beforeSnapshot))
+    init(_ capture: SlotCapture, queue: Queue, scratchDirectory: String, wake: @escaping @Sendable () -> Void) {
+        self.state = Mutex(State(queue: queue, isNeeded: queue.position != LogPosition.beforeSnapshot))
         do {
             try DetachedThread.start(name: "weir-changes") {
                 ChangeReceiver(capture, self, scratchDirectory: scratchDirectory, wake: wake).run()

@@ -12,7 +12,7 @@ final class ChangeGroup {
     let sources: [ChangeSource]
     private let scratchDirectory: String
     private let wake: @Sendable () -> Void
-    private var splits: [(bookmark: TableBookmark, position: Int64)?]
+    private var splits: [(bookmark: TableBookmark, position: Int64, mark: CommitMark?)?]
 
     /// The channel of each source, and the index of the source among that channel's members.
     private(set) var places: [(channel: ChangeChannel, member: Int)?]
@@ -30,17 +30,21 @@ final class ChangeGroup {
         self.places = sources.map { _ in nil }
     }
 
-    func assign(_ bookmark: TableBookmark, at position: Int64, to index: Int) {
-        self.splits[index] = (bookmark, position)
+    func assign(_ bookmark: TableBookmark, at split: StreamSplit, to index: Int) {
+        self.splits[index] = (bookmark, split.position, CommitMark(stored: split.recordTime, before: split.position))
         let splits = self.splits.compactMap(\.self)
         guard splits.count == self.sources.count else { return }
         for indexes in Dictionary(grouping: splits.indices, by: { splits[$0].bookmark.slot }).values {
             let capture = SlotCapture(members: indexes.map { (self.sources[$0], splits[$0].bookmark) })
             // The positions can differ only by a part of the log that has no changes of these tables.
             let position = indexes.map { splits[$0].position }.max() ?? LogPosition.beforeSnapshot
+            // An earlier version replaces only the marks of the tables that change, which makes the others outdated.
+            let marks = indexes.compactMap { splits[$0].mark }
+            let isMarked = marks.count == indexes.count && position != LogPosition.beforeSnapshot
+            let mark = isMarked ? marks.max { $0.position < $1.position } : nil
             let channel = ChangeChannel(
                 capture,
-                position: position,
+                queue: .init(memberCount: indexes.count, position: position, mark: mark),
                 scratchDirectory: self.scratchDirectory,
                 wake: self.wake
             )
@@ -77,7 +81,7 @@ final class ChangeReader: TransactionalReader {
             guard let bookmark = TableBookmark(split.name) else {
                 throw PostgresError("the split '\(split.name)' is not that of a table").connectorError(self.action)
             }
-            self.group.assign(bookmark, at: split.position, to: self.index)
+            self.group.assign(bookmark, at: split, to: self.index)
         }
     }
 
@@ -137,6 +141,13 @@ final class ChangeReader: TransactionalReader {
     var allowsBarrier: Bool { self.group.current == nil }
     var position: Int64 { self.withState { state, _ in state.queue.position } ?? LogPosition.beforeSnapshot }
     var warning: String? { self.withState { state, _ in state.warning } }
+
+    var historyMark: Int64? {
+        self.withState { state, _ in
+            let position = state.queue.position
+            return position == LogPosition.beforeSnapshot ? nil : state.queue.mark.stored(before: position)
+        }
+    }
 
     func noteCheckpoint() {
         guard self.position != LogPosition.beforeSnapshot else { return }

@@ -36,16 +36,19 @@ extension ChangeReceiver {
         connection.whileWaiting = self.waiting()
         try connection.execute("COMMIT")
         if !slot.isTemporary { try self.keep(temporary, at: start, connection) }
-        self.publish(through: start)
+        self.publish(through: start, mark: CommitMark(position: start))
     }
 
     /// Creates the publication, which must be older than the slot for its changes to be decoded.
     private func createPublication(_ connection: PostgresConnection) throws(PostgresError) {
         let (name, tables) = (self.capture.publication, try self.capture.open(connection))
-        var statements = PostgresConnection.creation(ofPublication: name, for: tables)
+        var statements = connection.creation(ofPublication: name, for: tables)
         if self.capture.namedPublication == nil {
             // Another job may be dropping the same leftovers.
             try? connection.dropUnusedPublications(of: self.capture.slot.name)
+            if try connection.ownsPublication(name, where: "NOT pubupdate") {
+                try connection.execute("DROP PUBLICATION \(Quoted.name(name))")
+            }
             statements += "; COMMENT ON PUBLICATION \(Quoted.name(name)) IS '\(PostgresConnection.publicationComment)'"
         }
         if try !connection.hasPublication(name) { try connection.execute(statements) }

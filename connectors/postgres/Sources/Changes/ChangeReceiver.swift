@@ -46,7 +46,7 @@ final class ChangeReceiver {
             let start = self.position
             do { try self.receive() } catch {
                 if !error.isTransient {
-                    failure = error
+                    failure = self.protectingWrites(after: error)
                 } else if self.capture.slot.isTemporary, self.position != LogPosition.beforeSnapshot {
                     failure = PostgresError(
                         "the temporary replication slot was lost with the connection (\(error.message))",
@@ -69,6 +69,17 @@ final class ChangeReceiver {
         try? self.removeUnneededSlot()
     }
 
+    /// Stops publishing if a migration has made the publication block the application, and returns the error to report.
+    private func protectingWrites(after error: PostgresError) -> PostgresError {
+        guard !self.channel.isClosed, self.capture.namedPublication == nil,
+            let table = try? self.connect().disableIfBlocking(publication: self.capture.ownPublication)
+        else { return error }
+        return PostgresError(
+            "\(error); Weir has disabled its publication, so that the application can still write to \(table)",
+            help: error.help.contains(SlotState.restartAdvice) ? "" : SlotState.restartAdvice
+        )
+    }
+
     private func receive() throws(PostgresError) {
         let connection = try self.connect(isForReplication: true)
         let system = try connection.row("IDENTIFY_SYSTEM", width: 4)
@@ -82,6 +93,7 @@ final class ChangeReceiver {
         try connection.execute(
             "SET application_name = \(Quoted.literal(self.capture.ownPublication)); SET lock_timeout = 0"
         )
+        try connection.publishGeneratedColumns(in: self.capture.ownPublication)
         if self.position == LogPosition.beforeSnapshot { try self.readSnapshot(connection) }
         var stream = try ChangeStream(self, connection)
         try stream.run()
@@ -138,9 +150,9 @@ final class ChangeReceiver {
     }
 
     /// Passes the current batch to the readers.
-    func publish(through end: Int64) {
+    func publish(through end: Int64, mark: CommitMark?) {
         var batch = exchange(&self.batch, with: .init())
-        (batch.end, self.fileBytes) = (end, 0)
+        (batch.end, batch.mark, self.fileBytes) = (end, mark, 0)
         self.channel.state.withLock { state in
             state.queue.add(batch)
             state.isReceiving = false

@@ -143,8 +143,14 @@ struct ChangeSource: FingerprintedSource, PacedSource, ReservingSource, WarningS
         try connection.requireSeparate(tables)
         try connection.requirePublication(publications.first, for: tables)
         try connection.requireCapacity(for: slot)
-        return zip(members, tables).map {
-            TableBookmark(table: $0.table, slot: slot, oid: $1.relation.oid, categories: $1.categories)
+        return try zip(members, tables).map { member, table throws(PostgresError) in
+            TableBookmark(
+                table: member.table,
+                slot: slot,
+                oid: table.relation.oid,
+                categories: table.categories,
+                columnDigests: try table.columnDigests(for: member.schema)
+            )
         }
     }
 

@@ -21,6 +21,12 @@ struct ChangeStream {
     /// The pause that lets messages accumulate, because the server sends each one in its own packet.
     private static let pauseMicroseconds: UInt32 = 200
 
+    /// The minimum time between two advances of a slot that is not confirmed through its connection.
+    private static let advanceInterval: Int64 = 10_000
+
+    /// The number of times, 20 ms apart, that an advance checks whether the server has released the slot.
+    private static let departureLimit = 150
+
     private let receiver: ChangeReceiver
     private let capture: SlotCapture
     private let connection: PostgresConnection
@@ -36,6 +42,10 @@ struct ChangeStream {
     private var published: (position: Int64, time: Int64)
     private var probedAt: Int64 = 0
     private var receivedAt = ChangeChannel.now
+    private let startedAt = ChangeChannel.now
+
+    /// The time from which the slot may be advanced, which is nil until the history has been checked.
+    private var advanceAt: Int64?
 
     init(_ receiver: ChangeReceiver, _ connection: PostgresConnection) throws(PostgresError) {
         self.receiver = receiver
@@ -46,7 +56,7 @@ struct ChangeStream {
         self.assembler = ChangeAssembler(tables: receiver.capture.tables, position: receiver.position)
     }
 
-    /// Reads changes until the connection fails or the job stops.
+    /// Reads changes until the connection fails or must be replaced, or until the job stops.
     mutating func run() throws(PostgresError) {
         try self.start()
         while true {
@@ -55,11 +65,23 @@ struct ChangeStream {
                 ($0.isClosed, $0.queue.isFull, $0.released)
             }
             // No run can resume from a temporary slot, so it does not need to retain anything.
-            let confirmed = self.capture.slot.isTemporary ? self.published.position : released
-            if let status = self.feedback.tick(now: now, received: self.assembler.position, released: confirmed) {
+            var confirmed = self.capture.slot.isTemporary ? self.published.position : released
+            // A confirmation would discard the evidence that the server has another history.
+            if self.assembler.history != nil { confirmed = LogPosition.beforeSnapshot }
+            if let status = self.feedback.tick(now: now, received: self.assembler.received, released: confirmed) {
                 try self.send(status)
             }
             guard !isClosed else { return }
+            if self.advanceAt == nil, self.assembler.history == nil {
+                // Each connection decodes the retained log again, which should take at most a tenth of the time.
+                self.advanceAt = now + max(Self.advanceInterval, 10 * (now - self.startedAt))
+            }
+            if self.feedback.needsAdvance(to: confirmed), now >= self.advanceAt ?? .max,
+                !self.assembler.isInTransaction,
+                self.published.position == self.assembler.position
+            {
+                return try self.advanceSlot(to: confirmed)
+            }
             let isRequested = self.capture.members[0].source.probe.isPending.exchange(false, ordering: .relaxed)
             if isRequested || now - self.probedAt >= Self.probeInterval { try self.probe() }
             if isFull {
@@ -72,28 +94,47 @@ struct ChangeStream {
     }
 
     private mutating func start() throws(PostgresError) {
-        try self.checkSlot()
+        let slot = try self.checkSlot()
         try self.probe()
+        if !self.capture.slot.isTemporary { try self.connection.enableFailover(of: slot) }
         // The timeout frees the slot of a node that has failed without closing its connection.
         let timeout = self.capture.slot.isTemporary ? Self.silenceLimits.upperBound : self.receiver.silenceLimit
         try self.connection.execute("SET wal_sender_timeout = \(timeout)")
         // Replication commands have no escape strings, and treat backslashes literally.
         let publication = Quoted.escaping("'", in: Quoted.name(self.capture.publication))
         try self.connection.execute(
-            "START_REPLICATION SLOT \(Quoted.name(self.capture.slot.name)) LOGICAL \(LogPosition.text(self.assembler.position)) "
+            "START_REPLICATION SLOT \(Quoted.name(self.capture.slot.name)) LOGICAL \(LogPosition.text(self.assembler.received)) "
                 + "(proto_version '1', publication_names '\(publication)')"
         )
         // Another client could move the slot until this connection acquired it.
-        try self.checkSlot()
+        _ = try self.checkSlot()
         self.receiver.warn(nil)
     }
 
-    private mutating func checkSlot() throws(PostgresError) {
+    private mutating func checkSlot() throws(PostgresError) -> SlotState {
         let name = self.capture.slot.name
-        let slot = try self.catalog.slot(named: name)
+        let (found, position) = (try self.catalog.slot(named: name), self.assembler.position)
         let end = try self.catalog.value("SELECT pg_current_wal_lsn()").flatMap(LogPosition.parse) ?? 0
-        try SlotState.check(slot, named: name, resumingAt: self.assembler.position, endOfLog: end)
-        self.feedback = SlotFeedback(confirmed: slot?.confirmed ?? 0)
+        let slot = try SlotState.check(found, named: name, resumingAt: position, endOfLog: end)
+        let mark = self.receiver.channel.state.withLock { $0.queue.receivedMark }
+        let history = HistoryCheck(mark, confirmed: slot.confirmed, end: position)
+        self.assembler = ChangeAssembler(tables: self.capture.tables, position: position, history: history)
+        self.feedback.confirmed = slot.confirmed
+        return slot
+    }
+
+    /// Ends the replication, because the server can advance only a slot that is not in use.
+    private func advanceSlot(to position: Int64) throws(PostgresError) {
+        let name = self.capture.slot.name
+        self.connection.close()
+        for _ in 0..<Self.departureLimit {
+            guard try self.catalog.slot(named: name)?.process != nil else { break }
+            self.receiver.channel.wakeup.wait(milliseconds: 20)
+        }
+        self.catalog.whileWaiting = self.receiver.waiting(for: "the replication slot to advance")
+        try self.catalog.execute(
+            "SELECT pg_replication_slot_advance(\(Quoted.literal(name)), '\(LogPosition.text(position))')"
+        )
     }
 
     private func send(_ status: SlotFeedback.Status) throws(PostgresError) {
@@ -106,7 +147,7 @@ struct ChangeStream {
         for _ in 0..<Self.burstLimit {
             if isDue, self.assembler.position > self.published.position, let pages = self.assembler.takeCommitted() {
                 for page in pages { try self.receiver.store(page) }
-                self.receiver.publish(through: self.assembler.position)
+                self.receiver.publish(through: self.assembler.position, mark: self.assembler.mark)
                 (self.published, self.receiver.silenceLimit) = (
                     (self.assembler.position, now), Self.silenceLimits.lowerBound
                 )
@@ -119,7 +160,7 @@ struct ChangeStream {
                 self.receivedAt = now
                 switch try self.assembler.step(message) {
                 case .define(let relation): try self.define(relation)
-                case .reply: try self.send(self.feedback.reply(received: self.assembler.position))
+                case .reply: try self.send(self.feedback.reply(received: self.assembler.received))
                 case nil: break
                 }
             }
@@ -147,10 +188,14 @@ struct ChangeStream {
         let types = try self.catalog.types(relation.types)
         guard types.count == relation.types.count else { throw MessageCursor.malformed }
         for (index, member) in self.capture.members.enumerated() where member.bookmark.oid == relation.oid {
-            self.assembler.define(
-                index,
-                as: try self.tables[index].layout(for: member.source.schema, after: relation, types: types)
-            )
+            do {
+                let (table, schema) = (self.tables[index], member.source.schema)
+                let layout = try table.layout(for: schema, after: relation, types: types, since: member.bookmark)
+                self.assembler.define(index, as: layout)
+            } catch {
+                // The definition may apply only to a transaction that the job has already read.
+                self.assembler.refuse(index, with: error)
+            }
         }
     }
 
@@ -160,19 +205,22 @@ struct ChangeStream {
             "ANY (ARRAY\(self.capture.tables)::oid[])", Quoted.literal(self.capture.publication)
         )
         let query = """
+            SET LOCAL jit = off;
             SELECT pg_current_wal_flush_lsn(),
               (SELECT sum(xmin::text::bigint) FROM (
-                SELECT xmin FROM pg_class WHERE oid = \(tables)
+                SELECT xmin FROM pg_class WHERE oid = ANY (ARRAY(\(CapturedTable.tree(of: self.capture.tables))))
                 UNION ALL SELECT xmin FROM pg_attribute WHERE attrelid = \(tables)
                 UNION ALL SELECT xmin FROM pg_index WHERE indrelid = \(tables)
                 UNION ALL SELECT xmin FROM pg_inherits WHERE inhparent = \(tables)
                 UNION ALL SELECT xmin FROM pg_publication_namespace
                 UNION ALL SELECT xmin FROM pg_publication WHERE pubname = \(publication)) versions),
               (SELECT sum(r.oid::bigint) FROM pg_publication_rel r JOIN pg_publication p ON p.oid = prpubid
-                WHERE pubname = \(publication) AND prrelid = \(tables))
+                WHERE pubname = \(publication) AND prrelid = \(tables)),
+              current_setting('synchronous_standby_names')
             """
         self.probedAt = ChangeChannel.now
-        let row = try self.catalog.row(query, width: 3)
+        let row = try self.catalog.row(query, width: 4)
+        try self.feedback.noteStandbyNames(row[3], isTemporary: self.capture.slot.isTemporary)
         if row[1] != self.versions?.tables || row[2] != self.versions?.entries {
             self.tables = try self.capture.open(self.catalog)
             do { try self.catalog.checkPublication(self.capture.publication, for: self.tables) } catch {

@@ -94,7 +94,13 @@ package struct PostgresChangesConnector: TableConnector {
     private func source(_ call: ConnectorSettings, schema: RowSchema?) throws(ConnectorError) -> ChangeSource? {
         guard try self.accepts(call, as: .streamSource) else { return nil }
         guard call.texts.count == 1 else { throw call.error("it reads one table; combine several with union") }
-        do { return ChangeSource(call, server: try PostgresServer(call, self.context), schema: schema) } catch {
+        do {
+            return ChangeSource(
+                call,
+                server: try PostgresServer(call, self.context, needsPrimary: true),
+                schema: schema
+            )
+        } catch {
             throw error.connectorError("read the changes of \(call.texts[0])")
         }
     }

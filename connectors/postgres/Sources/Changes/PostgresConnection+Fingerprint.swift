@@ -25,7 +25,7 @@ extension PostgresConnection {
               FROM types JOIN pg_type t ON t.oid = id),
             published AS (
               SELECT p.oid, pubname::text AS name, p.xmin::text::bigint AS version, coalesce(r.oid, n.oid, 0)::bigint AS member,
-                r.xmin <> p.xmin AS separate
+                r.xmin <> p.xmin AS separate, \(self.publishesGeneratedColumns ? "pubgencols = 's'" : "false") AS has_generated
               FROM pg_publication p JOIN pg_class c ON c.oid = \(table)
                 LEFT JOIN pg_publication_rel r ON prpubid = p.oid AND prrelid = c.oid
                 LEFT JOIN pg_publication_namespace n ON pnpubid = p.oid AND pnnspid = relnamespace
@@ -40,9 +40,10 @@ extension PostgresConnection {
             UNION ALL SELECT 'publication', oid, name, version FROM published
             UNION ALL SELECT 'member', oid, name, member FROM published
             UNION ALL SELECT 'separate', oid, '', 0 FROM published WHERE separate
+            UNION ALL SELECT 'generated', oid, '', 0 FROM published WHERE has_generated
             """
         // The high estimates for recursive queries would make the server compile this one.
-        let rows = try self.rows("SET jit = off; \(query)", width: 4)
+        let rows = try self.rows("SET LOCAL jit = off; \(query)", width: 4)
         return CatalogFingerprint(
             Dictionary(rows.map { ($0.prefix(3).joined(separator: "/"), UInt64($0[3]) ?? 0) }) { $1 }
         )

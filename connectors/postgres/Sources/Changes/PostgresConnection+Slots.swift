@@ -25,8 +25,8 @@ extension PostgresConnection {
     func requireReplication(on server: PostgresServer) throws(PostgresError) -> String {
         guard self.serverVersion >= 150_000 else { throw PostgresError("changes require PostgreSQL 15 or later") }
         let row = try self.row(
-            "SELECT current_setting('wal_level'), current_setting('max_wal_senders'), pg_is_in_recovery()",
-            width: 3
+            "SELECT current_setting('wal_level'), current_setting('max_wal_senders')",
+            width: 2
         )
         guard row[0] == "logical" else {
             throw PostgresError(
@@ -39,9 +39,6 @@ extension PostgresConnection {
                 "the server accepts no replication connections",
                 help: "run ALTER SYSTEM SET max_wal_senders = 10, and restart the server"
             )
-        }
-        guard row[2] == "f" else {
-            throw PostgresError("the server is a standby", help: "connect to the primary server")
         }
         return try Self.forCatalog(of: server, isForReplication: true).row("IDENTIFY_SYSTEM", width: 4)[0]
     }
@@ -64,8 +61,18 @@ extension PostgresConnection {
         }
     }
 
+    /// Lets standbys synchronise a slot, which requires a replication connection.
+    func enableFailover(of slot: SlotState) throws(PostgresError) {
+        // The command would wait for a slot that is in use.
+        guard self.serverVersion >= 170_000, slot.process == nil else { return }
+        try self.execute("ALTER_REPLICATION_SLOT \(Quoted.name(slot.name)) (FAILOVER true)")
+    }
+
     /// Checks that a new job can use the slot, and a temporary one for its snapshot.
     func requireCapacity(for slot: TableBookmark.Slot) throws(PostgresError) {
+        if slot.isTemporary {
+            try SlotFeedback.checkTemporarySlot(standbyNames: self.value("SHOW synchronous_standby_names") ?? "")
+        }
         let existing = try self.slot(named: slot.name)
         if let existing, !existing.isCompatible || existing.process != nil {
             let reason =
@@ -105,9 +112,49 @@ extension PostgresConnection {
         try self.value("SELECT 1 FROM pg_publication WHERE pubname = \(Quoted.literal(name))") != nil
     }
 
-    static func creation(ofPublication name: String, for tables: [CapturedTable]) -> String {
+    /// The option without which PostgreSQL 18 refuses updates if a replica identity includes a generated column.
+    private static let generatedColumns = "publish_generated_columns = stored"
+
+    var publishesGeneratedColumns: Bool { self.serverVersion >= 180_000 }
+
+    func creation(ofPublication name: String, for tables: [CapturedTable]) -> String {
         let names = Set(tables.map(\.relation.quoted)).sorted().joined(separator: ", ")
-        return "CREATE PUBLICATION \(Quoted.name(name)) FOR TABLE \(names) WITH (publish_via_partition_root = true)"
+        let options =
+            "publish_via_partition_root = true" + (self.publishesGeneratedColumns ? ", \(Self.generatedColumns)" : "")
+        return "CREATE PUBLICATION \(Quoted.name(name)) FOR TABLE \(names) WITH (\(options))"
+    }
+
+    /// Returns whether Weir has created a publication for a slot and may alter it, and whether a condition holds for it.
+    func ownsPublication(_ name: String, where condition: String = "true") throws(PostgresError) -> Bool {
+        let query =
+            "SELECT 1 FROM pg_publication WHERE pubname = \(Quoted.literal(name)) AND \(Self.isOwn) AND \(condition)"
+        return try self.value(query) != nil
+    }
+
+    /// Corrects a publication that an earlier version of Weir has created.
+    func publishGeneratedColumns(in name: String) throws(PostgresError) {
+        guard self.publishesGeneratedColumns, try self.ownsPublication(name, where: "pubgencols = 'n'") else { return }
+        try self.execute("ALTER PUBLICATION \(Quoted.name(name)) SET (\(Self.generatedColumns))")
+    }
+
+    /// Disables a publication of Weir because of which the server refuses the updates of a table, and returns that table.
+    func disableIfBlocking(publication name: String) throws(PostgresError) -> String? {
+        guard try self.ownsPublication(name) else { return nil }
+        let members = "SELECT prrelid FROM pg_publication_rel JOIN pg_publication p ON p.oid = prpubid"
+        let tables = try self.rows("\(members) WHERE pubname = \(Quoted.literal(name))", width: 1).compactMap {
+            UInt32($0[0])
+        }
+        let query = """
+            SELECT c.oid::regclass FROM pg_class c
+            WHERE c.oid IN (\(CapturedTable.tree(of: tables))) AND (relispartition OR c.oid = ANY (ARRAY\(tables)::oid[]))
+              AND relkind = 'r' AND CASE relreplident WHEN 'f' THEN \(CapturedTable.hasGeneratedColumn(ofKind: "v"))
+                ELSE NOT EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisvalid AND indimmediate
+                  AND (relreplident = 'd' AND indisprimary OR relreplident = 'i' AND indisreplident)) END
+            """
+        guard let table = try self.value(query) else { return nil }
+        // Unlike the removal of the table, this does not wait for the locks of the migration's next step.
+        try self.execute("ALTER PUBLICATION \(Quoted.name(name)) SET (publish = '')")
+        return table
     }
 
     /// Checks that the named publication suits the tables, or else that the role can create one.
@@ -121,7 +168,7 @@ extension PostgresConnection {
         guard row[0] == "t" else {
             throw PostgresError(
                 "the role \(role) cannot publish tables that it does not own",
-                help: "as their owner, run \(Self.creation(ofPublication: name ?? "weir", for: tables))"
+                help: "as their owner, run \(self.creation(ofPublication: name ?? "weir", for: tables))"
                     + (name == nil ? ", and set the option publication to weir" : "")
             )
         }
@@ -169,6 +216,18 @@ extension PostgresConnection {
                 )
             }
         }
+        guard self.publishesGeneratedColumns else { return }
+        let blocked = """
+            SELECT c.oid::regclass FROM pg_class c, pg_publication p
+            WHERE c.oid IN (\(CapturedTable.tree(of: tables.map(\.relation.oid)))) AND relreplident = 'f'
+              AND \(CapturedTable.hasGeneratedColumn(ofKind: "s")) AND pubname = \(literal) AND pubgencols = 'n'
+            """
+        guard let table = try self.value(blocked) else { return }
+        throw PostgresError(
+            "\(subject) omits the generated columns of \(table), so the server refuses updates and deletions of it",
+            help: "\(alter) SET (\(Self.generatedColumns))",
+            code: "55000"
+        )
     }
 
     /// Drops the publications of a slot and of temporary slots, unless their slot exists or a job is about to create it.
@@ -178,7 +237,7 @@ extension PostgresConnection {
             SELECT pubname FROM pg_publication
             WHERE (starts_with(pubname, '\(TableBookmark.Slot.temporaryPrefix)')
                 OR pubname = \(publication) AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = \(name)))
-              AND obj_description(oid, 'pg_publication') = '\(Self.publicationComment)' AND pg_has_role(pubowner, 'USAGE')
+              AND \(Self.isOwn)
               AND NOT EXISTS (SELECT FROM pg_stat_activity WHERE application_name = pubname)
             """
         for row in try self.rows(query, width: 1) {
@@ -188,4 +247,8 @@ extension PostgresConnection {
 
     /// The comment that distinguishes Weir's publications from others with similar names.
     static let publicationComment = "Created by Weir for a replication slot."
+
+    private static var isOwn: String {
+        "obj_description(oid, 'pg_publication') = '\(Self.publicationComment)' AND pg_has_role(pubowner, 'USAGE')"
+    }
 }

@@ -120,10 +120,16 @@ final class SlotMonitor: Sendable {
                 columns: table.columns,
                 publication: known.publication
             )
-            if let name = now.interruptedPublication(since: table.fingerprint) {
+            let interruption = now.interruptedPublication(since: table.fingerprint).map {
+                "the publication \($0) was altered, so changes of \(table.bookmark.table) may be missing"
+            }
+            // The readers detect a replaced column themselves, unless an earlier version took the snapshot.
+            let isUnchecked = table.columns != nil && table.bookmark.columnDigests.isEmpty
+            let replacement = (isUnchecked ? now.replacedColumn(since: table.fingerprint) : nil).map {
+                "the column \($0) of \(table.bookmark.table) has been replaced by another column"
+            }
+            if let message = interruption ?? replacement {
                 // The old fingerprint is kept, so that no later checkpoint can be resumed either.
-                let message =
-                    "the publication \(name) was altered, so changes of \(table.bookmark.table) may be missing"
                 let gap = PostgresError(message, help: SlotState.restartAdvice)
                 database.tables[index].gap = gap
                 changes.append(gap.description)

@@ -29,16 +29,22 @@ internal import Glibc
     private static let messageBytesLimit = 128 << 10
 
     /// The settings that make the text of values independent of the server's configuration, and permit long reads.
-    private static let settings = """
-        SET DateStyle = 'ISO, YMD'; SET IntervalStyle = postgres; SET TimeZone = 'UTC'; SET extra_float_digits = 3;
-        SET bytea_output = hex; SET array_nulls = on; SET standard_conforming_strings = on; SET statement_timeout = 0;
-        SET idle_in_transaction_session_timeout = 0; SET idle_session_timeout = 0
-        """
+    private static let settings = [
+        "statement_timeout = 0", "DateStyle = 'ISO, YMD'", "IntervalStyle = postgres", "TimeZone = 'UTC'",
+        "extra_float_digits = 3", "bytea_output = hex", "array_nulls = on", "standard_conforming_strings = on",
+        "idle_in_transaction_session_timeout = 0", "idle_session_timeout = 0",
+    ]
 
     private let library: ClientLibrary
     private var handle: OpaquePointer?
     private var message: UnsafeMutableRawPointer?
     var whileWaiting: WaitCheck
+
+    /// Whether a pooler may give the server's session to another client after each transaction.
+    private(set) var isPooled = false
+
+    /// The statements that start each transaction of a pooled session.
+    private var localSettings = ""
 
     init(
         _ server: PostgresServer,
@@ -51,15 +57,16 @@ internal import Glibc
         for text in try server.connectionStrings(isForReplication: isForReplication) where failure?.isTransient == true
         {
             failure = try self.logIn(text, within: server.connectTimeout)
+            guard failure == nil else { continue }
+            do { try self.identify(server, isForReplication: isForReplication) } catch { failure = error }
         }
         if let failure { throw failure }
         guard self.serverVersion >= 150_000 else {
             throw PostgresError("the server is older than PostgreSQL 15", help: "upgrade it")
         }
-        _ = unsafe self.library.call.setnonblocking(self.handle, 1)
-        try self.execute(Self.settings)
+        try self.set(Self.settings + (self.serverVersion >= 170_000 ? ["transaction_timeout = 0"] : []))
         // This ends an abandoned statement together with its connection. Servers on Windows refuse the setting.
-        do { try self.execute("SET client_connection_check_interval = '2s'") } catch {
+        do { try self.set(["client_connection_check_interval = '2s'"]) } catch {
             guard error.code == "22023" else { throw error }
         }
     }
@@ -67,6 +74,29 @@ internal import Glibc
     deinit {
         unsafe self.library.call.freemem(self.message)
         unsafe self.library.call.finish(self.handle)
+    }
+
+    /// Ends the session before the connection is released.
+    func close() {
+        unsafe self.library.call.finish(self.handle)
+        unsafe self.handle = nil
+    }
+
+    /// Detects a pooler, and throws if a primary is needed and the server is a standby.
+    private func identify(_ server: PostgresServer, isForReplication: Bool) throws(PostgresError) {
+        _ = unsafe self.library.call.setnonblocking(self.handle, 1)
+        let row = try self.row("SELECT pg_catalog.pg_backend_pid(), pg_catalog.pg_is_in_recovery()", width: 2)
+        // A pooler reports a process ID of its own at login, because it must route cancellation requests.
+        let reported = unsafe self.library.call.backendPID(self.handle)
+        self.isPooled = !isForReplication && Int32(row[0]) != reported
+        if server.needsPrimary, row[1] == "t" { throw .disconnected("the server is a standby, not the primary") }
+    }
+
+    /// Applies settings to all later statements of this connection, and to those of no other client.
+    private func set(_ settings: [String]) throws(PostgresError) {
+        let statements = settings.map { "SET \(self.isPooled ? "LOCAL " : "")\($0); " }.joined()
+        try self.execute(statements)
+        if self.isPooled { self.localSettings += statements }
     }
 
     var socket: Int32 { unsafe self.library.call.socket(self.handle) }
@@ -138,7 +168,10 @@ internal import Glibc
     @discardableResult
     func execute(_ statements: String) throws(PostgresError) -> [[String?]] {
         try Self.check(statements)
-        try self.flush(after: unsafe self.library.call.sendQuery(self.handle, statements))
+        // The statements of one message form a transaction, which BEGIN among them extends.
+        let isIdle = unsafe self.library.call.transactionStatus(self.handle) == 0
+        let text = isIdle ? self.localSettings + statements : statements
+        try self.flush(after: unsafe self.library.call.sendQuery(self.handle, text))
         return try self.results().rows
     }
 
@@ -166,7 +199,9 @@ internal import Glibc
         var failure: PostgresError?
         reading: while true {
             do { while unsafe self.library.call.isBusy(self.handle) == 1 { try self.wait() } } catch {
-                throw error.isTransient && failure?.isTransient == true ? failure ?? error : error
+                // A shutdown or a pooler's refusal explains why the connection was closed.
+                guard error.isTransient, let failure, failure.isTransient || failure.code.isEmpty else { throw error }
+                throw failure
             }
             guard let result = unsafe self.library.call.getResult(self.handle) else { break }
             defer { unsafe self.library.call.clear(result) }
@@ -213,7 +248,7 @@ internal import Glibc
             )
         }
         error.context = field("W") ?? ""
-        return error
+        return error.poolerRefusal ?? error
     }
 
     /// Returns the next message of COPY without waiting for one.

@@ -83,6 +83,22 @@ struct PostgresError: Error, Hashable, CustomStringConvertible {
             case "42501": "run GRANT CONNECT ON DATABASE \(database) TO \(role)"
             default: ""
             }
-        return PostgresError(message, help: help, code: String(parts[position]))
+        let error = PostgresError(message, help: help, code: String(parts[position]))
+        return error.poolerRefusal ?? error
+    }
+
+    /// The permanent form of a refusal by PgBouncer, which gives refusals and outages the same SQLSTATE.
+    var poolerRefusal: PostgresError? {
+        guard self.code == "08P01" else { return nil }
+        let login = "correct the role, or give its password with -D postgres.password@FILE"
+        let remedies: KeyValuePairs = [
+            "startup parameter: replication": "a pooler cannot send changes, so use the URL of the server itself",
+            "unsupported startup parameter": "remove it from the URL",
+            "authentication failed": login, "no such user": login, "login rejected": login,
+            "no such database": "correct the URL, or add the database to the pooler",
+            "SSL required": "add sslmode=require to the URL",
+            "statement pooling": "set the pooler's pool_mode to transaction or session",
+        ]
+        return remedies.first { self.message.contains($0.key) }.map { PostgresError(self.message, help: $0.value) }
     }
 }

@@ -12,14 +12,22 @@ struct PostgresColumn: Hashable, Sendable {
     /// Whether the column has a default value or is an identity column.
     var hasDefault = false
 
+    /// Whether the column is `GENERATED ALWAYS AS IDENTITY`.
+    var isAlwaysIdentity = false
+
+    /// Whether its collation treats different strings as equal.
+    var isNondeterministic = false
+
     var field: Field {
         var field = Field(self.name, self.type.sqlType)
         field.narrow = self.type.isWideNumeric ? [.float] : self.type.builtin == .uuid ? [.uuid] : []
         guard self.type.dimensions == 0 else { return field }
         switch self.type.builtin {
+        case _ where self.isNondeterministic: field.narrow = [.opaque]
         case .character: field.narrow = [.padded]
         case .jsonb: field.narrow = [.jsonb]
-        case nil where !["name", "\"char\""].contains(self.type.name): field.narrow = [.label]
+        case nil where !["name", "\"char\""].contains(self.type.name):
+            field.narrow = [self.type.isEnum ? .label : .opaque]
         default: break
         }
         return field
@@ -126,11 +134,12 @@ extension PostgresConnection {
     private func columns(of table: UInt32) throws(PostgresError) -> [PostgresColumn] {
         let query = """
             SELECT attname, atttypid, atttypmod, attndims, attnotnull, attgenerated,
-              atthasdef OR attidentity <> '' OR typdefault IS NOT NULL
+              atthasdef OR attidentity <> '' OR typdefault IS NOT NULL, attidentity,
+              (SELECT collisdeterministic FROM pg_catalog.pg_collation WHERE oid = attcollation)
             FROM pg_catalog.pg_attribute JOIN pg_catalog.pg_type t ON t.oid = atttypid
             WHERE attrelid = \(table) AND attnum > 0 AND NOT attisdropped ORDER BY attnum
             """
-        let rows = try self.rows(query, width: 7)
+        let rows = try self.rows(query, width: 9)
         let types = try self.types(rows.map { .init(oid: UInt32($0[1]) ?? 0, modifier: Int32($0[2]) ?? -1) })
         return zip(rows, types).map { row, type in
             var type = type
@@ -140,7 +149,9 @@ extension PostgresConnection {
                 type: type,
                 isNullable: row[4] != "t",
                 isGenerated: !row[5].isEmpty,
-                hasDefault: row[6] == "t"
+                hasDefault: row[6] == "t",
+                isAlwaysIdentity: row[7] == "a",
+                isNondeterministic: row[8] == "f"
             )
         }
     }
@@ -157,11 +168,18 @@ extension PostgresConnection {
                 dimensions + (typtype <> 'd')::int, depth + 1
               FROM steps JOIN pg_catalog.pg_type t ON t.oid = type
               WHERE typtype = 'd' OR typinput = 'pg_catalog.array_in'::regproc AND typdelim = ',' AND dimensions = 0)
-            SELECT DISTINCT ON (place) name, type, modifier, dimensions FROM steps ORDER BY place, depth DESC
+            SELECT DISTINCT ON (place) name, type, modifier, dimensions, (SELECT typtype FROM pg_catalog.pg_type WHERE oid = type)
+            FROM steps ORDER BY place, depth DESC
             """
-        return zip(references, try self.rows(query, width: 4)).map { reference, row in
+        return zip(references, try self.rows(query, width: 5)).map { reference, row in
             let base = PostgresType.Reference(oid: UInt32(row[1]) ?? 0, modifier: Int32(row[2]) ?? -1)
-            return PostgresType(name: row[0], declared: reference, base: base, dimensions: row[3] == "0" ? 0 : 1)
+            return PostgresType(
+                name: row[0],
+                declared: reference,
+                base: base,
+                dimensions: row[3] == "0" ? 0 : 1,
+                isEnum: row[4] == "e"
+            )
         }
     }
 

@@ -43,7 +43,11 @@ struct PostgresServer: Hashable, Sendable {
     private let parameters: [String: String]
     private let context: ConnectorContext
 
-    init(_ call: ConnectorSettings, _ context: ConnectorContext) throws(PostgresError) {
+    /// Whether a standby counts as unavailable, because an address can lead to one during a switchover.
+    let needsPrimary: Bool
+
+    init(_ call: ConnectorSettings, _ context: ConnectorContext, needsPrimary: Bool = false) throws(PostgresError) {
+        self.needsPrimary = needsPrimary
         guard let text = call.text("url") ?? context.defaults["postgres.url"] else {
             throw PostgresError("the connector \(Self.urlNeed.predicate)", help: Self.urlNeed.help)
         }
@@ -115,6 +119,10 @@ struct PostgresServer: Hashable, Sendable {
             targets = self.hosts.map { ["host": $0.name, "port": "\($0.port ?? 5432)"] }
         } else {
             targets = [[:]]
+        }
+        if targets.count > 1, common["target_session_attrs"] == "prefer-standby" {
+            // libpq receives one host at a time, so it cannot make its own two passes over them.
+            targets = targets.map { $0.merging(["target_session_attrs": "standby"]) { $1 } } + targets
         }
         return targets.map { target in
             common.merging(target) { $1 }.sorted(by: <)

@@ -5,6 +5,15 @@ internal import ConnectorKit
 ///
 /// A row of `weir_deliveries` holds the number of the last transaction and a fence, which each new writer raises.
 final class MarkedSession {
+    /// The first statements of a transaction that writes.
+    ///
+    /// The engine discards output after its commit, so the commit must be durable.
+    private static let settings = """
+        SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+        SET LOCAL tcp_keepalives_idle = 10; SET LOCAL tcp_keepalives_interval = 5; SET LOCAL tcp_keepalives_count = 4;
+        SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'
+        """
+
     private let target: SinkTarget
 
     /// The identity as a string constant.
@@ -12,6 +21,9 @@ final class MarkedSession {
     private var connection: PostgresConnection?
     private var fence: Int64?
     private var skippedCount = 0
+
+    /// The highest marker that this writer has read or committed.
+    private var committed: Int64 = 0
 
     /// Creates a session, with an identity of its own if `id` is nil.
     init(_ target: SinkTarget, id: String?) {
@@ -31,18 +43,15 @@ final class MarkedSession {
             connection = open
         } else {
             connection = try self.target.address.outage.connect()
-            // The engine discards output after its commit, so the commit must be durable.
-            try connection.execute(
-                """
-                SET default_transaction_isolation = 'read committed';
-                SET tcp_keepalives_idle = 10; SET tcp_keepalives_interval = 5; SET tcp_keepalives_count = 4;
-                SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off'
-                """
-            )
         }
-        let value = try body(connection, markers)
-        self.connection = connection
-        return value
+        do {
+            let value = try body(connection, markers)
+            self.connection = connection
+            return value
+        } catch {
+            // A pooler keeps the connection open while a switchover makes its server read-only.
+            throw error.code == "25006" ? .disconnected(error.message) : error
+        }
     }
 
     /// Returns the number of the last transaction without fencing.
@@ -68,7 +77,7 @@ final class MarkedSession {
     func open() throws(PostgresError) -> Int64? {
         try self.connected { connection, markers throws(PostgresError) in
             let statement = """
-                \(self.eviction);
+                \(Self.settings); \(self.eviction);
                 INSERT INTO \(markers) AS m (id, fence) VALUES (\(self.id), 1)
                 ON CONFLICT (id) DO UPDATE SET fence = m.fence + 1 RETURNING fence, checkpoint
                 """
@@ -78,7 +87,7 @@ final class MarkedSession {
         }
     }
 
-    /// Throws if another writer has raised the fence.
+    /// Throws if another writer has raised the fence, or if the database has lost a commit.
     func checkFence() throws(PostgresError) {
         guard self.fence != nil else { return }
         _ = try self.connected { connection, markers throws(PostgresError) in
@@ -94,13 +103,23 @@ final class MarkedSession {
     ) throws(PostgresError) -> Int64? {
         let query = "SELECT fence, checkpoint FROM \(markers) WHERE id = \(self.id) \(lock)"
         guard let row = try connection.rows(query, width: 2).first else { return nil }
-        guard Int64(row[0]) == self.fence else {
+        let (fence, marker) = (Int64(row[0]) ?? 0, Int64(row[1]) ?? 0)
+        guard fence <= self.fence ?? 0 else {
             throw PostgresError(
                 "another run of the job has taken over the table and fenced this one",
                 help: "run only one at a time"
             )
         }
-        return Int64(row[1]) ?? 0
+        guard fence == self.fence, marker >= self.committed else { throw Self.restored(markers) }
+        self.committed = marker
+        return marker
+    }
+
+    private static func restored(_ markers: String) -> PostgresError {
+        PostgresError(
+            "the job's marker in \(markers) is missing or older than its last commit, so the database may have lost rows",
+            help: "write the table again with a new job, or resume with --allow-duplicates to accept its contents"
+        )
     }
 
     /// Applies output and sets the marker to `number` in one transaction, unless the marker has reached it.
@@ -116,13 +135,9 @@ final class MarkedSession {
         return try self.connected { connection, markers throws(PostgresError) in
             // The server may not have noticed yet that this writer's previous connection is gone.
             if isRetry, try self.marker(in: markers, "", connection) != nil { try connection.execute(self.eviction) }
-            try connection.execute("BEGIN; SELECT pg_advisory_xact_lock(\(self.lockKey))")
+            try connection.execute("BEGIN; \(Self.settings); SELECT pg_advisory_xact_lock(\(self.lockKey))")
             guard let marker = try self.marker(in: markers, "FOR UPDATE", connection), marker >= recorded ?? 0 else {
-                throw PostgresError(
-                    "the job's marker in \(markers) is missing or older than its last commit, so the database may have lost rows",
-                    help:
-                        "write the table again with a new job, or resume with --allow-duplicates to accept its contents"
-                )
+                throw Self.restored(markers)
             }
             guard marker < number else {
                 try connection.execute("ROLLBACK")
@@ -131,6 +146,7 @@ final class MarkedSession {
             var loader = try TableLoader(self.target.address, connection)
             try loader.load(next)
             try connection.execute("UPDATE \(markers) SET checkpoint = \(number) WHERE id = \(self.id); COMMIT")
+            self.committed = number
             self.report(loader.skipped)
             return .delivered
         }
@@ -149,7 +165,7 @@ final class MarkedSession {
     func forget() {
         guard self.connection != nil else { return }
         _ = try? self.connected { connection, markers throws(PostgresError) in
-            try connection.execute("DELETE FROM \(markers) WHERE id = \(self.id)")
+            try connection.execute("\(Self.settings); DELETE FROM \(markers) WHERE id = \(self.id)")
         }
         self.close()
     }

@@ -58,15 +58,24 @@ extension PostgresStreamSink: ConstrainedSink {
                 others.append(try sink.target.table().relation.oid)
             }
             let updates = self.target.schema == nil ? address.call.boolean("changes") == true : !table.keyNames.isEmpty
-            guard !others.isEmpty || isNewJob && updates else { return [] }
+            let unlogged = """
+                SELECT oid::regclass FROM pg_catalog.pg_class
+                WHERE oid IN (\(CapturedTable.tree(of: [table.relation.oid]))) AND relkind = 'r' AND relpersistence = 'u' LIMIT 1
+                """
             let query = """
                 SELECT quote_ident(conname), confrelid::regclass FROM pg_catalog.pg_constraint
                 WHERE conrelid = \(table.relation.oid) AND confrelid = ANY (ARRAY\(others)::oid[]) ORDER BY 1
                 """
             return try address.outage.connected { connection throws(PostgresError) in
-                let warnings = try connection.rows(query, width: 2).map {
+                var warnings = try connection.rows(query, width: 2).map {
                     "the foreign key from \(table.relation) to \($0[1]) can refuse valid changes and stop the job; "
                         + PostgresError.advice(forForeignKey: $0[0], of: "\(table.relation)")
+                }
+                if let name = try connection.value(unlogged) {
+                    warnings.append(
+                        "the table \(name) is unlogged, so a crash or a failover of the server empties it, and the job "
+                            + "does not write those rows again; run ALTER TABLE \(name) SET LOGGED"
+                    )
                 }
                 guard isNewJob, updates, try connection.value("SELECT 1 FROM \(table.relation.quoted) LIMIT 1") != nil
                 else { return warnings }
@@ -115,7 +124,7 @@ private final class PostgresDelivery: PeekingDelivery {
     func peek() throws(ConnectorError) -> Int64? { try self.call(waits: true, self.session.peek) }
     func open() throws(ConnectorError) -> Int64? { try self.call(waits: true, self.session.open) }
 
-    /// Checks only the fence, because a marker does not expire.
+    /// Only checks the marker, because it does not expire.
     func renew() throws(ConnectorError) { try self.call(waits: false, self.session.checkFence) }
 
     func deliver(

@@ -106,15 +106,33 @@ struct TableLoader {
         case .truncate: try self.connection.execute("DELETE FROM \(target)")
         case .append where self.acceptsCopy: try self.copy(group.rows, names, to: target)
         case .append, .delete, .upsert:
-            // The session reuses the temporary table until the columns change, because each new one grows the catalogue.
+            // Each new temporary table grows the catalogue, so it is reused unless other clients share the session.
             let definition = columns.map { "\(Quoted.name($0.name)) \($0.type.name)" }.joined(separator: ", ")
             let stage = "pg_temp.weir_stage_\(UInt(bitPattern: definition.hashValue))"
-            let create = "CREATE TEMPORARY TABLE IF NOT EXISTS \(stage) (\(definition)) ON COMMIT DELETE ROWS"
+            let ending = self.connection.isPooled ? "DROP" : "DELETE ROWS"
+            let create = "CREATE TEMPORARY TABLE IF NOT EXISTS \(stage) (\(definition)) ON COMMIT \(ending)"
             try self.connection.execute(
                 exchange(&self.isStageUsed, with: true) ? "\(create); TRUNCATE \(stage)" : create
             )
             try self.copy(group.rows, names, to: stage)
+            if group.layout.action == .upsert { try self.checkIdentities(group.layout, names, in: stage) }
             try self.connection.execute(self.statement(group.layout, names, from: stage))
+        }
+    }
+
+    /// The columns that an insert can set, but an update cannot.
+    private var identities: [String] { self.table.columns.filter(\.isAlwaysIdentity).map(\.name) }
+
+    /// Refuses rows that would change one of the ``identities`` of an existing row.
+    private func checkIdentities(_ layout: LineLayout, _ names: [String], in stage: String) throws(PostgresError) {
+        for name in names.dropFirst(layout.keyCount).filter(self.identities.contains).map(Quoted.name) {
+            let key = Quoted.names(Array(names.prefix(layout.keyCount)))
+            let query = """
+                ANALYZE \(stage) (\(key));
+                SELECT count(*) FROM \(self.table.quoted) t JOIN \(stage) s USING (\(key)) WHERE t.\(name) IS DISTINCT FROM s.\(name)
+                """
+            guard try self.connection.value(query) != "0" else { continue }
+            throw PostgresError("the identity column \(name) is GENERATED ALWAYS, so it cannot change", code: "23000")
         }
     }
 
@@ -128,9 +146,8 @@ struct TableLoader {
         guard layout.action != .delete else {
             return "\(analyse); DELETE FROM \(target) t USING \(stage) excluded WHERE \(matches)"
         }
-        let changes = names.dropFirst(key.count).map(Quoted.name).map { "\($0) = excluded.\($0)" }.joined(
-            separator: ", "
-        )
+        let changes = names.dropFirst(key.count).filter { !self.identities.contains($0) }.map(Quoted.name)
+            .map { "\($0) = excluded.\($0)" }.joined(separator: ", ")
         // ON CONFLICT evaluates the defaults and constraints of omitted columns even if the row exists.
         if self.arbiters.contains(Set(key)), self.table.columns.count(where: { !$0.isGenerated }) == names.count {
             return

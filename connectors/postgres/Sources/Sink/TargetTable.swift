@@ -34,7 +34,7 @@ struct TargetTable: Sendable {
         }
         guard try connection.value("SHOW transaction_read_only") == "off" else {
             let help =
-                "connect to the primary, or run ALTER ROLE \(Quoted.name(connection.user)) SET default_transaction_read_only = off"
+                "run ALTER ROLE \(Quoted.name(connection.user)) SET default_transaction_read_only = off"
             throw PostgresError("the session is read-only", help: help)
         }
         let all = self.relation.columns

@@ -43,6 +43,7 @@ struct PostgresType: Hashable, Sendable {
 
     /// The number of an array's dimensions, or 0 for any other type.
     var dimensions = 0
+    var isEnum = false
 
     var builtin: Builtin? { Builtin(rawValue: self.base.oid) }
 

@@ -20,6 +20,8 @@ struct weir_pq_option {
     DO(int, connectionNeedsPassword, (weir_pq_connection_ref)) \
     DO(void, finish, (weir_pq_connection_ref)) \
     DO(int, status, (weir_pq_connection_ref)) \
+    DO(int, transactionStatus, (weir_pq_connection_ref)) \
+    DO(int, backendPID, (weir_pq_connection_ref)) \
     DO(int, socket, (weir_pq_connection_ref)) \
     DO(int, serverVersion, (weir_pq_connection_ref)) \
     DO(char *, user, (weir_pq_connection_ref)) \

@@ -140,8 +140,8 @@ struct StreamDeliveries {
             let tokens = manifest?.deliveries.filter { $0.sink == delivery.sink.rawValue }.map(\.token) ?? []
             if !tokens.isEmpty, marker ?? 0 < number {
                 try self.redeliver(tokens, checkpoint: number, recorded: recorded, by: delivery)
-            } else if let recorded, marker == nil, delivery.partialCheckpoint == nil {
-                // Restore the marker, so that the next run does not need --allow-duplicates too.
+            } else if let recorded, marker ?? 0 < recorded, delivery.partialCheckpoint == nil {
+                // The sink refuses an outdated marker. With --allow-duplicates, it restores the marker for later runs.
                 try self.redeliver([], checkpoint: recorded, recorded: recorded, by: delivery)
             }
         }
@@ -196,7 +196,7 @@ struct StreamDeliveries {
                 retry: .never,
                 "checkpoint \(recorded) was delivered, but its commit marker is missing from the sink: brokers discard "
                     + "the offsets of idle groups, the table was dropped and created again, or this is a different "
-                    + "cluster or store; pass --allow-duplicates to continue without it"
+                    + "cluster or store, or a restored database; pass --allow-duplicates to continue without it"
             )
         }
     }

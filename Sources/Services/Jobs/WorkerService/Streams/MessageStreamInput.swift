@@ -154,7 +154,10 @@ final class MessageStreamInput: StreamInput {
     /// Copies the reader's gaps, unless they follow messages that the stage has not processed yet.
     private func updateGaps() {
         // The position of a transactional source also advances with the transactions of other tables.
-        if let reader = self.transactionalReader, !self.splits.isEmpty { self.splits[0].position = reader.position }
+        if let reader = self.transactionalReader, !self.splits.isEmpty {
+            self.splits[0].position = reader.position
+            self.splits[0].recordTime = reader.historyMark
+        }
         guard let reader = self.remoteReader, self.block.count == 0 else { return }
         for index in self.splits.indices { self.splits[index].gap = reader.gap(of: index) }
     }

@@ -87,7 +87,7 @@ extension ViewReaders {
     ) throws(QueryError) {
         let known = try self.cluster { try $0.generations() }
         guard let current = view.current,
-            known.jobs[current.id]?.state == .failed
+            known.jobs[current.id]?.state == .failed || self.needsSnapshot(known.jobs[current.id]?.id)
                 || self.follower.manifests.sample(of: view, known.jobs, known.present).doubt != nil
         else { return }
         let (id, now) = (Generation.randomID(), SystemWallClock().millisecondsSince1970)
@@ -117,6 +117,13 @@ extension ViewReaders {
         }
         let checkpoint = job.checkpoint.flatMap { try? self.follower.manifests.read($0, known.present) }
         return job.state == .finished || checkpoint.map { $0.isReady && $0.token >= asked.token } ?? false
+    }
+
+    /// Returns whether a job's last restart had a recent cause for which its source advises a new snapshot.
+    private func needsSnapshot(_ id: UInt64?) -> Bool {
+        guard let id, let job = try? self.follower.link.job(id) else { return false }
+        let failures = job.restarts.trouble(at: SystemWallClock().millisecondsSince1970)
+        return failures.last?.reason.contains("take a new snapshot") == true
     }
 
     /// Waits while `awaited` returns a generation, whose progress it reports.

@@ -18,6 +18,8 @@ struct CatalogFingerprint {
         case member
         /// An entry that another transaction has written than the publication itself.
         case separate
+        /// A publication that includes generated columns.
+        case generated
     }
 
     private struct Key: Hashable {
@@ -55,6 +57,14 @@ struct CatalogFingerprint {
         }?.value.name
     }
 
+    /// Returns a name that belonged to another column in an earlier fingerprint.
+    func replacedColumn(since old: CatalogFingerprint) -> String? {
+        let names = Set(old.entries.filter { $0.key.kind == .column }.map(\.value.name))
+        return self.entries.filter { key, entry in
+            key.kind == .column && names.contains(entry.name) && old.entries[key]?.name != entry.name
+        }.map(\.value.name).min()
+    }
+
     /// Describes the changes since an earlier fingerprint.
     ///
     /// Only records follow the table's columns, whereas a query stops if one of its columns is replaced.
@@ -75,6 +85,8 @@ struct CatalogFingerprint {
             case .column where self.entries[key]?.name != entry.name: "\(column) was dropped or renamed"
             case .column where isNew && (isRewritten || self.has(.filled, key)): "\(column) was added with a default"
             case .label where isChanged: "the enum value \(entry.name) was renamed"
+            // Weir adds this option to the publications of earlier versions.
+            case .publication where self.has(.generated, key) && !old.has(.generated, key): nil
             case .publication where isChanged:
                 "the publication \(entry.name) was altered and may have excluded statements"
             default: nil

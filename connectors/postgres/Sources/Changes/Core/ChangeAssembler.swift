@@ -20,6 +20,16 @@ struct ChangeAssembler {
     private var old: [LogValue] = []
     private var new: [LogValue] = []
     private var commitTime: Int64 = 0
+    private var commit = CommitMark(position: 0)
+
+    /// The error for a change of a table that has no layout.
+    private var undefined = MessageCursor.malformed
+
+    /// The last transaction of this connection that changed one of the tables.
+    private(set) var mark: CommitMark?
+
+    /// The check of the transactions before ``position`` that the server sends again, until it is complete.
+    private(set) var history: HistoryCheck?
 
     /// The position before which all transactions have been received.
     ///
@@ -27,11 +37,15 @@ struct ChangeAssembler {
     private(set) var position: Int64
     private(set) var isInTransaction = false
 
-    init(tables: [UInt32], position: Int64) {
+    init(tables: [UInt32], position: Int64, history: HistoryCheck? = nil) {
+        self.history = history
         self.tables = tables
         self.builders = tables.map { _ in nil }
         self.position = position
     }
+
+    /// The position that this connection has reached.
+    var received: Int64 { self.history?.position ?? self.position }
 
     var hasFullPages: Bool { !self.pages.isEmpty }
 
@@ -49,6 +63,23 @@ struct ChangeAssembler {
         self.builders[member] = PageBuilder(member: member, layout: layout)
     }
 
+    /// Makes a member's new changes fail until it is defined again.
+    mutating func refuse(_ member: Int, with error: PostgresError) {
+        self.closePage(of: member)
+        (self.builders[member], self.undefined) = (nil, error)
+    }
+
+    private mutating func checkHistory(before position: Int64) throws(PostgresError) {
+        if try self.history?.advance(to: position) == true { self.history = nil }
+    }
+
+    /// Notes a change of a table, and returns false if the job has already read it.
+    private mutating func acceptChange() throws(PostgresError) -> Bool {
+        try self.history?.noteChange(in: self.commit)
+        self.mark = self.commit
+        return self.history == nil
+    }
+
     private mutating func closePage(of member: Int) {
         if let page = self.builders[member]?.take() { self.pages.append(page) }
     }
@@ -61,7 +92,10 @@ struct ChangeAssembler {
         let (frame, sent, _) = (try cursor.tag(), try cursor.read(Int64.self), try cursor.take(8))
         if frame == "k" {
             // Keepalives move the slot of a job whose tables do not change.
-            if !self.isInTransaction { self.position = max(self.position, sent) }
+            if !self.isInTransaction {
+                try self.checkHistory(before: sent)
+                self.position = max(self.position, sent)
+            }
             return try cursor.read(UInt8.self) == 0 ? nil : .reply
         }
         let (_, tag) = (try cursor.take(8), try cursor.tag())
@@ -73,14 +107,20 @@ struct ChangeAssembler {
                 try self.add(tag, cursor, to: member)
             }
         case "B":
-            _ = try cursor.take(8)
-            self.commitTime = try cursor.read(Int64.self) / 1_000 + Self.epochMilliseconds
+            let (position, time) = (try cursor.read(Int64.self), try cursor.read(Int64.self))
+            self.commit = CommitMark(position: position, microseconds: time)
+            self.history?.noteTransaction(self.commit)
+            try self.checkHistory(before: position)
+            self.commitTime = time / 1_000 + Self.epochMilliseconds
             self.isInTransaction = true
         case "C":
             _ = try cursor.take(9)
             let end = try cursor.read(Int64.self)
-            guard end > self.position else { throw PostgresError("the server sent a transaction for the second time") }
-            (self.position, self.isInTransaction) = (end, false)
+            guard end > self.position || self.history != nil else {
+                throw PostgresError("the server sent a transaction for the second time")
+            }
+            try self.checkHistory(before: end)
+            (self.position, self.isInTransaction) = (max(self.position, end), false)
         case "T":
             let (count, _) = (try cursor.read(UInt32.self), try cursor.take(1))
             for _ in 0..<count {
@@ -98,7 +138,8 @@ struct ChangeAssembler {
 
     /// Adds a truncation, which has a page of its own.
     private mutating func truncate(_ member: Int) throws(PostgresError) {
-        guard self.builders[member] != nil else { throw MessageCursor.malformed }
+        guard try self.acceptChange() else { return }
+        guard self.builders[member] != nil else { throw self.undefined }
         self.closePage(of: member)
         try self.append(.truncate, [], to: member)
         self.closePage(of: member)
@@ -109,7 +150,8 @@ struct ChangeAssembler {
     }
 
     private mutating func add(_ tag: Unicode.Scalar, _ cursor: MessageCursor, to member: Int) throws(PostgresError) {
-        guard let layout = self.builders[member]?.layout else { throw MessageCursor.malformed }
+        guard try self.acceptChange() else { return }
+        guard let layout = self.builders[member]?.layout else { throw self.undefined }
         var cursor = cursor
         let first = try cursor.tag()
         let hasOld = first == "K" || first == "O"

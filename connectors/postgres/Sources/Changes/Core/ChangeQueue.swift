@@ -12,6 +12,9 @@ struct ChangeQueue<File: Sendable>: Sendable {
 
         /// The position from which a job resumes after this batch.
         var end = LogPosition.beforeSnapshot
+
+        /// The last transaction before ``end``, or nil if it is that of the previous batch.
+        var mark: CommitMark?
     }
 
     /// The limits at which the connection is no longer read.
@@ -28,6 +31,7 @@ struct ChangeQueue<File: Sendable>: Sendable {
 
     /// The end of the last batch that has been delivered completely.
     private(set) var position: Int64
+    private(set) var mark: CommitMark
     private(set) var allowsBarrier = true
 
     /// The number of undelivered changes of each member.
@@ -36,13 +40,15 @@ struct ChangeQueue<File: Sendable>: Sendable {
     /// The latest time before which every committed transaction has been delivered.
     private(set) var confirmedAt: Int64?
 
-    init(memberCount: Int, position: Int64) {
+    init(memberCount: Int, position: Int64, mark: CommitMark? = nil) {
+        self.mark = mark ?? CommitMark(position: position)
         self.pendingCounts = Array(repeating: 0, count: memberCount)
         self.position = position
     }
 
     /// The position from which a new connection must continue.
     var received: Int64 { self.batches.last?.end ?? self.position }
+    var receivedMark: CommitMark { self.batches.compactMap(\.mark).last ?? self.mark }
 
     var isFull: Bool {
         self.batches.count >= Self.limits.batches || self.batches.count { $0.file != nil } >= Self.limits.files
@@ -55,7 +61,7 @@ struct ChangeQueue<File: Sendable>: Sendable {
             self.batches.append(batch)
             self.batches[self.batches.count - 1].pages.reverse()
         } else if self.batches.isEmpty {
-            self.advance(to: batch.end)
+            self.complete(batch)
         } else {
             self.batches[self.batches.count - 1].end = batch.end
         }
@@ -67,7 +73,7 @@ struct ChangeQueue<File: Sendable>: Sendable {
         let (page, file) = (self.batches[0].pages.removeLast(), self.batches[0].file)
         self.pendingCounts[member] -= page.count
         self.allowsBarrier = self.batches[0].pages.isEmpty
-        if self.allowsBarrier { self.advance(to: self.batches.removeFirst().end) }
+        if self.allowsBarrier { self.complete(self.batches.removeFirst()) }
         return (page, file)
     }
 
@@ -78,6 +84,11 @@ struct ChangeQueue<File: Sendable>: Sendable {
 
     func isCaughtUp(at now: Int64) -> Bool {
         self.confirmedAt != nil && now - (self.target?.time ?? now) < Self.delayLimit
+    }
+
+    private mutating func complete(_ batch: Batch) {
+        self.mark = batch.mark ?? self.mark
+        self.advance(to: batch.end)
     }
 
     private mutating func advance(to position: Int64) {

@@ -16,15 +16,16 @@ struct SlotState: Hashable {
     /// The server process that is reading the slot, if any.
     var process: Int?
 
-    /// Throws unless the slot can deliver every transaction after a position.
+    /// Returns the slot, or throws unless it can deliver every transaction after a position.
     ///
     /// The server does not check this: it silently skips to the confirmed position.
+    @discardableResult
     static func check(
         _ slot: SlotState?,
         named name: String,
         resumingAt position: Int64,
         endOfLog: Int64
-    ) throws(PostgresError) {
+    ) throws(PostgresError) -> SlotState {
         guard let slot, slot.isCompatible else {
             throw PostgresError(
                 "the replication slot \(name) no longer exists, so changes are missing",
@@ -51,6 +52,7 @@ struct SlotState: Hashable {
                 help: self.restartAdvice
             )
         }
+        return slot
     }
 }
 
@@ -74,18 +76,41 @@ struct SlotFeedback {
 
     static let intervalMilliseconds: Int64 = 5_000
 
-    private var confirmed: Int64
+    var confirmed: Int64
     private var sentAt: Int64?
+
+    /// Whether a confirmation would make the connection a synchronous standby, for which all commits wait.
+    private var mayBecomeStandby = false
 
     /// Starts at the slot's own position, which some versions of the server would otherwise move backwards.
     init(confirmed: Int64) { self.confirmed = confirmed }
 
+    /// Throws if `synchronous_standby_names` leaves no harmless way to advance a temporary slot.
+    static func checkTemporarySlot(standbyNames: String) throws(PostgresError) {
+        guard standbyNames.contains("*") else { return }
+        throw PostgresError(
+            "synchronous_standby_names contains *, so the job's temporary slot could block the server's commits",
+            help: "run the job with --state DIR, or list the standbys by name in that setting"
+        )
+    }
+
+    mutating func noteStandbyNames(_ names: String, isTemporary: Bool) throws(PostgresError) {
+        if isTemporary { try Self.checkTemporarySlot(standbyNames: names) }
+        // The next status withdraws an earlier confirmation.
+        if self.mayBecomeStandby != names.contains("*") { self.sentAt = nil }
+        self.mayBecomeStandby = names.contains("*")
+    }
+
+    /// Returns whether the slot must be advanced by a statement, because no status may confirm the position.
+    func needsAdvance(to released: Int64) -> Bool { self.mayBecomeStandby && released > self.confirmed }
+
     /// Returns the status that is due, given the position that the oldest retained checkpoint has released.
     mutating func tick(now: Int64, received: Int64, released: Int64) -> Status? {
         let isDue = self.sentAt.map { now - $0 >= Self.intervalMilliseconds } ?? true
+        let released = self.mayBecomeStandby ? 0 : released
         guard isDue || released > self.confirmed else { return nil }
         (self.sentAt, self.confirmed) = (now, max(self.confirmed, released))
-        return Status(received: received, confirmed: self.confirmed, wantsReply: true)
+        return Status(received: received, confirmed: self.mayBecomeStandby ? 0 : self.confirmed, wantsReply: true)
     }
 
     /// Returns the reply to a keepalive.

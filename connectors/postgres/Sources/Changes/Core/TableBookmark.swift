@@ -29,8 +29,19 @@ struct TableBookmark: Hashable, Sendable {
     /// The ``PostgresType/category`` of each column when the job started, by column number, or `-` if it was dropped.
     let categories: String
 
+    /// The ``digest(ofColumn:)`` of each column that a query read in the snapshot, by column number.
+    var columnDigests: [Int: UInt32] = [:]
+
+    /// Returns the FNV-1a hash of a name.
+    static func digest(ofColumn name: String) -> UInt32 {
+        name.utf8.reduce(0x811C_9DC5) { ($0 ^ UInt32($1)) &* 0x0100_0193 }
+    }
+
     var name: String {
-        "\(self.table)@\(self.slot.name)/\(self.slot.system)/\(self.slot.number)/\(self.oid)/\(self.categories)"
+        // Earlier versions read this suffix as categories that match no type, because it has no letters.
+        let digests = self.columnDigests.sorted(by: <).map { ",\($0)=\($1)" }.joined()
+        return "\(self.table)@\(self.slot.name)/\(self.slot.system)/\(self.slot.number)/\(self.oid)/\(self.categories)"
+            + digests
     }
 }
 
@@ -40,7 +51,13 @@ extension TableBookmark {
         let parts = name[mark...].dropFirst().split(separator: "/", omittingEmptySubsequences: false).map(String.init)
         guard parts.count == 5, let number = Int(parts[2]), let oid = UInt32(parts[3]) else { return nil }
         let slot = Slot(name: parts[0], system: parts[1], number: number)
-        self.init(table: String(name[..<mark]), slot: slot, oid: oid, categories: parts[4])
+        let columns = parts[4].split(separator: ",", omittingEmptySubsequences: false)
+        self.init(table: String(name[..<mark]), slot: slot, oid: oid, categories: String(columns[0]))
+        for entry in columns.dropFirst() {
+            let numbers = entry.split(separator: "=").compactMap { UInt32($0) }
+            guard numbers.count == 2 else { return nil }
+            self.columnDigests[Int(numbers[0])] = numbers[1]
+        }
     }
 }
 
