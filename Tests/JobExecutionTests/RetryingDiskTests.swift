@@ -25,7 +25,7 @@ import Testing
         try writer.append(block, from: 0)
         try writer.finish()
         let read = OutputBlock()
-        var reader = try RecordFileReader(path: self.path, on: LocalDisk())
+        var reader = RecordFileReader(paths: [self.path], on: LocalDisk())
         try reader.read(into: read)
         try LocalDisk().remove(self.path)
 

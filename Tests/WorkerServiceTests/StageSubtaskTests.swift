@@ -26,7 +26,7 @@ import Testing
             report: LoggedReport(calls: self.calls),
             counters: StreamCounters(parallelism: 1, stageCount: 1),
             earlyMilliseconds: nil,
-            sourceAlignment: nil,
+            board: SourceBoard(driftLimit: nil, subtaskCount: 1),
             unaligned: self.unaligned,
             hold: nil
         )

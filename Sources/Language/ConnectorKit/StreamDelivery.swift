@@ -7,8 +7,18 @@ public protocol ExactlyOnceSink: StreamSink {
     /// Whether the program requested exactly-once delivery, or nil if it leaves the choice to the engine.
     var wantsExactlyOnce: Bool? { get }
 
+    /// Whether the sink is a log whose readers expect its records in order of event time.
+    ///
+    /// The engine then orders the output of each checkpoint, but never reorders records with the same key. The default
+    /// is false.
+    var wantsTimeOrder: Bool { get }
+
     /// Creates a delivery session for the given identity, without opening a connection.
     func makeDelivery(_ identity: DeliveryIdentity) throws(ConnectorError) -> any StreamDelivery
+}
+
+extension ExactlyOnceSink {
+    public var wantsTimeOrder: Bool { false }
 }
 
 /// A sink that cannot accept every record, and therefore validates records before they are checkpointed.

@@ -115,13 +115,13 @@ extension StreamWriter {
 public final class OutputBlock {
     /// The location of a record: its key, its value, and its headers, which extend to the start of the next record.
     private struct Entry {
-        let start: Int
+        var start: Int
         /// The length of the key, or -1 if there is none.
         let keyCount: Int
         /// The length of the value, or -1 for a tombstone.
         let valueCount: Int
-        /// The timestamp, or `Int64.min` if there is none.
-        let timestamp: Int64
+        /// The timestamp, an event time plus ``hiddenTimeBase``, or `Int64.min` if there is neither.
+        var timestamp: Int64
     }
 
     /// The block's arrays.
@@ -157,6 +157,12 @@ public final class OutputBlock {
             }
         }
     }
+
+    /// The offset of an event time that only orders its record, and is not the record's timestamp.
+    ///
+    /// The sum is negative, so earlier releases also write such a record to Kafka with the current time.
+    private static let hiddenTimeBase = Int64.min / 4 * 3
+    private static let hiddenTimeEnd = Int64.min / 2
 
     private var storage = Storage()
 
@@ -194,6 +200,31 @@ public final class OutputBlock {
         }
     }
 
+    /// Gives the last record an event time by which it is ordered, unless it has a timestamp.
+    package func setEventTime(microseconds: Int64) {
+        let last = self.count - 1
+        guard self.storage.entries[last].timestamp == .min else { return }
+        self.storage.entries[last].timestamp = Self.hiddenTimeBase + microseconds / 1_000
+    }
+
+    /// Returns the time in milliseconds by which a record is ordered, or `Int64.min` if it has none.
+    package func eventTime(_ index: Int) -> Int64 {
+        let time = self.storedTime(index)
+        return time == .min || time >= Self.hiddenTimeEnd ? time : time - Self.hiddenTimeBase
+    }
+
+    /// Returns the value that restores a record's timestamp and event time if it is appended as a timestamp.
+    package func storedTime(_ index: Int) -> Int64 { self.storage.entries[index].timestamp }
+
+    /// Appends a copy of a record of another block.
+    package func append(_ index: Int, of other: OutputBlock) {
+        var entry = other.storage.entries[index]
+        let end = index + 1 < other.count ? other.storage.entries[index + 1].start : other.byteCount
+        let start = exchange(&entry.start, with: self.byteCount)
+        self.storage.bytes.append(contentsOf: other.storage.bytes[start..<end])
+        self.storage.entries.append(entry)
+    }
+
     /// Discards all but the first `count` records.
     public func truncate(to count: Int) {
         guard count < self.storage.entries.count else { return }
@@ -220,7 +251,7 @@ public final class OutputBlock {
             let value =
                 unsafe entry.valueCount < 0
                 ? nil : UnsafeRawBufferPointer(rebasing: bytes[keyEnd..<keyEnd + entry.valueCount])
-            return unsafe body(key, value, entry.timestamp == .min ? nil : entry.timestamp)
+            return unsafe body(key, value, entry.timestamp < Self.hiddenTimeEnd ? nil : entry.timestamp)
         }
     }
 

@@ -181,6 +181,15 @@ package protocol RemoteStreamReader: StreamReader {
 
     /// Returns the number of positions after the last polled message that are known to hold no record.
     func gap(of split: Int) -> Int64
+
+    /// Returns whether the source may have a split that no subtask reads yet, for which the watermark must wait.
+    ///
+    /// Only streams call it. From the first call, the reader expects splits to be added and removed.
+    func checkForNewSplits() -> Bool
+}
+
+extension RemoteStreamReader {
+    package func checkForNewSplits() -> Bool { false }
 }
 
 /// One record of a stream, stored in memory that its reader owns.

@@ -16,7 +16,7 @@ package final class ChangeEncoder {
     /// The maximum weight (multiplicity) of a row, which is the number of records written for it.
     private static let repetitionLimit: Int64 = 1 << 24
 
-    init(_ destination: StreamDestination, mode: SinkMode, form: OutputForm) throws(QueryError) {
+    init(_ destination: StreamDestination, mode: SinkMode, form: OutputForm, timeColumn: Int?) throws(QueryError) {
         var (layout, form, marksChanges) = (destination.layout, form, false)
         switch (destination.encoding, mode) {
         case (.records, .changes(let unique)) where layout.envelope != nil && layout.keyColumns.isEmpty:
@@ -28,6 +28,10 @@ package final class ChangeEncoder {
         self.destination = destination
         self.records = try RecordEncoding(layout, form: form, marksChanges: marksChanges)
         self.native = if case .native(let sink) = destination.encoding { try sink.makeEncoder() } else { nil }
+        guard mode == .append, form == .messages else { return }
+        // A copy needs no watermark, but its readers can declare one on its only timestamp.
+        let times = layout.fields.indices.filter { [.timestamp, .timestamptz].contains(layout.fields[$0].type) }
+        self.records.timeColumn = times.first { $0 == timeColumn || times.count == 1 }
     }
 
     /// Appends the records of a batch to a block.

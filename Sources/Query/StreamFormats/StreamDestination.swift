@@ -64,8 +64,14 @@ package struct StreamDestination: Sendable {
     }
 
     /// Creates the encoder of one subtask, for a sink that takes records in the given form.
-    package func makeEncoder(mode: SinkMode, form: OutputForm) throws(QueryError) -> ChangeEncoder {
-        try ChangeEncoder(self, mode: mode, form: form)
+    ///
+    /// `timeColumn` is the column that holds the event time, if the query has one.
+    package func makeEncoder(
+        mode: SinkMode,
+        form: OutputForm,
+        timeColumn: Int? = nil
+    ) throws(QueryError) -> ChangeEncoder {
+        try ChangeEncoder(self, mode: mode, form: form, timeColumn: timeColumn)
     }
 }
 

@@ -18,6 +18,8 @@ package final class StreamInputTable: StreamTable {
     package let idleAfter: Int64?
     /// Whether event time follows the clock while all splits are idle.
     package let advancesWhenIdle: Bool
+    /// How far an event time may be ahead of the clock in milliseconds, or nil for the default.
+    package let futureLimit: Int64?
     /// The same input as a table for batch queries, or nil if only a stream can read it.
     package let stored: (any Table)?
     let layout: MessageLayout
@@ -44,6 +46,7 @@ package final class StreamInputTable: StreamTable {
         self.connector = options.connector
         self.onError = options.onError
         self.idleAfter = options.idleAfter
+        self.futureLimit = options.futureLimit
         self.advancesWhenIdle = options.advancesWhenIdle
         self.layout = layout
         self.stored = stored

@@ -40,11 +40,14 @@ struct StreamOptions {
     private(set) var onError = MalformedPolicy.fail
     private(set) var idleAfter: Int64?
     private(set) var advancesWhenIdle = false
+    private(set) var futureLimit: Int64?
 
     static let timestampStandard = "json.timestamp-format.standard"
 
     /// The options of any table that a stream reads.
-    private static let commonNames = ["on_error", "dead_letter_path", "idle_after", "advance_when_idle"]
+    private static let commonNames = [
+        "on_error", "dead_letter_path", "idle_after", "advance_when_idle", "future_limit",
+    ]
 
     /// The options that any connector ignores on one side, unless it declares them.
     private static let oneSided = (
@@ -108,7 +111,7 @@ struct StreamOptions {
         self.hasAddedFormat = formats?.flatMap(\.names).contains(self.format ?? "") == true
         self.writesSQLTimestamps =
             try self.table.take(Self.timestampStandard, among: ["sql": true, "iso-8601": false]) ?? false
-        try self.takeIdleness()
+        try self.takeTimeOptions()
         try self.takePolicy()
         guard self.traits.resource == .files else {
             try self.checkNames(among: factories)
@@ -198,7 +201,8 @@ struct StreamOptions {
         self.hasMessages && !TextFormat.names.contains(format) ? [] : try FormatCatalog.optionNames(ofFormat: format)
     }
 
-    private mutating func takeIdleness() throws(QueryError) {
+    private mutating func takeTimeOptions() throws(QueryError) {
+        self.futureLimit = try self.table.takeDuration("future_limit")
         let range = self.rest["advance_when_idle"]?.range
         self.advancesWhenIdle = try self.table.take("advance_when_idle", among: Self.flags) ?? false
         guard self.rest["idle_after"]?.text?.lowercased() == "never" else {

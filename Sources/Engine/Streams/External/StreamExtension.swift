@@ -20,6 +20,9 @@ package protocol StreamExtension: Sendable {
     /// Returns the names of the fields that are read from a source's records, in the order of ``StepFlow/seenFields``.
     func expectedFields(of source: Int) -> [String]
 
+    /// Returns whether a stage emits its results when the watermark passes their windows.
+    func isWindow(stageNamed name: String) -> Bool
+
     /// Returns the record framing that is used to read the given source's files.
     func framing(of source: Int) -> Framing
     /// Returns the kind of content that a side output receives, or nil if no external edge leads to it.
@@ -29,6 +32,10 @@ package protocol StreamExtension: Sendable {
     /// The decoder sends its rows to `channel`.
     func makeSource(_ source: Int, subtask: Int, channel: ExternalChannel) throws(EngineError) -> any ExternalSource
     func makeOperator(_ stage: Int, subtask: Int, outputs: ExternalOutputs) throws(EngineError) -> any ExternalOperator
+}
+
+extension StreamExtension {
+    package func isWindow(stageNamed name: String) -> Bool { false }
 }
 
 /// A batch of rows on an external edge, which is passed by reference within a process.

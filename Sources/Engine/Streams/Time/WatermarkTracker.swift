@@ -56,6 +56,11 @@ package struct WatermarkTracker: Sendable {
     /// Records with later timestamps do not advance event time, because their producer's clock must be wrong.
     package var horizon = Int64.max
 
+    package var future = FutureTimes()
+
+    /// The event time beyond which the splits do not advance the watermark, because a side of a join is behind.
+    package var ceiling = Int64.max
+
     /// Whether the watermark stays unchanged, however far the splits advance.
     package var isHeld = false
 
@@ -80,7 +85,7 @@ package struct WatermarkTracker: Sendable {
     }
 
     /// The current out-of-orderness bound in milliseconds.
-    var bound: Int64 { self.disorder.bound }
+    package var bound: Int64 { self.disorder.bound }
 
     package var splitCount: Int { self.splits.count }
 
@@ -93,6 +98,7 @@ package struct WatermarkTracker: Sendable {
         let latest = latest > self.horizon ? Self.none : latest
         self.splits.append(SplitClock(latest: latest))
         self.times.append(latest)
+        self.future.addSplit(latest: latest)
         self.activeCount += 1
         return self.splits.count - 1
     }
@@ -113,10 +119,12 @@ package struct WatermarkTracker: Sendable {
             return false
         }
         guard time <= self.horizon else { return self.findings.noteFuture(time) }
-        self.splits[split].latest = time
-        if self.changedSplit != split {
-            self.settleTimes()
-            self.changedSplit = split
+        if time <= self.future.limit(after: latest) {
+            self.raise(split, to: time)
+        } else if let replayed = self.future.note(time, in: split, latest: latest) {
+            self.raise(split, to: replayed)
+        } else if self.future.isReported(time) {
+            return self.findings.noteFuture(time)
         }
         // This condition also holds for the first record of a split.
         guard UInt64(bitPattern: time &- latest) > self.findings.greatestLeap else { return false }
@@ -131,16 +139,35 @@ package struct WatermarkTracker: Sendable {
         guard self.splits[split].phase == .active else { return nil }
         return ClockRun(
             latest: self.splits[split].latest,
-            horizon: self.horizon,
+            horizon: min(self.horizon, self.future.limit(after: self.splits[split].latest)),
             greatestLeap: self.findings.greatestLeap,
             greatestDelay: self.disorder.covered
         )
     }
 
     /// Updates the split with the event times observed by the given fast-path tracker.
-    mutating func end(_ run: ClockRun, of split: Int) {
-        guard run.latest > self.splits[split].latest else { return }
-        self.splits[split].latest = run.latest
+    mutating func end(_ run: ClockRun, of split: Int) { self.raise(split, to: run.latest) }
+
+    /// Whether the last record of any split is recent and not in the future.
+    package var hasPunctualSplit: Bool {
+        self.splits.indices.contains { self.future.isPunctual($0, latest: self.splits[$0].latest) }
+    }
+
+    /// Decides which future times advance their splits, when every split has been read to its end.
+    ///
+    /// It is called once per tick. `isInDoubt` is whether a split of any subtask may be punctual.
+    package mutating func noteCaughtUp(isInDoubt: Bool = false) {
+        guard self.future.needsSettling, !self.splits.isEmpty else { return }
+        let times = self.splits.map(\.latest)
+        for (split, time) in self.future.settle(times, isInDoubt: isInDoubt).enumerated() {
+            self.raise(split, to: time)
+        }
+    }
+
+    @inline(__always)
+    private mutating func raise(_ split: Int, to time: Int64) {
+        guard time > self.splits[split].latest else { return }
+        self.splits[split].latest = time
         guard self.changedSplit != split else { return }
         self.settleTimes()
         self.changedSplit = split
@@ -223,7 +250,8 @@ package struct WatermarkTracker: Sendable {
         } else if self.order != .unknown, !self.isHeld, !self.expectsSplit {
             // Do not advance if all splits are finished, because new splits may continue from the same event time.
             let isSilent = self.activeCount == 0 && self.finishedCount < self.splits.count
-            let reached = self.activeCount > 0 ? self.times.smallest : isSilent ? self.newest : Self.none
+            let slowest = self.activeCount > 0 ? self.times.smallest : isSilent ? self.newest : Self.none
+            let reached = min(slowest, self.ceiling)
             if reached != Self.none { self.current = max(self.current, reached - self.disorder.bound - 1) }
         }
         return self.current

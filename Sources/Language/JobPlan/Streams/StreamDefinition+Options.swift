@@ -65,7 +65,7 @@ extension JobOptionReader {
         settings.outOfOrdernessBound = self.outOfOrdernessBound()
         self.readIdleness(into: &settings)
         settings.driftLimit = self.span("drift-limit", atLeast: 1)
-        settings.futureLimit = self.span("future-limit", atLeast: 0) ?? settings.futureLimit
+        settings.futureLimit = self.span("future-limit", atLeast: 0)
         settings.allowedLateness = self.span("allowed-lateness", atLeast: 0) ?? settings.allowedLateness
         settings.trigger = self.trigger()
         settings.late = self.sink("late")

@@ -120,7 +120,9 @@ package struct StreamDefinition: Sendable {
         package var driftLimit: Int64?
 
         /// How far a record's time may be ahead of the wall clock and still advance event time, in milliseconds.
-        package var futureLimit: Int64 = 86_400_000
+        ///
+        /// If nil, the limit depends on whether the source follows the clock.
+        package var futureLimit: Int64?
 
         /// The allowed lateness in milliseconds.
         ///

@@ -341,7 +341,7 @@ extension SQLParser {
             table.alias = try self.name()
             table.columns = try self.optionalNames()
         }
-        try self.refuse("match_recognize", "MATCH_RECOGNIZE", "use window functions such as lag and lead")
+        try self.refuse("match_recognize", "MATCH_RECOGNIZE", "use the window function lag, or a join on a time range")
         return try self.operators(after: table)
     }
 

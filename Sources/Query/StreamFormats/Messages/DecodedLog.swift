@@ -24,6 +24,7 @@ struct DecodedLog: LogSource, ConvertingSource, PacedSource {
     func discoverSplits() throws(ConnectorError) -> [StreamSplit] { try self.base.discoverSplits() }
     func discoverLaterSplits() throws(ConnectorError) -> [StreamSplit] { try self.base.discoverLaterSplits() }
     func recall(_ splits: [StreamSplit]) { self.base.recall(splits) }
+    func excludes(split name: String) -> Bool { self.base.excludes(split: name) }
     func makeWitness() -> (any StreamWitness)? { self.base.makeWitness() }
     func title(ofSplit name: String) -> String { self.base.title(ofSplit: name) }
     func logWarnings(to log: @escaping @Sendable (String) -> Void) { self.base.logWarnings(to: log) }
@@ -111,6 +112,7 @@ struct DecodedLog: LogSource, ConvertingSource, PacedSource {
         func endPosition(of split: Int) -> Int64? {
             self.base.endPosition(of: split).map { $0 + self.base.gap(of: split) - self.gap(of: split) }
         }
+        func checkForNewSplits() -> Bool { self.base.checkForNewSplits() }
         func confirmEnds() -> Int64? { self.base.confirmEnds() }
         func partition(of split: Int) -> (topic: String, number: Int) { self.base.partition(of: split) }
         func publish(_ positions: [StreamSplit]) { self.base.publish(positions) }

@@ -41,6 +41,9 @@ final class RecordEncoding {
     private let marksChanges: Bool
     private var hasWarned = false
 
+    /// The column by which exactly-once messages without a timestamp are ordered.
+    var timeColumn: Int?
+
     init(_ layout: MessageLayout, form: OutputForm, marksChanges: Bool) throws(QueryError) {
         let fields = (marksChanges ? [Field("op", .text)] : []) + layout.writtenFields
         let keys = layout.keyColumns.map { layout.fields[$0] }
@@ -77,12 +80,14 @@ final class RecordEncoding {
         var metadata = self.layout.metadata.isEmpty ? nil : WrittenMetadata(batch.rows, self.layout)
         if let times = metadata?.times { self.check(times) }
         let written = self.form == .messages ? keys : nil
+        let times = self.timeColumn.map { batch.rows.columns[$0] }
         func append(_ row: Int, _ value: Bytes?) throws(QueryError) {
             let (weight, key) = (weights?[row] ?? 1, written?[row])
             try ChangeEncoder.checkRepetitions(weight)
             for _ in 0..<weight.magnitude {
                 if metadata == nil { unsafe block.append(key: key?.buffer, value: value?.buffer, timestamp: nil) }
                 metadata?.append(row, key: key, value: value, to: block)
+                if let times, !times.isNull(row) { block.setEventTime(microseconds: times.int64s[row]) }
             }
         }
         switch self.values {

@@ -9,6 +9,13 @@ package protocol LogSource: WarningSource {
     func ranges(isWhole: Bool, noting note: (String) -> Void) throws(ConnectorError) -> [LogRange]
 
     func makeLogReader(wake: @escaping @Sendable () -> Void) throws(ConnectorError) -> any LogReader
+
+    /// Returns whether a split of an earlier run belongs to a log that the source no longer selects.
+    func excludes(split name: String) -> Bool
+}
+
+extension LogSource {
+    package func excludes(split name: String) -> Bool { false }
 }
 
 /// A reader of a ``LogSource``, which sets `MessageBlock.reader` when it fills a block.

@@ -230,7 +230,8 @@ package struct CheckpointCoordinator: Sendable {
         return [.unalign(pending.number)]
     }
 
-    private func isDue(_ now: Int64) -> Bool {
+    /// Returns whether the interval since the last checkpoint has passed.
+    package func isDue(_ now: Int64) -> Bool {
         guard let interval = self.configuration.interval, let lastStart = self.lastStart else { return false }
         guard now - lastStart >= interval else { return false }
         return self.lastEnd.map { now - $0 >= self.configuration.minimumPause } ?? true

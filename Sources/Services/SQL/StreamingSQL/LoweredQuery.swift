@@ -119,6 +119,7 @@ struct LoweredQuery: Sendable {
                     .deadLetter(ConnectorCall(name: sink.name, arguments: [], options: [], range: nowhere))
                 }
             settings.idleAfter = table.idleAfter ?? settings.idleAfter
+            settings.futureLimit = table.futureLimit
             settings.advancesWhenIdle = table.advancesWhenIdle
             self.graph.addExternalSource(
                 named: source.name,

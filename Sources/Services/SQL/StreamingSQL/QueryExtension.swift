@@ -62,6 +62,10 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
         return self.lowered.query.stages[stage].edges[port].input == 0
     }
 
+    func isWindow(stageNamed name: String) -> Bool {
+        self.lowered.query.windowColumns.values.contains { $0.stage == name }
+    }
+
     func expectedFields(of source: Int) -> [String] {
         self.lowered.tables[source].expectedNames(of: self.lowered.query.sources[source].fields)
     }
@@ -163,7 +167,8 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
             return nil
         }
         let output = self.outputs[side]
-        let encoder = try output.destination?.makeEncoder(mode: mode, form: form)
+        let time = self.lowered.query.resultTimes[side]?.column
+        let encoder = try output.destination?.makeEncoder(mode: mode, form: form, timeColumn: time)
         return { changes throws(QueryError) in
             guard let encoder else { return ResultSink.append(changes, to: block) }
             try encoder.encode(changes, to: block)

@@ -93,6 +93,8 @@ final class SinkTarget: Sendable {
         self.store = store
     }
 
+    var isQueue: Bool { if case .queue = self.kind { true } else { false } }
+
     var summary: String {
         switch self.kind {
         case .map: "map \(self.name)"

@@ -10,6 +10,7 @@ struct StoreStreamSink: ValidatingSink {
     var summary: String { self.target.summary }
     var recordForm: OutputForm { .messages }
     var wantsExactlyOnce: Bool? { nil }
+    var wantsTimeOrder: Bool { self.target.isQueue }
 
     func prepareStream() throws(ConnectorError) { _ = try self.routing() }
 

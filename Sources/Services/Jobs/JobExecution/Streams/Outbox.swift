@@ -14,8 +14,10 @@ final class OutboxSink: StreamSink {
     private let base: any ExactlyOnceSink
     private let disk: any Disk
     private let directory: String
+    private let order: OutputOrder?
 
-    init(_ base: any ExactlyOnceSink, disk: any Disk, directory: String) {
+    init(_ base: any ExactlyOnceSink, disk: any Disk, directory: String, order: OutputOrder?) {
+        self.order = order
         self.base = base
         self.disk = disk
         self.directory = directory
@@ -56,7 +58,8 @@ final class OutboxSink: StreamSink {
             disk: self.disk,
             directory: self.directory,
             subtask: subtask,
-            sink: self.base as? any ValidatingSink
+            sink: self.base as? any ValidatingSink,
+            order: self.order
         )
     }
 }
@@ -67,10 +70,13 @@ final class OutboxWriter: StreamWriter {
     private let directory: String
     private let subtask: Int
     private let sink: (any ValidatingSink)?
+    private let order: OutputOrder?
     private var file: RecordFileWriter?
     private var draftCount = 0
 
-    init(disk: any Disk, directory: String, subtask: Int, sink: (any ValidatingSink)? = nil) {
+    init(disk: any Disk, directory: String, subtask: Int, sink: (any ValidatingSink)? = nil, order: OutputOrder? = nil)
+    {
+        self.order = order
         self.sink = sink
         self.disk = disk
         self.directory = directory
@@ -87,6 +93,7 @@ final class OutboxWriter: StreamWriter {
         } catch {
             throw Self.failure(error)
         }
+        self.order?.noteWritten(records, from: first)
         return records.count - first
     }
 
@@ -147,6 +154,7 @@ final class OutboxDelivery: Sendable {
     }
 
     let sink: WrittenOutput.Sink
+    let order: OutputOrder?
     private let route: Route
     private let disk: any Disk
     private let directory: String
@@ -168,10 +176,12 @@ final class OutboxDelivery: Sendable {
         delivery: any StreamDelivery,
         disk: any Disk,
         directory: String,
+        order: OutputOrder? = nil,
         isStopping: @escaping @Sendable () -> Bool = { false }
     ) {
         self.sink = sink
         self.isStopping = isStopping
+        self.order = order
         self.route = Route(delivery: delivery)
         self.disk = disk
         self.directory = directory
@@ -235,24 +245,36 @@ final class OutboxDelivery: Sendable {
         }
     }
 
+    /// Whether an interrupted delivery resumes at a record's number, which requires the stored order of the records.
+    private var resumesByCount: Bool { self.route.delivery is any PartialDelivery }
+
+    /// Orders the files of a checkpoint that is about to be stored, if its delivery cannot do so.
+    func prepare(_ tokens: [String], checkpoint: Int64) throws(ConnectorError) {
+        guard self.resumesByCount else { return }
+        do {
+            // The manifest of an abandoned checkpoint may still refer to the other files.
+            try self.order?.rewrite(tokens.filter { $0.hasPrefix("\(checkpoint)-") })
+        } catch {
+            throw ConnectorError(.external, retry: .never, "\(error)")
+        }
+    }
+
     private func deliverOnce(_ tokens: [String], checkpoint: Int64, recorded: Int64?) throws(ConnectorError) {
         let block = OutputBlock()
-        var rest = tokens
-        var reader: RecordFileReader?
+        var reader = RecordFileReader(paths: tokens.map { "\(self.directory)/\($0)" }, on: self.disk)
+        let sorter = self.resumesByCount ? nil : self.order?.makeSorter()
+        defer { sorter?.removeScratchFiles() }
+        var merge: RecordMerge?
         let outcome = try self.route.delivery.deliver(checkpoint: checkpoint, recorded: recorded) {
             () throws(ConnectorError) -> OutputBlock? in
             // The sink has already begun its transaction by the time it requests records.
             Failpoint.transactionBegun.reach()
             do throws(CheckpointError) {
-                while true {
-                    try reader?.read(into: block)
-                    if reader != nil, block.count > 0 { return block }
-                    guard !rest.isEmpty else {
-                        Failpoint.recordsWritten.reach()
-                        return nil
-                    }
-                    reader = try RecordFileReader(path: "\(self.directory)/\(rest.removeFirst())", on: self.disk)
-                }
+                if merge == nil, let sorter { merge = try self.order?.merge(tokens, with: sorter) }
+                if merge == nil { try reader.read(into: block) } else { try merge?.read(into: block) }
+                if block.count > 0 { return block }
+                Failpoint.recordsWritten.reach()
+                return nil
             } catch {
                 throw ConnectorError(.external, retry: .never, "\(error)")
             }

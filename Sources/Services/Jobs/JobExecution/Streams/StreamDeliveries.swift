@@ -35,6 +35,7 @@ struct StreamDeliveries {
     /// The next run may fence off any delivery that is still blocked after that.
     private static let abandonTimeout: Int64 = 15_000
     private static let pollMilliseconds: Int64 = 100
+    private static let minimumSortBytes = 4 << 20
     private var spans: [WrittenOutput.Sink: OpenSpan] = [:]
     private var probes = SinkProbes()
 
@@ -108,12 +109,40 @@ struct StreamDeliveries {
         let outbox = "\(directory)/outbox-\(name.rawValue)"
         let delivery = try base.makeDelivery(DeliveryIdentity(transactionalID: id, markerGroup: id))
         let job = self.job
+        let order = base.wantsTimeOrder ? self.makeOrder(of: name, in: outbox, delivery) : nil
         self.deliveries.append(
-            OutboxDelivery(sink: name, delivery: delivery, disk: LocalDisk(), directory: outbox) {
+            OutboxDelivery(sink: name, delivery: delivery, disk: LocalDisk(), directory: outbox, order: order) {
                 job.state.withLock { $0.isStopping }
             }
         )
-        return OutboxSink(base, disk: self.disk, directory: outbox)
+        return OutboxSink(base, disk: self.disk, directory: outbox, order: order)
+    }
+
+    private func makeOrder(
+        of sink: WrittenOutput.Sink,
+        in directory: String,
+        _ delivery: any StreamDelivery
+    ) -> OutputOrder {
+        // The items of a queue have no keys, so a sort could exchange two results that a stage emitted for one key.
+        let losesKeys = delivery is any PartialDelivery && !self.job.stream.operatorShapes.isEmpty
+        let sides = self.job.endpoints.sides.map(\.name)
+        // The sinks share an eighth of the stream's memory. A stream of SQL has only side outputs.
+        let share = Int(self.job.stream.tableBytesLimit) / 2 / max(sides.count, 1)
+        return OutputOrder(
+            directory: directory,
+            memoryBytes: max(share, Self.minimumSortBytes),
+            onlyMerges: losesKeys || self.job.stream.followsWatermark(sink, sides: sides),
+            warn: self.job.options.warn
+        )
+    }
+
+    var orders: [OutputOrder] { self.deliveries.compactMap(\.order) }
+
+    /// Prepares the output of a checkpoint that is about to be stored.
+    func prepare(_ outputs: [WrittenOutput], checkpoint: Int64) throws(ConnectorError) {
+        for delivery in self.deliveries {
+            try delivery.prepare(outputs.filter { $0.sink == delivery.sink }.map(\.token), checkpoint: checkpoint)
+        }
     }
 
     /// Fences off earlier runs, and delivers the output of the checkpoint from which the job resumes.

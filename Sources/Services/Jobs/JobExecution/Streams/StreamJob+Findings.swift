@@ -83,8 +83,7 @@ extension StreamJob {
     private func futureText(_ findings: TimeFindings) -> String? {
         guard let record = findings.future else { return nil }
         let limit =
-            self.stream.external == nil
-            ? "further in the future than :future-limit allows" : "more than a day in the future"
+            "further in the future than \(self.stream.external == nil ? ":future-limit" : "future_limit") allows"
         return "the record at \(record.place.resource), offset \(record.place.offset), has the event time "
             + "\(Timestamp.text(record.time)), which is \(limit): such records "
             + "do not advance event time, and their windows emit results when that time is reached or the input ends"

@@ -40,6 +40,7 @@ extension StreamRunner {
     private mutating func trigger(_ number: Int64, isLast: Bool) {
         self.startedAt[number] = self.job.now
         self.view?.schedule.noteStarted()
+        for order in self.deliveries.orders { order.noteCheckpoint() }
         self.job.state.withLock { $0.spans.begin(checkpoint: number) }
         self.post(.checkpoint(number, isLast: isLast))
         Failpoint.checkpointTriggered.reach()
@@ -79,6 +80,9 @@ extension StreamRunner {
         Failpoint.partsCollected.reach()
         self.job.state.withLock { $0.spans.go("write state", checkpoint: number) }
         let outputs = self.ledger.outputs(of: number)
+        do { try self.deliveries.prepare(outputs, checkpoint: number) } catch {
+            return self.job.fail(JobFailure(error))
+        }
         var draft = self.draft(parts, outputs, number)
         self.addViewInput(to: &draft.manifest)
         self.writer?.add(draft)
@@ -119,6 +123,7 @@ extension StreamRunner {
         let number = self.coordinator.takeNumber()
         let began = self.job.now
         self.job.state.withLock { $0.spans.begin(checkpoint: number) }
+        try self.deliveries.prepare(outputs, checkpoint: number)
         let draft = self.draft([StreamSubtaskID(.source, 0): part], outputs, number)
         defer { self.witness?.close() }
         do {
@@ -213,10 +218,10 @@ extension StreamRunner {
             }
         }
         self.job.addLayouts(to: &manifest)
-        // Splits that were fully read before a restart no longer belong to any subtask.
+        // Splits that were fully read or deselected before a restart no longer belong to any subtask.
         let named = Set(manifest.splits.map(\.name))
         manifest.splits += self.recovery.splits.values
-            .filter { $0.isFinished && !named.contains($0.name) }
+            .filter { !named.contains($0.name) && ($0.isFinished || self.keepsPosition(of: $0)) }
             .sorted { $0.name < $1.name }
         return CheckpointDraft(manifest: manifest, states: states, positions: self.positions(of: manifest.splits))
     }

@@ -32,8 +32,20 @@ extension StreamRunner {
         )
     }
 
+    /// Returns whether a split's topic was removed from its source, and resumes at this position if it is added again.
+    func keepsPosition(of split: SplitProgress) -> Bool {
+        !self.job.options.allowsDrop && self.job.endpoints.sources.excludes(split)
+    }
+
     /// Warns if the input differs from that of the checkpoint, so that records may be read twice or not at all.
     func warnOfChangedInput(_ found: [FoundSplit]) {
+        let sources = self.job.endpoints.sources
+        if self.job.options.allowsDrop, let name = self.recovery.splits.filter({ sources.excludes($1) }).keys.min() {
+            self.job.options.warn(
+                "--allow-drop discards the positions in removed topics, such as '\(name)'; a topic that is added again "
+                    + "is read from its beginning"
+            )
+        }
         guard let note = self.change(in: found) else { return }
         self.job.state.withLock { $0.metrics.note = $0.metrics.note.map { "\($0); \(note)" } ?? note }
     }

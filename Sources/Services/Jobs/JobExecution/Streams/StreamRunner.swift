@@ -16,6 +16,7 @@ struct StreamRunner {
     /// The checkpoint writer, or nil if no checkpoints are taken or the stream has not started.
     private(set) var writer: CheckpointWriter?
     var coordinator: CheckpointCoordinator
+    var postponement: CheckpointPostponement
     var ledger = EpochLedger<WrittenOutput>()
     var parts: [Int64: [StreamSubtaskID: SubtaskSnapshot]] = [:]
     var startedAt: [Int64: Int64] = [:]
@@ -74,6 +75,7 @@ struct StreamRunner {
             retained: self.recovery.retained,
             lastNumber: self.recovery.lastNumber
         )
+        self.postponement = CheckpointPostponement(interval: configuration.interval)
         self.silence = job.options.untilIdle.map { SilenceWatch(limit: $0) }
         job.state.withLock { state in
             state.worker = self.worker
@@ -96,6 +98,7 @@ struct StreamRunner {
             isPrepared = true
             try self.warnOfConstraints()
             Failpoint.sinksResumed.reach()
+            for order in self.deliveries.orders { order.noteSplits(count: splits.count) }
             let newest = try self.deliveries.open(from: self.recovery.manifest)
             self.coordinator.skipNumbers(through: newest)
             self.prepareView(splits)
@@ -225,6 +228,7 @@ struct StreamRunner {
             if isBounded { self.worker.post(.noMoreSplits, to: subtask) }
         }
         self.hasAssigned = true
+        for order in self.deliveries.orders { order.noteSplits(count: self.splitCount) }
     }
 
     // MARK: Running
@@ -262,10 +266,14 @@ struct StreamRunner {
         } catch {
             self.job.fail(JobFailure(error))
         }
+        self.observeBacklog(now)
         let isFailing = self.job.state.withLock { $0.failure != nil }
         // A checkpoint starts only after the previous one has been delivered, so at most one is undelivered.
         guard !isFailing, !self.deliveries.areBusy else { return }
-        if !self.isStopRequested, self.isStopDue(now) { self.requestStop(now) }
+        let stops = !self.isStopRequested && self.isStopDue(now)
+        let isDue = stops ? self.isSuspending : !self.isStopRequested && self.coordinator.isDue(now)
+        if isDue, self.coordinator.pendingNumber == nil, self.postponesCheckpoint(isStopping: stops, now) { return }
+        if stops { self.requestStop(now) }
         if self.job.options.store != nil { self.perform(self.coordinator.step(.tick(now: now))) }
         guard self.coordinator.pendingNumber == nil, self.view?.schedule.startsCheckpoint(now: now) == true else {
             return

@@ -57,17 +57,6 @@ enum CheckpointBlob {
         (0..<MemoryLayout<Number>.size).map { UInt8(truncatingIfNeeded: number >> Number($0 * 8)) }
     }
 
-    /// Reads the entire content of a blob.
-    ///
-    /// Throws ``CheckpointError/damaged(_:_:)`` if the file is corrupt.
-    static func read(_ path: String, on disk: any Disk) throws(CheckpointError) -> [UInt8] {
-        let frames = try BlobFrames(path, on: disk)
-        var content: [UInt8] = []
-        while let frame = try frames.next() { content += frame }
-        try frames.end(byteCount: Int64(content.count))
-        return content
-    }
-
     fileprivate static func content(
         of frame: [UInt8],
         count: Int,

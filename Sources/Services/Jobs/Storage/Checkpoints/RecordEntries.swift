@@ -6,7 +6,7 @@ package import ConnectorKit
 /// | ----: | --------------------------------------------------------------------- |
 /// |     4 | length of the key, LE; all ones for none                              |
 /// |     4 | length of the value, LE; all ones for a tombstone                     |
-/// |     8 | timestamp in milliseconds since 1970, LE; the minimum value for none  |
+/// |     8 | ``OutputBlock/storedTime(_:)``, LE; the minimum value for none        |
 /// |     – | the key, then the value                                               |
 ///
 /// An entry with headers is preceded by ``headersMark``, the length of its ``MessageHeaders`` in 4 bytes, and the
@@ -29,10 +29,10 @@ package enum RecordEntries {
             self.append(UInt32(headers.count), to: &bytes)
             unsafe bytes.append(contentsOf: headers)
         }
-        unsafe records.withRecord(index) { key, value, timestamp in
+        unsafe records.withRecord(index) { key, value, _ in
             self.append(unsafe key.map { UInt32($0.count) } ?? .max, to: &bytes)
             self.append(unsafe value.map { UInt32($0.count) } ?? .max, to: &bytes)
-            self.append(timestamp ?? .min, to: &bytes)
+            self.append(records.storedTime(index), to: &bytes)
             if let key = unsafe key { unsafe bytes.append(contentsOf: key) }
             if let value = unsafe value { unsafe bytes.append(contentsOf: value) }
         }
@@ -44,15 +44,24 @@ package enum RecordEntries {
 
     /// A reader that decodes entries from untrusted bytes.
     package struct Reader: Sendable {
-        private let content: [UInt8]
+        private var content: [UInt8]
         private var offset = 0
+        private var entryStart = 0
 
         package init(_ content: [UInt8]) {
             self.content = content
         }
 
+        /// Adds input after the end or after a truncated entry, which is then read again.
+        mutating func extend(_ bytes: [UInt8]) {
+            self.content.removeFirst(self.entryStart)
+            self.content += bytes
+            (self.offset, self.entryStart) = (0, 0)
+        }
+
         /// Appends the next record to a block, or returns false at the end.
         package mutating func next(into block: OutputBlock) throws(Truncated) -> Bool {
+            self.entryStart = self.offset
             guard self.offset < self.content.count else { return false }
             var keyCount = try self.number(UInt32.self)
             var headers: Range<Int>?

@@ -8,7 +8,8 @@ package final class RecordFileWriter {
     private let writer: BlobWriter
     private var buffer: [UInt8] = []
 
-    private static let bufferLimit = 1 << 20
+    /// The size of a frame, which is small because a merge holds one frame of each file in memory.
+    private static let bufferLimit = 128 << 10
 
     package init(path: String, on disk: any Disk) throws(CheckpointError) {
         self.writer = try BlobWriter(path: path, on: disk)
@@ -34,27 +35,40 @@ package final class RecordFileWriter {
     }
 }
 
-/// A reader that returns the records of an epoch in blocks.
+/// A reader that returns the records of several files in blocks, and holds one frame in memory.
 package struct RecordFileReader {
-    private let path: String
-    private var entries: RecordEntries.Reader
+    private let disk: any Disk
+    private var paths: ArraySlice<String>
+    private var frames: BlobFrames?
+    private var byteCount: Int64 = 0
+    private var entries = RecordEntries.Reader([])
 
     private static let recordsPerBlock = 4_096
 
-    package init(path: String, on disk: any Disk) throws(CheckpointError) {
-        self.path = path
-        self.entries = RecordEntries.Reader(try CheckpointBlob.read(path, on: disk))
+    package init(paths: [String], on disk: any Disk) {
+        self.paths = paths[...]
+        self.disk = disk
     }
 
-    /// Replaces the block's content with the next records.
+    /// Replaces the block's content with the next records, up to the first one that reaches `bytesLimit`.
     ///
     /// The block is left empty if there are no more records.
-    package mutating func read(into block: OutputBlock) throws(CheckpointError) {
+    package mutating func read(into block: OutputBlock, bytesLimit: Int = 4 << 20) throws(CheckpointError) {
         block.removeAll()
-        do {
-            while block.count < Self.recordsPerBlock, try self.entries.next(into: block) {}
-        } catch {
-            throw .damaged(self.path, "a record is truncated")
+        while block.count < Self.recordsPerBlock, block.byteCount < bytesLimit {
+            let hasRecord = try? self.entries.next(into: block)
+            if hasRecord == true { continue }
+            guard let path = self.paths.first else { return }
+            if self.frames == nil { self.frames = try BlobFrames(path, on: self.disk) }
+            if let frame = try self.frames?.next() {
+                self.byteCount += Int64(frame.count)
+                self.entries.extend(frame)
+                continue
+            }
+            guard hasRecord != nil else { throw .damaged(path, "a record is truncated") }
+            try self.frames?.end(byteCount: self.byteCount)
+            (self.frames, self.byteCount, self.paths) = (nil, 0, self.paths.dropFirst())
+            if block.count > 0 { return }
         }
     }
 }

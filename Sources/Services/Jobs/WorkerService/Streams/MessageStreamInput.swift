@@ -31,6 +31,11 @@ final class MessageStreamInput: StreamInput {
     private var aligner: SplitAligner?
     private var coveredAt: Int64?
 
+    /// The splits that were not known to be at their ends in the last scan.
+    private var unreadSplits: [Int] = []
+    private(set) var awaitsPartition = false
+    private(set) var hasTransactions = false
+
     /// The ends that a log had at some time, which a reader passes even if it never reaches the current ends.
     private var target: (time: Int64, ends: [Int64])?
 
@@ -72,6 +77,7 @@ final class MessageStreamInput: StreamInput {
             let title = self.title(item.localName)
             let name = item.sourceName.isEmpty ? title : "\(item.sourceName):\(title)"
             self.numbers.append(stage.addSplit(named: name, latest: item.latest, origin: origin, isOfMessages: true))
+            self.unreadSplits.append(self.splits.count)
             self.splits.append(
                 MessageSplit(
                     name: item.name,
@@ -87,6 +93,20 @@ final class MessageStreamInput: StreamInput {
 
     func latest(_ clock: WatermarkTracker) -> Int64? {
         self.numbers.lazy.filter { !clock.isIdle($0) }.map { clock.latest(of: $0) }.min()
+    }
+
+    /// Returns the highest event time of any split.
+    func newest(_ clock: WatermarkTracker) -> Int64 {
+        self.numbers.reduce(WatermarkTracker.none) { max($0, clock.latest(of: $1)) }
+    }
+
+    func unreadTime(_ clock: WatermarkTracker) -> Int64? {
+        let times = self.unreadSplits.lazy.map { index -> Int64 in
+            let latest = clock.latest(of: self.numbers[index])
+            // A table without a watermark has only the timestamps of its messages.
+            return latest == WatermarkTracker.none ? self.splits[index].recordTime ?? latest : latest
+        }
+        return times.min()
     }
 
     func poll(_ stage: any SourceStage) throws(EngineError) -> InputPoll {
@@ -130,7 +150,10 @@ final class MessageStreamInput: StreamInput {
         self.idleness.tick(now)
         if let last = self.lastScanAt, now - last < Int64(self.splits.count / Self.splitsPerMillisecond) { return }
         self.lastScanAt = now
-        self.idleness.confirm(age: self.remoteReader.map { $0.confirmEnds() } ?? 0)
+        self.awaitsPartition = self.remoteReader?.checkForNewSplits() ?? false
+        let age: Int64? = self.remoteReader.map { $0.confirmEnds() } ?? 0
+        self.idleness.confirm(age: age)
+        self.unreadSplits.removeAll(keepingCapacity: true)
         self.updateGaps()
         var lag: Int64 = 0
         var silent = SilentSplits()
@@ -141,6 +164,8 @@ final class MessageStreamInput: StreamInput {
             let end = self.reader.endPosition(of: index)
             let behind = end.map { $0 - self.splits[index].position }
             lag += max(0, behind ?? 0)
+            if behind ?? 1 > 0 || age == nil && self.splits[index].position > 0 { self.unreadSplits.append(index) }
+            if self.splits[index].gap > 0 { self.hasTransactions = true }
             let silence = self.idleness.silence(of: index, isAtEnd: behind.map { $0 <= 0 } ?? false)
             if silence >= idleAfter || behind == 0 && self.fileReader?.isRetired(index) == true {
                 stage.clock.setIdle(self.numbers[index])

@@ -20,7 +20,7 @@ final class SourceFeed {
     private let parts: Range<Int>
     private let isBounded: Bool
     private let idleAfter: Int64
-    private let futureLimit: Int64
+    private let futureLimit: Int64?
     private let advancesWhenIdle: Bool
 
     /// Whether the stream has timers, which must see the newest event time before event time ends.
@@ -32,6 +32,26 @@ final class SourceFeed {
 
     /// The unfinished inputs that hold back the watermark, because their records may be in any order.
     var backfills: [FileStreamInput] = []
+
+    /// The two sides of a join that reads this feed, and the board on which the subtasks share their event times.
+    struct Join {
+        let sides: [[MessageStreamInput]]
+        let board: SourceBoard
+        let subtask: Int
+        var lag: JoinLag
+    }
+
+    var join: Join?
+
+    /// The lowest event time of the splits that may have unread records, as of the last tick.
+    private(set) var unreadTime: Int64? = WatermarkTracker.none
+
+    /// The default limits for future times in a replay and in a source that follows the clock.
+    private static let replayLeadMilliseconds: Int64 = 86_400_000
+    private static let liveLeadMilliseconds: Int64 = 500
+
+    /// The silence after which records count as a burst.
+    private static let burstMilliseconds: Int64 = 1_000
 
     /// How long the watermark waits for the other splits after the first record that follows a silence of all of them.
     private static let resumptionMilliseconds: Int64 = 2_000
@@ -57,7 +77,7 @@ final class SourceFeed {
         self.isBounded = isBounded
         self.idleAfter = source.settings.idleAfter
         self.advancesWhenIdle = source.settings.advancesWhenIdle
-        self.futureLimit = min(source.settings.futureLimit, SliceGrid.timeLimit)
+        self.futureLimit = source.settings.futureLimit.map { min($0, SliceGrid.timeLimit) }
         self.setHorizon()
     }
 
@@ -65,7 +85,50 @@ final class SourceFeed {
     ///
     /// Records with later timestamps do not advance event time.
     private func setHorizon() {
-        self.stage.clock.horizon = SystemWallClock().millisecondsSince1970 + self.futureLimit
+        let now = SystemWallClock().millisecondsSince1970
+        self.stage.clock.horizon = now + (self.futureLimit ?? Self.replayLeadMilliseconds)
+        guard self.futureLimit == nil, !self.isBounded else { return }
+        let lead = max(self.stage.clock.bound / 2, Self.liveLeadMilliseconds)
+        self.stage.clock.future.present = now + lead
+    }
+
+    private var age: Int64 { self.now - (self.startedAt ?? self.now) }
+
+    /// Prepares for the block that was just polled, and returns whether it starts a burst.
+    func beginBlock() -> Bool {
+        self.setHorizon()
+        let quiet = self.input.quietMilliseconds
+        guard !self.isBounded, quiet != .max, quiet >= Self.burstMilliseconds else { return false }
+        // The older records of the burst may be in an idle split, possibly of a subtask that became idle a little earlier.
+        let mayBeIdle = (self.input.hasTransactions ? self.age : quiet) >= self.idleAfter / 4 * 3
+        if mayBeIdle, self.backfills.isEmpty, self.now > self.heldUntil + Self.burstMilliseconds / 2 { self.hold() }
+        self.unreadTime = WatermarkTracker.none
+        return true
+    }
+
+    /// Exchanges the evidence of punctual records with the other subtasks, and decides about future times.
+    func settleFutureTimes(on board: SourceBoard, source: Int, subtask: Int) {
+        guard self.stage.clock.future.present != .max else { return }
+        // A subtask reports its punctual splits before it reports that it has caught up.
+        let isReading = board.isReading(besides: subtask)
+        let isPunctual = board.exchange(.notPunctual, self.stage.clock.hasPunctualSplit, source: source, of: subtask)
+        let isLive = board.exchange(.notLive, self.stage.clock.future.isLive, source: source, of: subtask)
+        self.stage.clock.future.isLive = isLive
+        guard self.unreadTime == nil else { return }
+        self.stage.clock.noteCaughtUp(isInDoubt: isPunctual || isReading)
+    }
+
+    private func hold() { self.heldUntil = self.now + min(self.idleAfter, Self.resumptionMilliseconds) }
+
+    private func limitToSlowerSide() {
+        guard let join = self.join else { return }
+        let newest = zip([SourceBoard.Row.firstSide, .secondSide], join.sides).map { row, inputs -> Int64? in
+            let own = inputs.map { $0.newest(self.stage.clock) }.max()
+            join.board.set(row, to: own == WatermarkTracker.none ? nil : own, of: join.subtask)
+            return join.board.values(row).max()
+        }
+        let age = self.age
+        self.stage.clock.ceiling = self.join?.lag.ceiling(newest: newest, now: age) ?? .max
     }
 
     /// Adds the splits that belong to this source.
@@ -91,6 +154,7 @@ final class SourceFeed {
             self.stage.clock.passNewest(by: self.input.quietMilliseconds)
         }
         self.setHorizon()
+        self.unreadTime = self.input.unreadTime(self.stage.clock)
         self.stage.refillProbe()
         self.isForced = true
     }
@@ -106,9 +170,10 @@ final class SourceFeed {
     func advance() throws(EngineError) {
         guard !self.input.isAdding else { return }
         self.collect()
-        let age = self.now - (self.startedAt ?? self.now)
-        self.stage.clock.expectsSplit = age < self.idleAfter && self.input.expectsSplit
-        if self.wasIdle, !self.isIdle { self.heldUntil = self.now + min(self.idleAfter, Self.resumptionMilliseconds) }
+        self.limitToSlowerSide()
+        self.stage.clock.expectsSplit =
+            self.age < self.idleAfter && self.input.expectsSplit || self.input.awaitsPartition
+        if self.wasIdle, !self.isIdle { self.hold() }
         self.wasIdle = self.isIdle
         if !self.backfills.isEmpty, !self.stage.clock.expectsSplit, self.backfills.allSatisfy(\.isFinished) {
             self.backfills = []
@@ -147,7 +212,11 @@ final class SourceFeed {
         if !self.stage.clock.isFullyIdle, self.stage.clock.current <= metrics.watermark {
             metrics.watermark = self.stage.clock.current
             metrics.slowest = self.stage.clock.slowest.map { self.stage.splitName($0) }
-            if self.stage.clock.expectsSplit { metrics.slowest = "an empty or missing file" }
+            if self.input.awaitsPartition {
+                metrics.slowest = metrics.slowest ?? "a new or unreachable partition"
+            } else if self.stage.clock.expectsSplit {
+                metrics.slowest = "an empty or missing file"
+            }
         }
         metrics.splitCount += self.stage.clock.splitCount
         metrics.idleCount += self.stage.clock.idleCount

@@ -20,6 +20,9 @@ package protocol StreamExecution: Sendable {
     /// Switches a checkpoint in progress to unaligned mode, in which its barriers overtake in-flight elements.
     func unalign(_ checkpoint: Int64)
 
+    /// The lowest event time of the splits that have unread records, or the maximum value if none has.
+    var unreadTime: Int64 { get }
+
     /// Makes every subtask abort at its next step.
     func cancelAll()
 

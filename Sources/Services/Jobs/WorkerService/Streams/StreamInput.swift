@@ -50,6 +50,15 @@ protocol StreamInput: AnyObject {
     /// Whether the source has an empty or missing file, for which there is no split yet.
     var expectsSplit: Bool { get }
 
+    /// Whether the source may have a new partition that no subtask reads yet.
+    var awaitsPartition: Bool { get }
+
+    /// Whether the records were written in transactions, which become visible in one split after another.
+    var hasTransactions: Bool { get }
+
+    /// Returns the lowest event time of the splits that may have unread records, or nil if there are none.
+    func unreadTime(_ clock: WatermarkTracker) -> Int64?
+
     /// A summary of the splits' read progress.
     var advances: SplitAdvances { get }
 
@@ -85,6 +94,9 @@ extension StreamInput {
     var silent: SilentSplits { SilentSplits() }
     var quietMilliseconds: Int64 { .max }
     var expectsSplit: Bool { false }
+    var awaitsPartition: Bool { false }
+    var hasTransactions: Bool { false }
+    func unreadTime(_ clock: WatermarkTracker) -> Int64? { self.latest(clock) }
     var isInTransaction: Bool { false }
     var isInSnapshot: Bool { false }
     func release(before positions: [String: Int64]) {}

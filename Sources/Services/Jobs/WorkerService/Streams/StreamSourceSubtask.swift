@@ -63,7 +63,7 @@ final class StreamSourceSubtask: StreamSubtask {
     ///
     /// `earlyAt` is the time of the next early firing.
     private let earlyMilliseconds: Int64?
-    private let sourceAlignment: SourceAlignment?
+    private let board: SourceBoard
     private var earlyAt: Int64?
     /// The processing time to send downstream, if an early firing is due.
     private var clockTime: Int64?
@@ -126,7 +126,7 @@ final class StreamSourceSubtask: StreamSubtask {
         self.unaligned = wiring.unaligned
         self.hold = wiring.hold
         self.earlyMilliseconds = wiring.earlyMilliseconds
-        self.sourceAlignment = wiring.sourceAlignment
+        self.board = wiring.board
         self.outlets = outlets
     }
 
@@ -164,7 +164,11 @@ final class StreamSourceSubtask: StreamSubtask {
         for message in self.mailbox.take() {
             switch message {
             case .tick(let now):
-                for feed in self.feeds { feed.tick(now) }
+                for (source, feed) in self.feeds.enumerated() {
+                    feed.tick(now)
+                    feed.settleFutureTimes(on: self.board, source: source, subtask: self.id.index)
+                }
+                self.shareProgress()
                 self.openTicks += 1
                 self.isCoverageDue = true
                 self.findEarly(now)
@@ -188,12 +192,19 @@ final class StreamSourceSubtask: StreamSubtask {
         }
     }
 
+    /// Publishes the event time from which the subtask has unread records.
+    private func shareProgress() {
+        guard self.isAssigned, !self.hasEnded else { return }
+        self.board.set(.leastUnread, to: self.feeds.compactMap(\.unreadTime).min(), of: self.id.index)
+    }
+
     /// Pauses splits that are too far ahead, if a drift limit is set.
     private func align() throws(EngineError) {
-        guard let board = self.sourceAlignment else { return }
+        guard let limit = self.board.driftLimit else { return }
         let own = self.hasEnded ? nil : self.feeds.compactMap { $0.stage.clock.leastActive }.min()
-        let least = board.exchange(own, of: self.id.index)
-        for feed in self.feeds { try feed.input.align(feed.stage, least: least, limit: board.limit) }
+        self.board.set(.leastActive, to: own, of: self.id.index)
+        let least = self.board.values(.leastActive).min() ?? WatermarkTracker.end
+        for feed in self.feeds { try feed.input.align(feed.stage, least: least, limit: limit) }
     }
 
     private func findEarly(_ now: Int64) {
@@ -229,6 +240,8 @@ final class StreamSourceSubtask: StreamSubtask {
         for feed in self.pollOrder() {
             switch try feed.input.poll(feed.stage) {
             case .block:
+                // A checkpoint can be due before the next tick has noticed a new backlog.
+                if feed.beginBlock() { self.shareProgress() }
                 self.open = feed
                 self.openTicks = 0
                 return try self.stepBlock(of: feed)
@@ -343,7 +356,7 @@ final class StreamSourceSubtask: StreamSubtask {
         }
         self.hasEnded = true
         self.hold?.endReading()
-        _ = self.sourceAlignment?.exchange(nil, of: self.id.index)
+        for row in [SourceBoard.Row.leastActive, .leastUnread] { self.board.set(row, to: nil, of: self.id.index) }
         return .progressed
     }
 
@@ -442,8 +455,8 @@ struct StreamWiring {
     /// The interval in milliseconds between early firings of windows, or nil if windows do not fire early.
     let earlyMilliseconds: Int64?
 
-    /// The object through which source subtasks exchange their event times, or nil if splits are not aligned.
-    let sourceAlignment: SourceAlignment?
+    /// The object through which source subtasks exchange their event times.
+    let board: SourceBoard
     let unaligned: UnalignedBarrier
 
     /// The gate that holds back output until all input has been read, or nil if output is not delayed.

@@ -1,5 +1,7 @@
 package import ConnectorKit
+package import CoreTypes
 internal import Storage
+internal import TableKit
 
 /// The sources of a stream, which are either a single source or the members of a union.
 package struct StreamSources: Sendable {
@@ -155,6 +157,16 @@ extension StreamSources {
         }
         if later.contains(where: { known[$0.name] != nil }) { return later }
         return try self.initialSplits(of: index, source)
+    }
+
+    /// Returns whether a checkpoint's split has been read from a log that its source no longer selects.
+    package func excludes(_ split: SplitProgress) -> Bool {
+        guard split.recordTime != nil, !split.isFinished else { return false }
+        let verdicts = self.parts.indices.compactMap { index -> Bool? in
+            guard let local = self.splits(of: index, in: [split.name: split.position]).first else { return nil }
+            return (self.parts[index].source as? any LogSource)?.excludes(split: local.name)
+        }
+        return !verdicts.isEmpty && !verdicts.contains(false)
     }
 
     /// Returns the splits of a checkpoint that may belong to a source, with the names that the source uses.

@@ -107,7 +107,29 @@ extension StreamWorker {
         }
         let allowsLateRecords = source.settings.outOfOrdernessBound != nil || self.stream.plan.expectsLateRecords
         if files.count < inputs.count, !allowsLateRecords { feed.backfills = files }
+        feed.join = self.makeJoin(of: inputs, index, bound: stage.clock.bound)
         return feed
+    }
+
+    /// Returns the sides of a chain's join, if both can become idle.
+    private func makeJoin(of inputs: [any StreamInput], _ index: Int, bound: Int64) -> SourceFeed.Join? {
+        guard !self.stream.isDataflow, case .join? = self.stream.graph.stages.first?.keyed?.operation else {
+            return nil
+        }
+        var sides: [Substring: [MessageStreamInput]] = [:]
+        for (part, input) in zip(self.endpoints.sources.parts, inputs) where !part.isBounded {
+            if let input = input as? MessageStreamInput {
+                sides[part.name.prefix { $0 != ":" }, default: []].append(input)
+            }
+        }
+        let idleAfter = self.stream.graph.sources[0].settings.idleAfter
+        guard sides.count == 2, idleAfter != .max else { return nil }
+        return SourceFeed.Join(
+            sides: sides.sorted { $0.key < $1.key }.map(\.value),
+            board: self.board,
+            subtask: index,
+            lag: JoinLag(idleAfter: idleAfter, restored: min(self.begin.watermark, SliceGrid.timeLimit) + bound)
+        )
     }
 
     /// Whether the input is bounded, and the results could depend on the watermark at which a record arrives.

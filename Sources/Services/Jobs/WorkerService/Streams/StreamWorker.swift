@@ -108,7 +108,7 @@ package final class StreamWorker: StreamExecution {
 
     /// The checkpoint outcomes, indexed by stage (excluding the source stage) and then by thread.
     private let outcomes: [[CheckpointOutcomes]]
-    let sourceAlignment: SourceAlignment?
+    let board: SourceBoard
     private let unaligned = UnalignedBarrier()
 
     /// Creates a worker.
@@ -132,7 +132,7 @@ package final class StreamWorker: StreamExecution {
         self.counters = counters
         self.report = report
         self.threads = threads
-        self.sourceAlignment = stream.driftLimit.map { SourceAlignment(limit: $0, subtaskCount: stream.parallelism) }
+        self.board = SourceBoard(driftLimit: stream.driftLimit, subtaskCount: stream.parallelism)
         self.mailboxes = wakeups.map { StreamMailbox(wakeup: $0) }
         self.outcomes = (0..<stream.stageCount).map { _ in wakeups.map { CheckpointOutcomes(wakeup: $0) } }
         self.subtasks = share.subtasks
@@ -165,6 +165,8 @@ package final class StreamWorker: StreamExecution {
         self.unaligned.set(checkpoint)
         for wakeup in self.threads.wakeups { wakeup.signal() }
     }
+
+    package var unreadTime: Int64 { self.board.values(.leastUnread).min() ?? WatermarkTracker.end }
 
     package func cancelAll() { self.threads.cancelAll() }
 
@@ -234,7 +236,7 @@ package final class StreamWorker: StreamExecution {
             report: self.report,
             counters: self.counters,
             earlyMilliseconds: self.stream.earlyMilliseconds,
-            sourceAlignment: self.sourceAlignment,
+            board: self.board,
             unaligned: self.unaligned,
             hold: self.endpoints.hold,
             alignsTicks: self.stream.external?.alignsTicks ?? false,

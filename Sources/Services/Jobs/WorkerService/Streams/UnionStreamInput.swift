@@ -103,6 +103,12 @@ final class UnionStreamInput: StreamInput {
 
     var expectsSplit: Bool { self.inputs.contains { $0.expectsSplit } }
 
+    var awaitsPartition: Bool { self.inputs.contains { $0.awaitsPartition } }
+
+    var hasTransactions: Bool { self.inputs.contains { $0.hasTransactions } }
+
+    func unreadTime(_ clock: WatermarkTracker) -> Int64? { self.inputs.compactMap { $0.unreadTime(clock) }.min() }
+
     var quietMilliseconds: Int64 { self.inputs.reduce(.max) { min($0, $1.quietMilliseconds) } }
 
     var advances: SplitAdvances { self.inputs.reduce(SplitAdvances()) { $0 + $1.advances } }

@@ -18,7 +18,7 @@ package struct CounterReport: Hashable, Sendable {
     var meters: [Int: OperatorWork]
     var blocked: Set<StreamSubtaskID>
 
-    /// The lowest event time of each source subtask, or an empty dictionary if watermark alignment is disabled.
+    /// The cells of the process's subtasks in the ``SourceBoard``, by index.
     var leastTimes: [Int: Int64]
 
     /// The diagnostic findings, by the index of the subtask's meter.
@@ -45,7 +45,9 @@ extension StreamCounters {
                 self.meters.indices.filter { subtasks.contains($0 % parallelism) }.map { ($0, self.meters[$0].metrics) }
             ) { $1 },
             blocked: self.blocked.withLock { $0 },
-            leastTimes: leastTimes.isEmpty ? [:] : Dictionary(subtasks.map { ($0, leastTimes[$0]) }) { $1 },
+            leastTimes: Dictionary(
+                leastTimes.indices.filter { subtasks.contains($0 % parallelism) }.map { ($0, leastTimes[$0]) }
+            ) { $1 },
             findings: self.observed.withLock { all in
                 Dictionary(all.indices.filter { subtasks.contains($0 % parallelism) }.map { ($0, all[$0]) }) { $1 }
             }.separatingSiblings

@@ -275,10 +275,8 @@ package final class DistributedStream: StreamExecution {
         let place = self.share.place(of: source)
         if place == 0 { return self.local.post(message, to: source) }
         self.send(.post(message, to: source), to: place)
-        if case .tick = message, source == self.share.subtasks(at: place).lowerBound,
-            let board = self.local.sourceAlignment
-        {
-            self.send(.alignSources(board.all), to: place)
+        if case .tick = message, source == self.share.subtasks(at: place).lowerBound {
+            self.send(.alignSources(self.local.board.all), to: place)
         }
     }
 
@@ -291,6 +289,8 @@ package final class DistributedStream: StreamExecution {
         self.local.unalign(checkpoint)
         self.sendAll(.unalign(checkpoint))
     }
+
+    package var unreadTime: Int64 { self.local.unreadTime }
 
     package func cancelAll() {
         self.local.cancelAll()
@@ -377,7 +377,7 @@ package final class DistributedStream: StreamExecution {
         // After the stream has closed, the previous report is unknown, so the totals would be added again.
         guard let member else { return }
         self.counters.merge(metrics, after: member.reported)
-        self.local.sourceAlignment?.note(metrics.leastTimes)
+        self.local.board.note(metrics.leastTimes, of: self.share.subtasks(at: place))
     }
 
     /// Asks a worker for one piece of the state that the given subtask has snapshotted for a checkpoint.

@@ -97,7 +97,7 @@ final class StreamMember: Sendable {
             self.states.settle(checkpoint) { self.worker?.settle(checkpoint, isStored: isStored) }
         case .unalign(let checkpoint): self.worker?.unalign(checkpoint)
         case .alignSources(let minimumTimes):
-            self.worker?.sourceAlignment?.note(minimumTimes, besides: self.state.withLock { $0.subtasks })
+            self.worker?.board.note(minimumTimes, besides: self.state.withLock { $0.subtasks })
         case .encode(let request): self.states.encode(request)
         case .stateTaken(let byteCount): self.states.take(byteCount: byteCount)
         case .reply(let number, let reply): self.requests.take(reply, to: number)
@@ -186,7 +186,7 @@ final class StreamMember: Sendable {
             if let changes = self.counters.ledger.takeChanges() {
                 self.send(.state(RecordLedger.requestNumber, changes, isLast: true))
             }
-            let report = self.counters.report(of: state.subtasks, leastTimes: worker.sourceAlignment?.all ?? [])
+            let report = self.counters.report(of: state.subtasks, leastTimes: worker.board.all)
             guard report != state.reported else { return }
             state.reported = report
             // Send under the lock, so that older metrics never follow newer ones.

@@ -1,0 +1,127 @@
+internal import ConnectorKit
+internal import Environment
+internal import JobsCore
+internal import Storage
+
+/// An external sort of a checkpoint's output by event time, which keeps the order of each writer's records for a key.
+///
+/// The output of a writer is usually in order, and is then only merged with the others. It is sorted if its subtask has
+/// read a backlog, whose splits arrive in large alternating pieces.
+///
+/// Source: docs/decisions/0160-exactly-once-output-is-ordered-by-event-time.md
+final class OutboxSorter {
+    /// The number of runs at which they are merged into one.
+    private static let runLimit = 32
+
+    /// The memory for a buffered record apart from its bytes, and for a key in ``keyTimes``.
+    private static let entryBytes = 64
+
+    private let directory: String
+    private let disk: any Disk
+    private let memoryBytes: Int
+    private let now: Int64
+    private let buffer = OutputBlock()
+    private var order: [(time: Int64, index: Int)] = []
+    private var runs: [String] = []
+    private var scratchPaths: [String] = []
+
+    /// The time of the current writer's last record for each hash of a key.
+    private var keyTimes: [Int: Int64] = [:]
+
+    /// The time that is shared by the keys that do not fit in ``keyTimes``, which therefore stay in the writer's order.
+    private var overflowTime = Int64.min
+    private(set) var hasOverflowed = false
+
+    init(directory: String, on disk: any Disk, memoryBytes: Int, now: Int64) {
+        self.directory = directory
+        self.disk = disk
+        self.memoryBytes = memoryBytes
+        self.now = now
+    }
+
+    /// Returns the records of the given outbox files, which are only merged unless `sorts` is true.
+    func merge(_ tokens: [String], sorts: Bool) throws(CheckpointError) -> RecordMerge {
+        var cursors: [RecordCursor] = []
+        // A writer has several files if a checkpoint was abandoned.
+        let writers = Dictionary(grouping: tokens) { $0.drop { $0 != "-" } }
+        for (_, names) in writers.sorted(by: { $0.key < $1.key }) {
+            let paths = names.map { "\(self.directory)/\($0)" }
+            let open = { RecordCursor(paths, .output(now: self.now), on: self.disk) }
+            if sorts, try !Self.isOrdered(open()) { try self.sort(open()) } else { cursors.append(open()) }
+        }
+        try self.spill()
+        return try RecordMerge(cursors + self.openRuns())
+    }
+
+    /// Returns the path of a new file that ``removeScratchFiles()`` removes.
+    func makeScratchPath() -> String {
+        let path = "\(self.directory)/sort-\(self.now)-\(self.scratchPaths.count)"
+        self.scratchPaths.append(path)
+        return path
+    }
+
+    /// Removes the temporary files, or leaves them to the next run if that fails.
+    func removeScratchFiles() { for path in self.scratchPaths { try? self.disk.remove(path) } }
+
+    private static func isOrdered(_ cursor: RecordCursor) throws(CheckpointError) -> Bool {
+        var newest = Int64.min
+        while try cursor.advance() {
+            guard cursor.time + CheckpointPostponement.disorderLimit >= newest else { return false }
+            newest = max(newest, cursor.time)
+        }
+        return true
+    }
+
+    private func sort(_ cursor: RecordCursor) throws(CheckpointError) {
+        defer { (self.keyTimes, self.overflowTime) = ([:], .min) }
+        while try cursor.advance() {
+            self.order.append((self.time(at: cursor), self.buffer.count))
+            self.buffer.append(cursor.index, of: cursor.block)
+            // The keys get half of the memory, and an array can be twice as large as its content.
+            if self.buffer.byteCount + self.buffer.count * Self.entryBytes >= self.memoryBytes / 4 { try self.spill() }
+        }
+    }
+
+    /// Returns a record's time, or the time of the previous record with its key if that is later.
+    private func time(at cursor: RecordCursor) -> Int64 {
+        let hash = unsafe cursor.block.withRecord(cursor.index) { key, _, _ -> Int? in
+            guard let key = unsafe key else { return nil }
+            var hasher = Hasher()
+            unsafe hasher.combine(bytes: key)
+            return hasher.finalize()
+        }
+        guard let hash else { return cursor.time }
+        let previous = self.keyTimes[hash]
+        guard previous != nil || self.keyTimes.count * Self.entryBytes < self.memoryBytes / 2 else {
+            (self.overflowTime, self.hasOverflowed) = (max(self.overflowTime, cursor.time), true)
+            return self.overflowTime
+        }
+        let time = max(previous ?? .min, cursor.time)
+        self.keyTimes[hash] = time
+        return time
+    }
+
+    private func spill() throws(CheckpointError) {
+        guard !self.order.isEmpty else { return }
+        self.order.sort { $0.time < $1.time }
+        let path = self.makeScratchPath()
+        let (file, pair) = (try RecordFileWriter(path: path, on: self.disk), OutputBlock())
+        for (time, index) in self.order {
+            pair.removeAll()
+            unsafe pair.append(key: nil, value: nil, timestamp: time)
+            pair.append(index, of: self.buffer)
+            try file.append(pair, from: 0)
+        }
+        try file.finish()
+        self.runs.append(path)
+        self.order.removeAll(keepingCapacity: true)
+        self.buffer.removeAll()
+        guard self.runs.count >= Self.runLimit else { return }
+        var merge = try RecordMerge(self.openRuns())
+        let merged = self.makeScratchPath()
+        try merge.write(to: merged, on: self.disk, asRun: true)
+        for run in exchange(&self.runs, with: [merged]) { try? self.disk.remove(run) }
+    }
+
+    private func openRuns() -> [RecordCursor] { self.runs.map { RecordCursor([$0], .run, on: self.disk) } }
+}

@@ -1,0 +1,101 @@
+internal import ConnectorKit
+internal import Environment
+internal import JobsCore
+internal import Platform
+internal import Storage
+internal import Synchronization
+
+/// The ordering of one sink's output by event time, which its writers and its delivery share.
+///
+/// Isolation: any thread.
+final class OutputOrder: Sendable {
+    private struct State {
+        var pending = CheckpointPostponement.Output()
+        var hasSeveralSplits = false
+        var hasWarned = false
+    }
+
+    private let directory: String
+    private let memoryBytes: Int
+    private let warn: @Sendable (String) -> Void
+    private let state = Mutex(State())
+
+    /// Whether each writer's order is always kept, so that waiting for a backlog would not improve the order.
+    private let onlyMerges: Bool
+
+    init(directory: String, memoryBytes: Int, onlyMerges: Bool, warn: @escaping @Sendable (String) -> Void) {
+        self.directory = directory
+        self.memoryBytes = memoryBytes
+        self.onlyMerges = onlyMerges
+        self.warn = warn
+    }
+
+    /// The output since the start of the last checkpoint, if it can be ahead of unread input.
+    var pending: CheckpointPostponement.Output? { self.state.withLock { $0.hasSeveralSplits ? $0.pending : nil } }
+
+    /// Records the number of the stream's splits, because the disorder of a single split is not corrected.
+    func noteSplits(count: Int) { self.state.withLock { $0.hasSeveralSplits = count > 1 } }
+
+    func noteCheckpoint() { self.state.withLock { $0.pending = CheckpointPostponement.Output() } }
+
+    func noteWritten(_ records: OutputBlock, from first: Int) {
+        guard !self.onlyMerges else { return }
+        var output = CheckpointPostponement.Output(byteCount: records.byteCount)
+        for index in first..<records.count { output.newest = max(output.newest, records.eventTime(index)) }
+        output.newest = min(output.newest, SystemWallClock().millisecondsSince1970)
+        self.state.withLock { $0.pending.add(output) }
+    }
+
+    func makeSorter() -> OutboxSorter {
+        let now = SystemWallClock().millisecondsSince1970
+        return OutboxSorter(directory: self.directory, on: LocalDisk(), memoryBytes: self.memoryBytes, now: now)
+    }
+
+    /// Returns the records of the given files in order, or only merged if the disk is too full for a sort.
+    func merge(_ tokens: [String], with sorter: OutboxSorter) throws(CheckpointError) -> RecordMerge {
+        do {
+            let sorts = !self.onlyMerges && self.state.withLock { $0.hasSeveralSplits }
+            let merge = try sorter.merge(tokens, sorts: sorts)
+            if sorter.hasOverflowed { self.report("its keys do not fit in memory; increase --memory") }
+            return merge
+        } catch {
+            try self.tolerateFullDisk(error)
+            sorter.removeScratchFiles()
+            return try self.makeSorter().merge(tokens, sorts: false)
+        }
+    }
+
+    /// Moves all records into the first of the given files, in order.
+    ///
+    /// No stored checkpoint may refer to the files, because they are not replaced atomically.
+    func rewrite(_ tokens: [String]) throws(CheckpointError) {
+        guard tokens.count > (self.state.withLock { $0.hasSeveralSplits } ? 0 : 1) else { return }
+        let (sorter, disk) = (self.makeSorter(), LocalDisk())
+        defer { sorter.removeScratchFiles() }
+        let drafts = tokens.map { _ in sorter.makeScratchPath() }
+        do {
+            var merge = try self.merge(tokens, with: sorter)
+            for draft in drafts { try merge.write(to: draft, on: disk) }
+        } catch {
+            return try self.tolerateFullDisk(error)
+        }
+        do {
+            for (draft, token) in zip(drafts, tokens) { try disk.rename(draft, to: "\(self.directory)/\(token)") }
+            try disk.synchronizeDirectory(self.directory)
+        } catch {
+            throw .disk(error)
+        }
+    }
+
+    private func tolerateFullDisk(_ error: CheckpointError) throws(CheckpointError) {
+        guard case .disk(let cause) = error, cause.reason == .noSpace else { throw error }
+        self.report("the disk of '\(self.directory)' is full")
+    }
+
+    private func report(_ reason: String) {
+        guard !self.state.withLock({ exchange(&$0.hasWarned, with: true) }) else { return }
+        self.warn(
+            "a checkpoint's output is not sorted by event time, so its readers may drop records as late: \(reason)"
+        )
+    }
+}
