@@ -16,6 +16,7 @@ final class ClientNotices: Sendable {
     }
 
     private let state = Mutex(State())
+    let throttle = FetchThrottle()
 
     /// Whether undeliverable records are kept so that they can be written again.
     ///

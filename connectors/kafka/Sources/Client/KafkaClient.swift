@@ -44,7 +44,7 @@ struct KafkaClient: ~Copyable {
         let group = properties.first { $0.name == "group.id" }?.value
         let notices = ClientNotices(keepsUndelivered: keepsUndelivered) { denial in
             guard kind == .consumer, let group, group == configuration.group else { return }
-            configuration.groupWarning.report(denial, group: group)
+            configuration.warnings.report(denial, group: group)
         }
         let retainedNotices = unsafe Unmanaged.passRetained(notices)
         let handle: OpaquePointer
@@ -118,6 +118,9 @@ struct KafkaClient: ~Copyable {
             // The library logs to standard error only if the user has set the `debug` property.
             if !logs { unsafe rd_kafka_conf_set_log_cb(pointer) { _, _, _, _ in } }
             if kind == .producer { unsafe rd_kafka_conf_set_dr_msg_cb(pointer, receiveReport) }
+            if kind == .consumer, FetchThrottle.applies(to: properties) {
+                unsafe FetchThrottle.install(in: pointer, opaque: opaque)
+            }
             if kind == .consumer { unsafe rd_kafka_conf_set_offset_commit_cb(pointer, receiveCommit) }
         }
         return native

@@ -11,6 +11,9 @@ struct TopicDirectory: ~Copyable {
     /// The maximum number of partitions of one source.
     static let partitionLimit = 100_000
 
+    /// The number of topics above which one request for all topics replaces a request for each.
+    private static let singleRequestLimit = 4
+
     /// The timeout for a broker to automatically create a missing topic.
     private static let creationTimeout = Duration.seconds(5)
 
@@ -77,6 +80,32 @@ struct TopicDirectory: ~Copyable {
         }
     }
 
+    /// Returns the number of partitions of each selected topic.
+    func partitionCounts(of selection: TopicSelection) throws(ConnectorError) -> [String: Int] {
+        var counts: [String: Int] = [:]
+        if case .names(let names) = selection, names.count <= Self.singleRequestLimit {
+            for name in names { counts[name] = try self.partitions(of: name).count }
+            return counts
+        }
+        for topic in try self.metadata(of: nil, "list the topics") where try selection.selects(topic.name) {
+            if topic.failure?.kind != .unknownTopic { counts[topic.name] = topic.partitionCount }
+        }
+        return counts
+    }
+
+    /// Returns whether consumers have joined a group, which Weir never does, or false if the brokers do not report it.
+    func hasSubscribers(group: String) -> Bool {
+        var list: UnsafePointer<rd_kafka_group_list>?
+        _ = unsafe rd_kafka_list_groups(self.client.handle, group, &list, Self.firstTryMilliseconds)
+        guard let list = unsafe list else { return false }
+        defer { unsafe rd_kafka_group_list_destroy(list) }
+        return (0..<Int(unsafe list.pointee.group_cnt)).contains { index in
+            let found = unsafe list.pointee.groups[index]
+            // A group keeps its protocol type after its last member has left.
+            return unsafe found.member_cnt > 0 || (found.protocol_type?.pointee ?? 0) != 0
+        }
+    }
+
     /// Returns the offset of the first record of each partition.
     func firstPositions(of partitions: [TopicPartition]) throws(ConnectorError) -> [Int64] {
         try self.edges(of: partitions, Int64(RD_KAFKA_OFFSET_BEGINNING), "find the first records")
@@ -116,7 +145,7 @@ struct TopicDirectory: ~Copyable {
         let native = unsafe topic.flatMap { unsafe rd_kafka_topic_new(self.client.handle, $0, nil) }
         defer { unsafe native.map { unsafe rd_kafka_topic_destroy($0) } }
         var topics: [Topic] = []
-        try self.ask(attempt) { milliseconds in
+        try self.ask(attempt, silence: "no broker is responding") { milliseconds in
             var reply: UnsafePointer<rd_kafka_metadata>?
             let all: Int32 = topic == nil ? 1 : 0
             let code = unsafe rd_kafka_metadata(self.client.handle, all, native, &reply, milliseconds)
@@ -169,7 +198,8 @@ struct TopicDirectory: ~Copyable {
         _ call: (UnsafeMutablePointer<rd_kafka_topic_partition_list_t>, Int32) -> rd_kafka_resp_err_t
     ) throws(ConnectorError) -> [Int64?] {
         var positions: [Int64?] = []
-        try self.ask(attempt) { milliseconds in
+        // Any broker can answer a request for metadata, but this request needs specific ones.
+        try self.ask(attempt, silence: "at least one broker is not responding") { milliseconds in
             var list = TopicPartitionList(capacity: partitions.count)
             for partition in partitions { list.append(partition, offset: offset) }
             let code = unsafe list.withPointer { unsafe call($0, milliseconds) }
@@ -186,7 +216,11 @@ struct TopicDirectory: ~Copyable {
     }
 
     /// Retries a request until it succeeds, fails permanently or times out.
-    private func ask(_ attempt: String, _ request: (_ milliseconds: Int32) -> KafkaFailure?) throws(ConnectorError) {
+    private func ask(
+        _ attempt: String,
+        silence: String,
+        _ request: (_ milliseconds: Int32) -> KafkaFailure?
+    ) throws(ConnectorError) {
         var tryMilliseconds = Self.firstTryMilliseconds
         var tryCount = 0
         while true {
@@ -199,7 +233,7 @@ struct TopicDirectory: ~Copyable {
             let isTransient = failure.kind == .unreachable || failure.kind == .unsettled
             guard isTransient, !self.limit.isOver else { throw self.error(failure, attempt) }
             tryCount += 1
-            self.reportRetry(tryCount, failure)
+            self.reportRetry(tryCount, failure, silence: silence)
             self.client.serve(milliseconds: Self.retryMilliseconds)
             tryMilliseconds = 2 * min(tryMilliseconds, .max / 2)
         }
@@ -216,9 +250,9 @@ struct TopicDirectory: ~Copyable {
         failure.kind == .unreachable ? self.client.notices.warning ?? failure : failure
     }
 
-    private func reportRetry(_ count: Int, _ failure: KafkaFailure) {
+    private func reportRetry(_ count: Int, _ failure: KafkaFailure, silence: String) {
         let reason = self.configuration.redacted(self.cause(of: failure).reason)
-        let what = failure.kind == .unreachable ? "no broker is responding" : "the brokers are not ready"
+        let what = failure.kind == .unreachable ? silence : "the brokers are not ready"
         self.notify("\(what) (\(self.configuration), tried \(count == 1 ? "once" : "\(count) times")): \(reason)")
     }
 }

@@ -36,7 +36,7 @@ struct KafkaConfiguration: Sendable {
     private let properties: [String: String]
 
     /// The warning that the clients of a source log if they are not allowed to commit to its consumer group.
-    let groupWarning = GroupWarning()
+    let warnings = SourceWarnings()
 
     init(brokers: String, group: String? = nil, properties: [String: String] = [:]) {
         self.brokers = brokers

@@ -26,6 +26,17 @@ enum TopicSelection: Sendable {
         self = .patterns(compiled)
     }
 
+    var isPattern: Bool { if case .patterns = self { true } else { false } }
+
+    func selects(_ topic: String) throws(ConnectorError) -> Bool {
+        switch self {
+        case .names(let names): return names.contains(topic)
+        case .patterns(let patterns):
+            for pattern in patterns where try pattern.matches(topic) { return true }
+            return false
+        }
+    }
+
     /// Validates a source's topic name or pattern.
     ///
     /// Returns an error message, or nil if no error can be detected.

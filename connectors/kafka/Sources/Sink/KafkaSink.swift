@@ -10,6 +10,8 @@ public struct KafkaSink: Sink, ExactlyOnceSink {
 
     public var summary: String { "Kafka topic \(self.topic)" }
 
+    public var wantsTimeOrder: Bool { true }
+
     public var recordForm: OutputForm { .messages }
 
     /// Checks that the topic exists.

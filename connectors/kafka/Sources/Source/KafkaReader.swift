@@ -36,6 +36,12 @@ final class KafkaReader: LogReader {
     private var isDrained = false
     private var pausedSplits: Set<Int> = []
 
+    /// Whether the reader belongs to a stream, in which the topics of a pattern may be deleted.
+    private var isStream = false
+
+    /// The splits whose topics have been reported as missing.
+    private var missingSplits: Set<Int> = []
+
     /// The splits that were repositioned after the current batch was received; the rest of that batch is ignored for them.
     private var staleSplits: Set<Int> = []
 
@@ -114,7 +120,28 @@ final class KafkaReader: LogReader {
             self.numbers[split.partition] = self.splits.count
             self.splits.append(split)
         }
-        self.monitor.watch(self.splits.map(\.partition), for: ObjectIdentifier(self))
+        self.monitor.watch(self.splits.map(\.partition), for: ObjectIdentifier(self), isStream: self.isStream)
+    }
+
+    func checkForNewSplits() -> Bool {
+        if !exchange(&self.isStream, with: true), unsafe self.client?.handle != nil {
+            self.monitor.watch(self.splits.map(\.partition), for: ObjectIdentifier(self), isStream: true)
+        }
+        return self.monitor.holdsWatermark
+    }
+
+    private func isDeleted(_ split: Int) -> Bool {
+        self.report.deletedTopics.contains(self.splits[split].partition.topic)
+    }
+
+    /// Reports the deletion of a split's topic, and prepares to notice a new topic with the same name.
+    private func noteMissing(_ split: Int) {
+        guard self.missingSplits.insert(split).inserted else { return }
+        self.configuration.warnings.report(
+            "the topic \(self.splits[split].partition.topic) was deleted or is no longer accessible, so the stream "
+                + "continues without it and without any of its records that were not read yet"
+        )
+        if self.splits[split].doubt(), self.seek(split) { self.staleSplits.insert(split) }
     }
 
     func setPaused(_ split: Int, _ isPaused: Bool) throws(ConnectorError) {
@@ -166,12 +193,16 @@ final class KafkaReader: LogReader {
         }
         try self.checkShortness()
         self.isDrained = self.isDrained || !block.isFull
-        if block.count > 0 { self.notices.clearWarning() }
+        guard block.count > 0 else { return }
+        self.notices.clearWarning()
+        self.notices.throttle.noteRecords()
     }
 
     func confirmEnds() -> Int64? {
         guard !self.splits.isEmpty else { return nil }
         let previous = exchange(&self.report, with: self.monitor.report).askedAt
+        for split in self.splits.indices where self.isDeleted(split) { self.noteMissing(split) }
+        if self.notices.warning?.kind == .unknownTopic, !self.missingSplits.isEmpty { self.notices.clearWarning() }
         let waiting = self.splits.indices.filter {
             self.splits[$0].isAtEnd && !self.pausedSplits.contains($0) && self.unreadCount(of: $0) ?? 0 > 0
         }
@@ -186,6 +217,7 @@ final class KafkaReader: LogReader {
     /// Returns the number of offsets up to the high watermark, which includes the records of open transactions.
     private func unreadCount(of split: Int) -> Int64? {
         guard let handle = unsafe self.client?.handle else { return nil }
+        guard !self.isDeleted(split) else { return 0 }
         let split = self.splits[split]
         var low: Int64 = -1
         var high: Int64 = -1
@@ -204,7 +236,7 @@ final class KafkaReader: LogReader {
     func gap(of split: Int) -> Int64 { self.splits[split].gap }
 
     func advance(of split: Int) -> SplitAdvance {
-        let advance = self.splits[split].advance
+        let advance = self.isDeleted(split) ? .caughtUp : self.splits[split].advance
         return advance == .caughtUp && self.report.outage != nil ? .reading : advance
     }
 
@@ -213,9 +245,10 @@ final class KafkaReader: LogReader {
         var list = TopicPartitionList(capacity: positions.count)
         for split in positions {
             guard let partition = TopicPartition(name: split.name) else { continue }
+            if self.report.deletedTopics.contains(partition.topic) { continue }
             list.append(partition, offset: split.position)
         }
-        guard list.count > 0 else { return }
+        guard list.count > 0, self.monitor.group.allowsPublishing(self.configuration) else { return }
         let isAsynchronous: Int32 = 1
         let code = unsafe list.withPointer { unsafe rd_kafka_commit(handle, $0, isAsynchronous) }
         if code != RD_KAFKA_RESP_ERR_NO_ERROR { self.notices.warn(KafkaFailure(code)) }
@@ -386,6 +419,8 @@ final class KafkaReader: LogReader {
             return
         }
         switch failure.kind {
+        case .unknownTopic where self.isStream && self.monitor.topics.isPattern:
+            if let number { self.noteMissing(number) }
         case .unreachable, .unsettled, .groupNotAuthorized:
             self.notices.warn(failure)
         case .notAuthenticated, .notAuthorized, .unknownTopic, .positionOutOfRange, .tooLarge, .largerThanQueue,

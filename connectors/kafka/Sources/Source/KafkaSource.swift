@@ -27,7 +27,7 @@ public struct KafkaSource: Source, StreamSource {
         self.topics = topics
         self.start = start
         self.configuration = configuration
-        self.monitor = LeaderMonitor(configuration)
+        self.monitor = LeaderMonitor(topics, configuration)
     }
 
     public func telling(_ notify: @escaping @Sendable (String) -> Void) -> any StreamSource {
@@ -42,7 +42,7 @@ public struct KafkaSource: Source, StreamSource {
         guard !self.hasEnd else {
             throw ConnectorError(.user, retry: .never, "cannot use :until in a stream: \(StartPosition.endRefusal)")
         }
-        return try self.discoverSplits(from: self.start)
+        return self.monitor.noteDiscovered(try self.discoverSplits(from: self.start))
     }
 
     /// Returns the splits with their earliest positions.
@@ -50,7 +50,14 @@ public struct KafkaSource: Source, StreamSource {
     /// A new partition or newly matching topic is read from its start, because records may have been written between
     /// its creation and its discovery.
     public func discoverLaterSplits() throws(ConnectorError) -> [StreamSplit] {
-        try self.discoverSplits(from: .earliest)
+        self.monitor.noteDiscovered(try self.discoverSplits(from: .earliest))
+    }
+
+    public var discoveryMilliseconds: Int64 { self.monitor.hasUndiscoveredPartitions ? 1_000 : 30_000 }
+
+    package func excludes(split name: String) -> Bool {
+        guard let partition = TopicPartition(name: name) else { return false }
+        return (try? self.topics.selects(partition.topic)) == false
     }
 
     public func makeStreamReader(
@@ -63,7 +70,7 @@ public struct KafkaSource: Source, StreamSource {
         try KafkaReader(self.configuration, landmarks: self.landmarks, monitor: self.monitor, wake: wake)
     }
 
-    public func makeWitness() -> (any StreamWitness)? { LogWitness(self.configuration, self.landmarks) }
+    public func makeWitness() -> (any StreamWitness)? { LogWitness(self.configuration, self.landmarks, self.monitor) }
 
     public func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {
         throw self.refusal
@@ -118,19 +125,10 @@ public struct KafkaSource: Source, StreamSource {
     }
 
     private func topicNames(_ directory: borrowing TopicDirectory) throws(ConnectorError) -> [String] {
-        let patterns: [TopicPattern]
-        switch self.topics {
-        case .names(let names): return names
-        case .patterns(let texts): patterns = texts
-        }
+        if case .names(let names) = self.topics { return names }
         let all = try directory.topicNames()
         var names: [String] = []
-        for name in all {
-            for pattern in patterns where try pattern.matches(name) {
-                names.append(name)
-                break
-            }
-        }
+        for name in all where try self.topics.selects(name) { names.append(name) }
         guard !names.isEmpty else {
             let message =
                 "cannot read \(self.summary) from \(self.configuration): none of its \(all.count) topics matches; "
@@ -170,6 +168,6 @@ extension KafkaSource: LogSource, PacedSource {
     }
 
     package func logWarnings(to log: @escaping @Sendable (String) -> Void) {
-        self.configuration.groupWarning.send(to: log)
+        self.configuration.warnings.send(to: log)
     }
 }

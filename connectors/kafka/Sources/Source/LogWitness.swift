@@ -16,6 +16,7 @@ final class LogWitness: StreamWitness {
 
     private let configuration: KafkaConfiguration
     private let landmarks: LogLandmarks
+    private let monitor: LeaderMonitor
 
     /// The Kafka client.
     ///
@@ -25,7 +26,8 @@ final class LogWitness: StreamWitness {
     /// The partitions of the last check, which are drained later so that its checkpoint does not wait for that.
     private var unassignment: KafkaClient.Unassignment?
 
-    init(_ configuration: KafkaConfiguration, _ landmarks: LogLandmarks) {
+    init(_ configuration: KafkaConfiguration, _ landmarks: LogLandmarks, _ monitor: LeaderMonitor) {
+        self.monitor = monitor
         self.configuration = configuration
         self.landmarks = landmarks
     }
@@ -33,9 +35,10 @@ final class LogWitness: StreamWitness {
     deinit { self.close() }
 
     func check(_ splits: [StreamSplit]) throws(ConnectorError) -> Bool {
+        let deleted = self.monitor.report.deletedTopics
         var logs: [TopicPartition: PartitionProgress] = [:]
         for split in self.landmarks.all.merging(Self.newest(splits), uniquingKeysWith: { $1 }).values {
-            guard let partition = TopicPartition(name: split.name) else { continue }
+            guard let partition = TopicPartition(name: split.name), !deleted.contains(partition.topic) else { continue }
             logs[partition] = PartitionProgress(partition, next: split.position, recordTime: split.recordTime)
         }
         guard !logs.isEmpty else { return true }
