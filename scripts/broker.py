@@ -41,6 +41,11 @@ def create_topic(address, name, partitions, settings=None):
     ask(address, f"creating {name}", 19, 2, body)
 
 
+def grow_topic(address, name, partitions):
+    """CreatePartitions, version 0."""
+    ask(address, f"growing {name}", 37, 0, struct.pack(">i", 1) + text(name) + struct.pack(">iii?", partitions, -1, 10_000, False))
+
+
 def delete_topic(address, name):
     """DeleteTopics, version 1."""
     ask(address, f"deleting {name}", 20, 1, struct.pack(">i", 1) + text(name) + struct.pack(">i", 10_000))

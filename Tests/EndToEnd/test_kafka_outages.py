@@ -88,6 +88,8 @@ class KafkaOutages(harness.WithCluster):
             mock.control("broker_set_down", number)
         self.produce(OUTAGE_SECONDS)
         explanations = self.explanations()
+        if len(failed) < 3:
+            self.assertNotIn("no broker is responding", " ".join(explanations))
         for number in failed:
             mock.control("broker_set_up", number)
             self.produce(chance.uniform(0, 2))

@@ -1,0 +1,210 @@
+"""Records that are produced in time order do not become late. WEIR_CONTRACT=full adds the slow scenarios."""
+
+import os
+import pathlib
+import time
+import unittest
+
+import broker
+import librdkafka
+import serving
+import topic_streams
+from topic_streams import now
+
+slow = unittest.skipUnless(os.environ.get("WEIR_CONTRACT") == "full", "set WEIR_CONTRACT=full")
+TIMED = "ts TIMESTAMPTZ, WATERMARK FOR ts AS ts - INTERVAL '2 s'"
+COPY = '(define-stream-processor copy :source (kafka-topic "raw") :sink {} :time :ts (filter :ts))'
+COUNT = """(define-stream-processor seconds :source (kafka-topic {}) :sink (kafka-topic "fl" :exactly-once false) :time :ts
+  (window (tumbling-window "1 s") (group-by :g (aggregate :n (count)))))"""
+
+
+def table(name, columns, options=""):
+    return f"CREATE TABLE {name} ({columns}) WITH (connector = 'kafka', {options or f'topic = {name!r}'});"
+
+
+def events(count, time_of=lambda _: now()):
+    return [{"g": 1, "n": number, "ts": time_of(number)} for number in range(count)]
+
+
+class OrderedOutput(topic_streams.WithTopics):
+    def check_backlog(self, text, *options, count=6_000):
+        self.create(raw=4, clean=1)
+        self.send("raw", events(count, lambda number: 1_700_000_000_000 + 1_000 * number), 4)
+        self.finish("copy", text, "--parallelism", "2", *options)
+        self.assertTrue([record["n"] for record in self.read("clean")] == list(range(count)))
+
+    def test_a_backlog_is_copied_in_order(self):
+        self.check_backlog(COPY.format('(kafka-topic "clean")'))
+
+    def test_sql_copies_a_backlog_in_order_on_two_processes(self):
+        tables = table("raw", f"n INT, {TIMED}") + table("clean", "n INT, ts TIMESTAMPTZ")
+        self.check_backlog(tables + "INSERT INTO clean FROM raw", "--processes", "2")
+
+    def test_a_checkpoint_waits_for_a_partition_with_older_unread_records(self):
+        self.create(raw=2, clean=1)
+        older = librdkafka.Producer(self.address, {"transactional.id": "older"})
+        older.transact("init_transactions", "begin_transaction")
+        older.send("raw", 1, {"ts": 1_000})
+        older.flush()
+        self.send("raw", [{"ts": 60_000}])
+        self.start("copy", COPY.format('(kafka-topic "clean")'), "--state", "copy", "--checkpoint-interval", "1s", "--processes", "2")
+        self.wait_for_input("copy", 1)
+        time.sleep(3)
+        older.transact("commit_transaction")
+        serving.eventually(lambda: len(self.read("clean")) == 2, "both records are copied")
+        self.assertEqual(self.read("clean"), [{"ts": 1_000}, {"ts": 60_000}])
+
+    def test_a_queue_receives_a_backlog_in_order(self):
+        onward = '(define-stream-processor onward :source (distributed-queue "q") :sink (kafka-topic "clean") (filter :ts))'
+        self.check_backlog(COPY.format('(distributed-queue "q")') + onward + "(submit-job copy) (submit-job onward)", count=400)
+
+
+class PunctualRecords(topic_streams.WithTopics):
+    def count(self, topic, is_pattern=False, sql_options=""):
+        """Starts a count of a topic in each language."""
+        self.create(fl=1, sql=1)
+        query = table("events", TIMED, f"topic{'_pattern' * is_pattern} = '{topic}'{sql_options}")
+        query += table("seconds", "n BIGINT", "topic = 'sql', exactly_once = false")
+        query += "INSERT INTO seconds SELECT count(*) FROM tumble(events, ts, INTERVAL '1 s') GROUP BY window_start, window_end"
+        self.sent, options = 0, ["--drain", "--parallelism", "2"]
+        self.jobs = {
+            "fl": self.start("fl", COUNT.format(f'"{topic}"' + " :pattern true" * is_pattern), "--state", "fl", *options),
+            "sql": self.start("sql", query, "--state", "sql", "--processes", "2", *options),
+        }
+
+    def feed(self, seconds, **topics):
+        end = time.monotonic() + seconds
+        while time.monotonic() < end:
+            for topic, partitions in topics.items():
+                self.send(topic, events(partitions), partitions)
+                self.sent += partitions
+            time.sleep(0.1)
+
+    def counted(self, name):
+        return sum(row["n"] for row in self.read(name))
+
+    def feed_until_counted(self, **topics):
+        sent = self.sent
+        serving.eventually(lambda: self.feed(1, **topics) or min(map(self.counted, self.jobs)) > sent, "windows close", 90)
+
+    def check_counts(self):
+        for name, job in self.jobs.items():
+            self.wait_for_input(name, self.sent)
+            job.terminate()
+            log = self.ended(job)
+            self.assertEqual(self.counted(name), self.sent, log)
+
+    def test_new_partitions_and_topics_lose_no_records(self):
+        self.create(in_a=1)
+        self.count("in_.*", is_pattern=True)
+        self.feed_until_counted(in_a=1)
+        broker.grow_topic(self.address, "in_a", 3)
+        self.create(in_b=1)
+        self.producer = librdkafka.Producer(self.address)
+        self.feed(3, in_a=3, in_b=1)
+        self.feed_until_counted(in_a=3, in_b=1)
+        self.check_counts()
+
+    def test_windows_close_after_a_topic_of_a_pattern_is_deleted(self):
+        self.create(in_a=1, in_b=1)
+        self.count("in_.*", is_pattern=True)
+        self.feed(0.5, in_a=1, in_b=1)
+        for name in self.jobs:
+            self.wait_for_input(name, self.sent)
+        broker.delete_topic(self.address, "in_b")
+        self.feed_until_counted(in_a=1)
+        self.check_counts()
+        self.assertIn("the topic in_b was deleted", self.ended(self.jobs["fl"]))
+
+    def test_a_fast_clock_makes_no_record_late(self):
+        self.create(raw=1)
+        self.count("raw")
+        self.feed_until_counted(raw=1)
+        self.send("raw", events(3, lambda _: now() + 7_200_000))
+        self.sent += 3
+        time.sleep(1)
+        self.feed(1, raw=1)
+        self.check_counts()
+
+    @slow
+    def test_a_partition_with_only_a_fast_clock_makes_no_record_late(self):
+        self.create(raw=2)
+        self.count("raw")
+        for _ in range(50):
+            self.send("raw", events(2, lambda number: now() + number * 7_200_000), 2)
+            self.sent += 2
+            time.sleep(0.1)
+        time.sleep(13)
+        self.feed(1, raw=2)
+        self.check_counts()
+
+    def test_a_replay_of_future_times_closes_its_windows(self):
+        self.create(raw=2)
+        self.send("raw", events(100, lambda number: now() + (number // 2 - 10) * 60_000), 2)
+        self.count("raw")
+        serving.eventually(lambda: list(map(self.counted, self.jobs)) == [98, 98], "all windows but the last close")
+
+    @slow
+    def test_an_explicit_limit_lets_a_future_time_close_windows(self):
+        self.create(raw=1)
+        self.count("raw", sql_options=", future_limit = '3 h'")
+        self.feed_until_counted(raw=1)
+        self.send("raw", events(1, lambda _: now() + 7_200_000))
+        serving.eventually(lambda: self.counted("sql") == self.sent, "the windows close")
+
+    @slow
+    def test_a_chain_loses_nothing_through_a_kill_a_rescale_and_an_outage(self):
+        self.create(raw=4, clean=4)
+        self.count("clean")
+        for parallelism in "23":
+            copy = self.start("copy", COPY.format('(kafka-topic "clean")'), "--state", "copy", "--resume", "--parallelism", parallelism)
+            self.feed(25, raw=4)
+            if parallelism == "2":
+                copy.kill()
+                self.feed(10, raw=4)
+        self.broker.stop()
+        time.sleep(12)
+        self.broker.start_again()
+        self.feed(22, raw=4)
+        self.check_counts()
+
+    @slow
+    def test_a_transaction_that_reaches_an_idle_partition_last_is_not_late(self):
+        self.create(raw=2)
+        self.count("raw")
+        writer = librdkafka.Producer(self.address, {"transactional.id": "writer"})
+        writer.transact("init_transactions")
+        for _ in range(4):
+            time.sleep(5)
+            writer.transact("begin_transaction")
+            writer.send("raw", 0, events(1)[0])
+            writer.transact("commit_transaction")
+        time.sleep(0.4)
+        self.producer.send("raw", 1, events(1, lambda _: now() - 4_500)[0])
+        self.sent = 5
+        self.check_counts()
+
+
+class WaitingJoin(topic_streams.WithTopics):
+    def test_a_join_waits_cheaply_for_a_side_that_pauses(self):
+        self.create(orders=1, payments=1, paid=1)
+        text = """(define-stream-processor paid :source (union :orders (kafka-topic "orders") :payments (kafka-topic "payments"))
+          :sink (kafka-topic "paid" :format 'json) :time :ts (join (:orders :n) (:payments :n) :to "1 min"))"""
+        job = self.start("paid", text, "--state", "paid", "--processes", "2")
+        records = events(10, lambda number: 1_000 * number)
+        self.send("orders", [*records, {"n": -1, "ts": 600_000}])
+        self.send("payments", records[:1])
+        self.wait_for_input("paid", 12)
+
+        def used_seconds():
+            return sum(map(int, pathlib.Path(f"/proc/{job.pid}/stat").read_text().split()[13:15])) / os.sysconf("SC_CLK_TCK")
+
+        before = used_seconds()
+        time.sleep(12)
+        # A busy loop takes at least three times as much, even on a loaded machine.
+        self.assertLess(used_seconds() - before, 1)
+        self.send("payments", records[1:])
+        self.wait_for_input("paid", 21)
+        job.terminate()
+        self.ended(job)
+        self.assertCountEqual([row["n"] for row in self.read("paid")], range(10))
