@@ -58,7 +58,7 @@ final class FetchThrottle: Sendable {
                         else { return RD_KAFKA_RESP_ERR_NO_ERROR }
                         let notices = unsafe Unmanaged<ClientNotices>.fromOpaque(opaque).takeUnretainedValue()
                         let delay = notices.throttle.delay(broker: broker, byteCount: size, microseconds: time)
-                        if delay > 0 { usleep(UInt32(delay) * 1_000) }
+                        if delay > 0 { usleep(UInt32(delay) * 1_000) }  // tidy:allow a backoff awaits no event
                         return RD_KAFKA_RESP_ERR_NO_ERROR
                     },
                     opaque
