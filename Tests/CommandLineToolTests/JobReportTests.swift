@@ -90,7 +90,9 @@ import WireFormat
                 + #""reducedKeys":43,"outputRecords":43,"#
                 + #""outputBytes":512,"spilledBytes":0,"spilledRuns":0,"rejectedRecords":1,"rejectedExamples":["bad \"line\""],"#
                 + #""seconds":2.0,"failure":null,"health":{"status":"unhealthy","#
-                + #""reason":"1 record was rejected because of decoding or evaluation errors"}}],"#
+                + #""reason":"1 record was rejected because of decoding or evaluation errors","#
+                + #""warnings":[{"kind":"rejected-records","severity":"problem","#
+                + #""text":"1 record was rejected because of decoding or evaluation errors"}]}}],"#
                 + #""seconds":2.1,"cpuSeconds":3.7,"peakResidentBytes":100663296,"#
                 + #""peakAnonymousBytes":41943040,"failure":null,"diagnostics":[]}"#
         )

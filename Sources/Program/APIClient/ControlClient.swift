@@ -250,6 +250,10 @@ package struct ControlClient: Sendable {
             promise.fail(error)
             // The request is held back until the certificate has been accepted.
             if [.untrustedCertificate, .wrongHost].contains((error as? TLSError)?.kind) { isSent = false }
+            // A server that replies in another protocol has not understood the request.
+            if error as? HTTPParserError == .invalidConstant {
+                throw .unreachable("this port does not serve HTTP, so use the node's --http address, not that of --sql")
+            }
             // Do not retry a write, or a request whose response the receiver may already have partly consumed.
             if isSent, request.method != .get || receiver != nil { throw .unknownOutcome }
             throw .unreachable(Self.reason(error))

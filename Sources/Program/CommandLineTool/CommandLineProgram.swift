@@ -52,7 +52,7 @@ package enum CommandLineProgram {
             if command is NodeCommand {
                 for note in NodeSettings.notes(on: ProcessInfo.processInfo.environment) { console.note(note) }
             }
-            if let command = command as? any ToolCommand { return command.perform(console) }
+            if let command = command as? any ToolCommand { return command.resolveAndPerform(console) }
             try command.run()
             return .done
         } catch {

@@ -1,6 +1,8 @@
 internal import APIClient
 package import ClusterService
 internal import DataService
+import NIOCore
+import NIOPosix
 internal import NodeRuntime
 import Platform
 package import ProgramRuntime
@@ -116,6 +118,13 @@ package final class NodeProcess: Sendable {
                 "cannot serve HTTP on \(http): \(ConnectionFailure.reason(error)); choose another address with --http"
             )
         }
+    }
+
+    /// Returns whether no other process is listening on an address.
+    package static func canListen(on address: NodeAddress) -> Bool {
+        let bootstrap = ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+        return (try? bootstrap.bind(host: address.host, port: address.port).wait().close().wait()) != nil
     }
 
     private func fail(_ problem: String) {

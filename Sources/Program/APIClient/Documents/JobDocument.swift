@@ -43,7 +43,7 @@ package struct JobDocument: Codable, Sendable {
     /// The restart history, or nil if the job has never restarted.
     package let restarts: Restarts?
 
-    /// The verdict on a job that has not ended.
+    /// The verdict on a job that has not ended, or that belongs to a failed view.
     ///
     /// The verdict on any other job is part of its result.
     package let health: JobHealth?
@@ -139,6 +139,9 @@ package struct JobDocument: Codable, Sendable {
         package let operators: [[OperatorStatus]]?
         package let diagnoses: [[Diagnosis]]?
 
+        /// The warnings of each stream that cannot be derived from its metrics.
+        package let warnings: [[HealthWarning]]?
+
         /// The sources and operators of each stream, with their inputs and record counts.
         package let graphs: [[StreamVertex]]?
 
@@ -151,6 +154,7 @@ package struct JobDocument: Codable, Sendable {
                 var status = stream.status
                 if let operators, operators.indices.contains(index) { status.operators = operators[index] }
                 if let graphs, graphs.indices.contains(index) { status.graph = graphs[index] }
+                if let warnings, warnings.indices.contains(index) { status.warnings = warnings[index] }
                 return status
             }
         }
@@ -215,10 +219,9 @@ package struct JobDocument: Codable, Sendable {
             Checkpoint(stream: checkpoint.stream, number: checkpoint.number, nodes: checkpoint.holders.map(\.node))
         }
         self.checkpoints = checkpoints.isEmpty ? nil : checkpoints
-        self.progress = progress.map { Progress($0, job.restarts, now: now) }
-        let reported =
-            progress?.health(now: now) ?? health ?? JobHealth(.unknown, "the job has not reported its metrics")
-        self.health = job.state.isTerminal ? nil : reported.including(job.restarts, now: now)
+        let health = progress.map { job.health($0, now: now) } ?? job.health(reported: health, now: now)
+        self.progress = progress.map { Progress($0, health, now: now) }
+        self.health = job.hasHealth ? health : nil
         let restarts = Restarts(job, now: now)
         self.restarts = restarts.count == 0 ? nil : restarts
         self.trace = job.program.trace?.trace.text
@@ -229,11 +232,16 @@ package struct JobDocument: Codable, Sendable {
 }
 
 extension JobDocument.Progress {
-    fileprivate init(_ report: JobProgressReport, _ restarts: JobRestarts, now: Int64) {
+    fileprivate init(_ report: JobProgressReport, _ health: JobHealth, now: Int64) {
         var streams = report.streams.compactMap { StreamStatus(parsing: $0) }
-        if let problem = restarts.problem(at: now) {
-            for index in streams.indices { streams[index].restartProblem = problem }
+        // A failure concerns all streams of the program.
+        if let failure = health.warnings.first, [.failed, .restarting, .restarted].contains(failure.kind) {
+            for index in streams.indices {
+                streams[index].restartProblem = failure.kind == .failed ? nil : failure.text
+                streams[index].warnings.append(failure)
+            }
         }
+        self.warnings = streams.map(\.warnings)
         self.graphs = streams.map(\.graph)
         self.situation = report.situation
         self.streams = streams.map { StreamStatusDocument($0) }
@@ -248,6 +256,24 @@ extension JobDocument.Progress {
 extension [JobDocument] {
     /// Returns the job of a view's current generation, which is older than that of a pending one.
     package func job(ofView name: String) -> JobDocument? {
-        self.first { job in job.view.map { [$0, "public." + $0].contains(name.lowercased()) } ?? false }
+        self.first { job in
+            job.view.map { [$0, "public." + $0].contains { $0 == name || $0 == name.lowercased() } } ?? false
+        }
+    }
+
+    /// Returns the jobs of the view, program, stream or batch job with the given name, oldest first.
+    ///
+    /// Of the jobs that have ended, only the newest is returned, and only if no other job has that name.
+    package func jobs(named name: String) -> [JobDocument] {
+        if let job = self.job(ofView: name) { return [job] }
+        guard let file = name.split(separator: "/").last else { return [] }
+        var named = self.filter { [file, file + ".sql", file + ".fl"].contains($0.program.split(separator: "/").last) }
+        if named.isEmpty {
+            named = self.filter { job in
+                job.checkpoints?.contains { $0.stream == name } == true
+                    || job.result?.jobs.contains { $0.name == name } == true
+            }
+        }
+        return named.allSatisfy(\.hasEnded) ? named.suffix(1).map(\.self) : named.filter { !$0.hasEnded }
     }
 }

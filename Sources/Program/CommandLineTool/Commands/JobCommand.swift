@@ -4,14 +4,14 @@ import ControlAPI
 import Platform
 
 /// `weir job ID`, which shows the status of a job.
-struct JobCommand: ToolCommand {
+struct JobCommand: JobArgumentCommand {
     static let configuration = CommandConfiguration(
         commandName: "job",
         abstract: "Show the status or result of a job.",
         discussion: "If the job has restarted, also shows the number of restarts and the last 8 reasons."
     )
 
-    @Argument(help: "The job id, as listed by weir jobs.", completion: JobCompletion.kind)
+    @Argument(help: ArgumentHelp(ServerOptions.jobHelp), completion: JobCompletion.kind)
     var id: String
 
     @Flag(help: "Wait until the job has ended. Ctrl-C stops waiting but does not stop the job.")

@@ -242,7 +242,7 @@ struct SubmitCommand: ToolCommand {
 }
 
 /// `weir cancel ID`, which stops a job.
-struct CancelCommand: ToolCommand {
+struct CancelCommand: JobArgumentCommand {
     static let configuration = CommandConfiguration(
         commandName: "cancel",
         abstract: "Stop a job on a cluster.",
@@ -250,7 +250,7 @@ struct CancelCommand: ToolCommand {
             "A batch job leaves no output. Streams take a final checkpoint, from which weir submit --from can resume."
     )
 
-    @Argument(help: "The job id, as listed by weir jobs.", completion: JobCompletion.kind)
+    @Argument(help: ArgumentHelp(ServerOptions.jobHelp), completion: JobCompletion.kind)
     var id: String
 
     @OptionGroup var options: ServerOptions
@@ -278,14 +278,14 @@ struct CancelCommand: ToolCommand {
 }
 
 /// `weir results ID`, which prints the output of a job.
-struct ResultsCommand: ToolCommand {
+struct ResultsCommand: JobArgumentCommand {
     static let configuration = CommandConfiguration(
         commandName: "results",
         abstract: "Print the output of a job that has ended.",
         discussion: "You can connect to any node. It fetches the output from the node that stores it."
     )
 
-    @Argument(help: "The job id, as listed by weir jobs.", completion: JobCompletion.kind)
+    @Argument(help: ArgumentHelp(ServerOptions.jobHelp), completion: JobCompletion.kind)
     var id: String
 
     @OptionGroup var options: ServerOptions
@@ -306,14 +306,14 @@ struct ResultsCommand: ToolCommand {
 }
 
 /// `weir rescale ID N`, which changes the number of threads of a job's streams.
-struct RescaleCommand: ToolCommand {
+struct RescaleCommand: JobArgumentCommand {
     static let configuration = CommandConfiguration(
         commandName: "rescale",
         abstract: "Change the number of threads of a job's streams.",
         discussion: "Stops the streams after a final checkpoint, and prints the id of the new job that resumes from it."
     )
 
-    @Argument(help: "The job id, as listed by weir jobs.", completion: JobCompletion.kind)
+    @Argument(help: ArgumentHelp(ServerOptions.jobHelp), completion: JobCompletion.kind)
     var id: String
 
     @Argument(help: "The number of threads, from 1 to 4096.")

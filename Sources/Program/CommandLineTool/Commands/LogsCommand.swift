@@ -4,7 +4,7 @@ import ControlAPI
 import Platform
 
 /// `weir logs ID`, which prints the logs of a job.
-struct LogsCommand: ToolCommand {
+struct LogsCommand: JobArgumentCommand {
     static let configuration = CommandConfiguration(
         commandName: "logs",
         abstract: "Print the recent logs of a job.",
@@ -17,7 +17,7 @@ struct LogsCommand: ToolCommand {
             """
     )
 
-    @Argument(help: "The job id, as listed by weir jobs.", completion: JobCompletion.kind)
+    @Argument(help: ArgumentHelp(ServerOptions.jobHelp), completion: JobCompletion.kind)
     var id: String
 
     @Flag(name: .shortAndLong, help: "Keep printing new output until the job has ended.")

@@ -51,8 +51,14 @@ struct NodeCommand: ToolCommand {
     )
     var listen = "127.0.0.1:0"
 
-    @Option(help: ArgumentHelp("The address of the HTTP API and the dashboard.", valueName: "host:port"))
-    var http = "127.0.0.1:0"
+    @Option(
+        help: ArgumentHelp(
+            "The address of the HTTP API and the dashboard. (default: 127.0.0.1:0, or port 8401 if it is free and "
+                + "--sql has a fixed port)",
+            valueName: "host:port"
+        )
+    )
+    var http: String?
 
     @Option(
         help: ArgumentHelp(
@@ -175,7 +181,7 @@ struct NodeCommand: ToolCommand {
         try self.formation.check(with: self)
         let sql = self.sql.map { [("--sql", $0)] } ?? []
         let joined = self.join.map { ("--join", $0) }
-        for (name, text) in [("--listen", self.listen), ("--http", self.http)] + sql + joined {
+        for (name, text) in [("--listen", self.listen), ("--http", self.http ?? "127.0.0.1:0")] + sql + joined {
             guard let address = NodeAddress(text) else {
                 throw ValidationError("cannot use \(name) '\(text)': it must be HOST:PORT, like 127.0.0.1:7401")
             }
@@ -236,7 +242,7 @@ struct NodeCommand: ToolCommand {
         GuardedPaths.add(self.guardedPaths)
         ConnectorCatalog.protectCredentials(lending: self.lendS3Credentials)
         OutboundClient.restrictProcess(to: self.allowHosts.joined(separator: ","))
-        guard let listen = NodeAddress(self.listen), let http = NodeAddress(self.http) else { return .refused }
+        guard let listen = NodeAddress(self.listen), let http = NodeAddress(self.httpAddress) else { return .refused }
         if self.insecure {
             console.note("warning: --insecure gives full access to anyone who can reach this node")
         }
@@ -302,5 +308,15 @@ extension NodeRoles {
             }
         }
         return roles
+    }
+}
+
+extension NodeCommand {
+    /// The HTTP address, which for a node with a fixed SQL port is preferably the one that commands use by default.
+    fileprivate var httpAddress: String {
+        if let http { return http }
+        let isFixed = self.sql.flatMap { NodeAddress($0) }.map { $0.port != 0 } ?? false
+        return isFixed && NodeAddress(ServerAddress.standard).map(NodeProcess.canListen) == true
+            ? ServerAddress.standard : "127.0.0.1:0"
     }
 }

@@ -91,7 +91,7 @@ struct VerifyCommand: ToolCommand {
 
     private static func job(ofView name: String, _ server: ServerOptions) throws(ServerProblem) -> String {
         let jobs = try server.reply(.get, "/v1/jobs", as: [JobDocument].self).0
-        if let job = jobs.job(ofView: name) { return job.id }
+        if let job = jobs.jobs(named: name).last { return job.id }
         throw ServerProblem(
             status: .refused,
             message: "'\(name)' is neither a .sql file, a job nor a materialized view"

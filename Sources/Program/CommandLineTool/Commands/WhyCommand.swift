@@ -74,12 +74,8 @@ struct WhyCommand: ToolCommand {
 
     /// Returns the newest job of the program with the given name, preferring a job that has not ended.
     private func findJob() -> String? {
-        guard let name = self.place.split(separator: "/").last,
-            let (jobs, _) = try? self.options.reply(.get, "/v1/jobs", as: [JobDocument].self)
-        else { return nil }
-        if let job = jobs.job(ofView: self.place) { return job.id }
-        let named = jobs.filter { [name, name + ".sql", name + ".fl"].contains($0.program.split(separator: "/").last) }
-        return (named.last { !$0.hasEnded } ?? named.last)?.id
+        if let owner = JobName.owner(ofPart: self.place) { return JobName.text(of: owner) }
+        return try? self.options.reply(.get, "/v1/jobs", as: [JobDocument].self).0.jobs(named: self.place).last?.id
     }
 
     private func show(_ statuses: [StreamStatus], _ console: Console) {
@@ -105,6 +101,7 @@ struct WhyCommand: ToolCommand {
             if !self.options.json {
                 var text = MarkedText("\(job.id) \(PlainText.line(progress.situation))")
                 text.add(job.report.restarts)
+                if progress.streams.isEmpty, progress.batches?.isEmpty != false { text.add(job.report.health()) }
                 console.write(text)
             }
             self.show(progress.statuses, console)

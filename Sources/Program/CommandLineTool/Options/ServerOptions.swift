@@ -24,7 +24,7 @@ struct ServerAddress: ParsableArguments {
 
     /// The name of the environment variable that holds the path to the certificate authority's PEM file.
     private static let authorityVariable = "WEIR_AUTHORITY"
-    private static let standard = "127.0.0.1:8401"
+    static let standard = "127.0.0.1:8401"
 
     /// The name of the environment variable through which a traced program passes its trace context to child processes.
     ///

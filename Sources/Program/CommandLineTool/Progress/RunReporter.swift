@@ -103,9 +103,11 @@ final class RunReporter: RunObserver {
     }
 
     func log(_ level: LogLevel, _ message: String) {
-        guard self.style.showsWarnings || level == .error || message.contains(JobWarning.wrongResults) else { return }
+        guard self.style.showsWarnings || level == .error else { return }
         self.console.note("\(level.rawValue): \(message)")
     }
+
+    func warnOfWrongResults(_ message: String) { self.console.note("warning: \(message)") }
 
     /// Redraws the progress bars.
     func drawBars() {

@@ -15,7 +15,7 @@ struct JobDocumentReport {
         var text = MarkedText(self.headline)
         if let reason = self.startupReason { text.add("  \(reason)") }
         text.add(self.restarts)
-        text.add(self.health)
+        text.add(self.health())
         if let workers = self.job.workers {
             let nodes = Set(workers).sorted().map(String.init)
             let count = workers.count == 1 ? "a worker" : "\(workers.count) workers"
@@ -62,17 +62,21 @@ struct JobDocumentReport {
     }
 
     /// The lines that explain why the job is degraded or unhealthy.
-    var health: MarkedText {
+    func health(omitting omitted: [HealthWarning.Kind] = []) -> MarkedText {
         var text = MarkedText()
-        guard let problem else { return text }
-        for line in Self.wrapped(PlainText.line("\(problem.status.rawValue): \(problem.reason ?? "")")) {
-            text.add("  \(line)", isProblem: problem.status == .unhealthy)
+        for warning in self.problem?.warnings ?? [] where !omitted.contains(warning.kind) {
+            let own = JobHealth([warning])
+            guard own.hasProblem else { continue }
+            for line in Self.wrapped(PlainText.line("\(own.status.rawValue): \(own.reason ?? "")")) {
+                text.add("  \(line)", isProblem: own.status == .unhealthy)
+            }
         }
         return text
     }
 
     var startupReason: String? {
-        self.job.isStarting && !self.job.isFailing ? self.job.starting.map { PlainText.line($0.reason) } : nil
+        self.job.isStarting && !self.job.isFailing && self.job.health?.has(.restarting, .failed) != true
+            ? self.job.starting.map { PlainText.line($0.reason) } : nil
     }
 
     // MARK: Restarts

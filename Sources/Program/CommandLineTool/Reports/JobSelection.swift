@@ -2,6 +2,7 @@ import APIClient
 import CoreTypes
 import Foundation
 import JobExecution
+import JobsCore
 import ProgramRuntime
 
 /// A filter that selects cluster jobs and formats the matching jobs for display.
@@ -73,7 +74,7 @@ struct JobSelection {
             text.add(line, isProblem: job.isFailing)
             let report = JobDocumentReport(job: job, now: now)
             if let reason = report.startupReason { text.add("  \(reason)") }
-            if !job.isFailing { text.add(report.health) }
+            text.add(report.health(omitting: job.isFailing ? [.restarting, .restarted] : []))
             for line in job.isFailing ? report.newestRestart : [] { text.add("  \(line)", isProblem: true) }
         }
         return text

@@ -74,6 +74,15 @@ struct StreamStatusReport {
 
 extension JobHealth {
     var json: JSONValue {
-        .object([.init("status", .string(self.status.rawValue)), .init("reason", .text(self.reason))])
+        let warnings = self.warnings.map { warning in
+            JSONValue.object([
+                .init("kind", .string(warning.kind.rawValue)), .init("severity", .string(warning.severity.rawValue)),
+                .init("text", .string(warning.text)),
+            ])
+        }
+        return .object([
+            .init("status", .string(self.status.rawValue)), .init("reason", .text(self.reason)),
+            .init("warnings", .array(warnings)),
+        ])
     }
 }

@@ -33,7 +33,7 @@ struct JobBuiltins {
         case .jobStatus:
             let state = try self.job(arguments[0], builtin, at: range).state
             return try arena.text(state.rawValue, tag: .keyword, at: range)
-        case .jobID: return try arena.text(try self.job(arguments[0], builtin, at: range).id, at: range)
+        case .jobID: return try arena.text(self.id(of: try self.job(arguments[0], builtin, at: range)), at: range)
         case .jobCancel:
             try self.job(arguments[0], builtin, at: range).cancel()
             return .nil
@@ -74,6 +74,15 @@ struct JobBuiltins {
                 + "\(definition.name)) and use the result"
             throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
         }
+    }
+
+    /// Returns a job's ID, which on a cluster starts with that of the program, so that commands can find it.
+    private func id(of job: RunningJob) -> String {
+        let options = self.context.options
+        guard !options.submitsJobs, let owner = options.clusterJob ?? options.cluster?.job,
+            let index = self.context.jobs.all.firstIndex(where: { $0 === job })
+        else { return job.id }
+        return JobName.text(of: owner, part: index + 1)
     }
 
     private func isNoJob(_ value: Value, _ builtin: Builtin, at range: SourceRange) -> EvaluationError {

@@ -185,9 +185,9 @@ extension ProgramContext {
         options.note = note
         if job.onlyAligns { (options.onlyAligns, options.drains) = (true, false) }
         options.warn = self.warn(of: stream)
+        options.warnOfWrongResults = { [observer] in observer.warnOfWrongResults("stream \(stream.name): \($0)") }
         options.hasUpstream = { [weak self] in self?.jobs.hasUpstream(job.number) ?? false }
         options.isProgramStopping = { [weak self] in self?.wasCancelled ?? true }
-        compiled.warnings?.deliver(to: options.warn)
         return StreamJob(
             id: job.id,
             stream: compiled,

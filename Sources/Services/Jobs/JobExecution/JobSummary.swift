@@ -171,7 +171,7 @@ extension JobSnapshot {
 
 extension JobSummary {
     package var health: JobHealth {
-        guard self.state != .failed else { return JobHealth(.unhealthy, String(self.failure.prefix { !$0.isNewline })) }
+        guard self.state != .failed else { return JobHealth([.init(.failed, .problem, self.failure)]) }
         if let status = self.stream?.status { return JobHealth(streams: [status], now: status.writtenAt ?? 0) }
         var batch = BatchStatus(job: self.name, state: self.state.rawValue)
         (batch.inputRecords, batch.rejectedRecords) = (self.inputRecords, self.rejectedRecords)

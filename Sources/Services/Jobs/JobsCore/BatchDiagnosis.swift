@@ -57,7 +57,7 @@ package struct BatchDiagnosis: Hashable, Sendable {
 }
 
 extension BatchDiagnosis.Verdict: CustomStringConvertible {
-    package var weight: StreamDiagnosis.Verdict.Weight {
+    package var weight: HealthWarning.Severity {
         switch self {
         case .noProblems: .none
         case .starting, .spilling: .note

@@ -5,7 +5,7 @@ package struct JobHealth: Hashable, Sendable, Codable {
         case healthy
         /// The job is starting, or its metrics are unavailable.
         case unknown
-        /// The job is slow or behind.
+        /// The job is slow or behind, or its input is in doubt.
         case degraded
         /// The job has dropped records, may have wrong results, or cannot make progress.
         case unhealthy
@@ -15,70 +15,122 @@ package struct JobHealth: Hashable, Sendable, Codable {
 
     package let status: Status
 
-    /// The most important problem, or nil if the job is healthy.
+    /// The first line of the most important warning, or nil if the job is healthy.
     package let reason: String?
 
-    /// The length at which a reason is truncated, so that the reasons of all jobs fit into one message.
+    /// The warnings, most important first.
+    package let warnings: [HealthWarning]
+
+    /// The time in milliseconds since 1970 at which the checkpoints of all streams were last known to be current.
+    package let checkpointAt: Int64?
+
     private static let reasonLimit = 600
 
-    package init(_ status: Status, _ reason: String? = nil) {
-        self.status = status
-        self.reason = (status == .healthy ? nil : reason?.unicodeScalars).map { scalars in
-            String(scalars.prefix(Self.reasonLimit)) + (scalars.count > Self.reasonLimit ? "…" : "")
-        }
-    }
+    /// The number of warnings beyond which the least important ones are omitted.
+    private static let warningLimit = 16
 
-    /// Selects the first of the worst verdicts.
-    package init(worstOf parts: [JobHealth]) {
-        self = parts.reduce(JobHealth(.healthy)) { $1.status.rank > $0.status.rank ? $1 : $0 }
+    package static let unreported = JobHealth([.init(.starting, .note, "the job has not reported its metrics")])
+
+    package init(_ warnings: [HealthWarning], checkpointAt: Int64? = nil) {
+        var seen: Set<HealthWarning> = []
+        let sorted = warnings.filter { seen.insert($0).inserted }.sorted { $0.status.rank > $1.status.rank }
+        let worst = sorted.first { $0.status != .healthy }
+        self.status = worst?.status ?? .healthy
+        self.reason = worst.map { String($0.text.prefix { !$0.isNewline }).truncated(to: Self.reasonLimit) }
+        (self.warnings, self.checkpointAt) = (Array(sorted.prefix(Self.warningLimit)), checkpointAt)
     }
 
     /// Evaluates the streams and batch jobs of a program at time `now`, in milliseconds since 1970.
     package init(streams: [StreamStatus] = [], batches: [BatchStatus] = [], now: Int64) {
-        let ofStreams = streams.flatMap { StreamDiagnosis($0, now: now).verdicts }.map { Self($0.health, "\($0)") }
-        let ofBatches = batches.flatMap { BatchDiagnosis($0).verdicts }.map { Self($0.health, "\($0)") }
-        self.init(worstOf: ofStreams + ofBatches)
+        let ofStreams = streams.flatMap { StreamDiagnosis($0, now: now).verdicts }.compactMap(\.warning)
+        let ofBatches = batches.flatMap { BatchDiagnosis($0).verdicts }.compactMap(\.warning)
+        self.init(ofStreams + ofBatches, checkpointAt: streams.compactMap(\.checkpointAt).min())
     }
 
-    /// Adds the restart history, which the job catalog holds, to the verdict of the job's manager.
-    package func including(_ restarts: JobRestarts, now: Int64) -> JobHealth {
-        restarts.problem(at: now).map { JobHealth(.unhealthy, $0) } ?? self
+    private enum CodingKeys: CodingKey { case status, reason, warnings, checkpointAt }
+
+    package init(from decoder: any Decoder) throws {
+        let members = try decoder.container(keyedBy: CodingKeys.self)
+        let status = try members.decode(Status.self, forKey: .status)
+        // Earlier releases report only the most important problem.
+        let only = HealthWarning(
+            status == .unknown ? .starting : .other,
+            status == .unhealthy ? .problem : status == .degraded ? .warning : .note,
+            try members.decodeIfPresent(String.self, forKey: .reason) ?? ""
+        )
+        self.init(
+            try members.decodeIfPresent([HealthWarning].self, forKey: .warnings) ?? (status == .healthy ? [] : [only]),
+            checkpointAt: try members.decodeIfPresent(Int64.self, forKey: .checkpointAt)
+        )
+    }
+
+    /// Adds warnings, which precede the others of the same severity.
+    package func adding(_ warnings: [HealthWarning]) -> JobHealth {
+        JobHealth(warnings + self.warnings, checkpointAt: self.checkpointAt)
+    }
+
+    /// Returns the start of the first `count` warnings, so that the health of all jobs fits into one message.
+    package func abridged(to count: Int) -> JobHealth {
+        let kept = self.warnings.prefix(max(1, count)).map {
+            HealthWarning($0.kind, $0.severity, $0.text.truncated(to: Self.reasonLimit))
+        }
+        return JobHealth(kept, checkpointAt: self.checkpointAt)
     }
 
     package var hasProblem: Bool { self.status == .degraded || self.status == .unhealthy }
+
+    package func has(_ kinds: HealthWarning.Kind...) -> Bool { self.warnings.contains { kinds.contains($0.kind) } }
 }
 
 extension JobRestarts {
-    /// Describes the recent failures, or returns nil if there are none.
-    package func problem(at now: Int64) -> String? {
-        let failures = self.trouble(at: now)
+    /// Describes the last failure, for as long as it is recent or the job has made no progress since.
+    package func warning(hasProgressed: Bool, now: Int64) -> HealthWarning? {
+        var failures = self.trouble(at: now)
+        if failures.isEmpty, !hasProgressed { failures = self.reasons.suffix(1).filter { $0.cause == .failure } }
         guard let last = failures.last else { return nil }
         let count = failures.reduce(0) { $0 + Int($1.count) }
-        return "the job has recently failed and restarted \(count == 1 ? "once" : "\(count) times"): "
-            + last.reason.prefix { !$0.isNewline }
+        let text = "the job has recently failed and restarted \(count == 1 ? "once" : "\(count) times"): "
+        return HealthWarning(
+            hasProgressed ? .restarted : .restarting,
+            .problem,
+            text + last.reason.prefix { !$0.isNewline }
+        )
     }
 }
 
 extension StreamDiagnosis.Verdict {
-    fileprivate var health: JobHealth.Status {
-        switch self {
-        case .finding, .starting(reason: .some): .unhealthy
-        case .starting: .unknown
-        default: self.weight.health
-        }
+    /// The entry in the job's health, or nil if the verdict only describes normal operation.
+    fileprivate var warning: HealthWarning? {
+        let kind: HealthWarning.Kind? =
+            switch self {
+            case .finding(let warning): warning.kind
+            case .ended: self.weight == .problem ? .failed : nil
+            case .starting: .starting
+            case .restarting: .restarting
+            case .retrying: .retrying
+            case .sourceUnavailable: .source
+            case .sinkUnavailable: .sink
+            case .lateRecords: .lateRecords
+            case .rejectedRecords: .rejectedRecords
+            case .checkpointsFailing: .checkpoint
+            case .notRunning, .readingStalled: .stalled
+            case .splitHoldsTime: .watermark
+            case .checkpointOverdue, .slowSink, .slowDelivery, .slowWindows, .slowSubtask, .lag: .slow
+            case .windowsOpen, .stopping, .driftLimit, .idleSplits, .noData, .dropsEverything, .noProblems: nil
+            }
+        return kind.map { HealthWarning($0, self.weight, self.description) }
     }
 }
 
 extension BatchDiagnosis.Verdict {
-    fileprivate var health: JobHealth.Status { self.weight.health }
-}
-
-extension StreamDiagnosis.Verdict.Weight {
-    fileprivate var health: JobHealth.Status {
-        switch self {
-        case .none, .note: .healthy
-        case .warning: .degraded
-        case .problem: .unhealthy
-        }
+    fileprivate var warning: HealthWarning? {
+        let kind: HealthWarning.Kind? =
+            switch self {
+            case .uneven, .slowInput: .slow
+            case .retrying: .retrying
+            case .rejectedRecords: .rejectedRecords
+            case .starting, .spilling, .noProblems: nil
+            }
+        return kind.map { HealthWarning($0, self.weight, self.description) }
     }
 }

@@ -89,7 +89,7 @@ package struct JobScheduler: Sendable {
     /// The catalog if this node is the leader, otherwise nil.
     package var ledCatalog: JobCatalog? { self.known.flatMap { $0.ownership.isLeader ? $0.catalog : nil } }
 
-    package func restarts(of job: UInt64) -> JobRestarts? { self.known?.catalog[job]?.restarts }
+    package var catalog: JobCatalog? { self.known?.catalog }
 
     /// The jobs whose programs have not been analysed yet.
     package var unreadJobs: [JobCatalog.Job] { (self.known?.open ?? []).filter { self.contents[$0.id] == nil } }

@@ -1,22 +1,10 @@
 internal import CoreTypes
 
 extension StreamDiagnosis.Verdict: CustomStringConvertible {
-    /// The severity of a diagnostic finding.
-    package enum Weight: String, Hashable, Sendable {
-        /// There is no problem.
-        case none
-        /// The finding is informational and needs no action.
-        case note
-        /// The problem slows the stream down.
-        case warning
-        /// The problem prevents the stream from working, or makes its results incomplete.
-        case problem
-    }
-
-    package var weight: Weight {
+    package var weight: HealthWarning.Severity {
         switch self {
-        case .starting(let reason): reason == nil ? .note : .warning
-        case .finding: .warning
+        case .starting(let reason): reason == nil ? .note : .problem
+        case .finding(let warning): warning.severity
         case .windowsOpen, .dropsEverything: .note
         case .noProblems: .none
         case .ended(state: "failing"), .ended(state: "failed"): .problem
@@ -91,7 +79,8 @@ extension StreamDiagnosis.Verdict: CustomStringConvertible {
         case .lag(let records, let seconds):
             "\(Quantity.exact(records)) records are waiting to be read"
                 + (seconds.map { ", about \(Self.span($0 * 1_000)) at the current rate" } ?? "")
-        case .dropsEverything(let text), .finding(let text), .restarting(let text), .retrying(let text): text
+        case .dropsEverything(let text), .restarting(let text), .retrying(let text): text
+        case .finding(let warning): warning.text
         case .noProblems: "no problems found"
         }
     }
@@ -111,4 +100,16 @@ extension StreamDiagnosis.Verdict: CustomStringConvertible {
     }
 
     private static func span(_ milliseconds: Int64) -> String { Quantity.estimate(.milliseconds(max(0, milliseconds))) }
+}
+
+extension HealthWarning {
+    /// The delay in milliseconds beyond a view's freshness at which it is stale.
+    private static let staleMilliseconds: Int64 = 15_000
+
+    /// Describes the age of a checkpoint, which is only a note unless it is far beyond the freshness of a view.
+    package init(checkpointAge age: Int64, freshness: Int64?) {
+        let isStale = freshness.map { age - Self.staleMilliseconds > $0 } ?? false
+        let span = Quantity.estimate(.milliseconds(max(0, age)))
+        self.init(.stale, isStale ? .warning : .note, "the newest checkpoint is \(span) old")
+    }
 }

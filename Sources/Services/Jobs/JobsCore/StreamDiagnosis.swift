@@ -48,10 +48,8 @@ package struct StreamDiagnosis: Hashable, Sendable {
         case lag(records: Int64, seconds: Int64?)
         /// An operator has not emitted any record, which is normal for one that filters for rare events.
         case dropsEverything(String)
-        /// The program does not match its input records.
-        ///
-        /// The text explains how.
-        case finding(String)
+        /// The stream has reported this warning, for example because the program does not match its records.
+        case finding(HealthWarning)
         case noProblems
     }
 
@@ -80,27 +78,37 @@ package struct StreamDiagnosis: Hashable, Sendable {
 
     /// Evaluates a status at time `now`, in milliseconds since 1970.
     package init(_ status: StreamStatus, now: Int64) {
-        let found = (status.restartProblem.map { [Verdict.restarting($0)] } ?? []) + Self.evaluate(status, now: now)
-        self.verdicts = found.isEmpty ? [.noProblems] : found
+        let restart = status.warnings.contains(where: \.isAboutRestart) ? nil : status.restartProblem
+        let reported = status.warnings.filter { $0.severity != .note }
+        var found: [Verdict] = restart.map { [.restarting($0)] } ?? []
+        found += reported.filter { $0.isAboutRestart || $0.kind == .failed }.map(Verdict.finding)
+        found += Self.evaluate(status, now: now)
+        found += reported.filter { !$0.isAboutRestart && $0.kind != .failed }.map(Verdict.finding)
+        let notes = status.warnings.filter { $0.severity == .note }.map(Verdict.finding)
+        self.verdicts = (found.isEmpty ? [.noProblems] : found) + notes
     }
 
     private static func evaluate(_ status: StreamStatus, now: Int64) -> [Verdict] {
-        let isStarting = ["created", "planned"].contains(status.state)
+        let isStarting = ["created", "planned", "restarting"].contains(status.state)
         guard isStarting || ["running", "stopping"].contains(status.state) else {
-            let warnings = status.warning.map { [Verdict.finding($0)] } ?? []
+            let kind: HealthWarning.Kind = ["failing", "failed"].contains(status.state) ? .failed : .source
+            let warnings = status.warning.map { [Verdict.finding(HealthWarning(kind, .problem, $0))] } ?? []
             return [.ended(state: status.state)] + Self.findings(status) + Self.losses(status) + warnings
         }
         let age = now - (status.writtenAt ?? 0)
         guard age <= Self.staleMilliseconds else { return [.notRunning(age: age)] + Self.losses(status) }
         let retries: [Verdict] = status.retryProblem.map { [.retrying($0)] } ?? []
-        guard !isStarting else { return retries + [.starting(reason: status.warning)] + Self.losses(status) }
+        let staleness = Self.staleness(status, isStarting: isStarting)
+        guard !isStarting else {
+            return retries + [.starting(reason: status.warning)] + staleness + Self.losses(status)
+        }
         var found: [Verdict] = status.state == "stopping" ? [.stopping] : []
         if status.retryProblem != status.warning { found += retries }
         if let warning = status.warning, warning != status.deliveryProblem {
             found.append(.sourceUnavailable(reason: warning))
         }
         if let problem = status.deliveryProblem { found.append(.sinkUnavailable(reason: problem)) }
-        found += Self.checkpoints(status)
+        found += Self.checkpoints(status) + staleness
         found += Self.findings(status)
         found += Self.losses(status)
         found += Self.pressure(status)
@@ -125,11 +133,12 @@ package struct StreamDiagnosis: Hashable, Sendable {
     }
 
     private static func findings(_ status: StreamStatus) -> [Verdict] {
-        let texts = [
-            status.missingFields, status.eventTimeHint, status.nilKeys, status.changedDefinitions,
-            status.retractionProblem,
-        ]
-        let findings = texts.compactMap { $0.map(Verdict.finding) }
+        let texts = [status.missingFields, status.eventTimeHint, status.nilKeys, status.retractionProblem]
+        var findings = texts.compactMap(\.self).map { Verdict.finding(HealthWarning(.mismatch, .problem, $0)) }
+        // Workers of earlier releases have no list of warnings.
+        if let text = status.changedDefinitions, !status.warnings.contains(where: \.isAboutDefinitions) {
+            findings.append(.finding(HealthWarning(.changedDefinitions, .problem, text)))
+        }
         return status.droppingOperator.map { [.dropsEverything($0)] + findings } ?? findings
     }
 
@@ -150,9 +159,15 @@ package struct StreamDiagnosis: Hashable, Sendable {
     private static func checkpoints(_ status: StreamStatus) -> [Verdict] {
         if let problem = status.checkpointProblem { return [.checkpointsFailing(reason: problem)] }
         guard let interval = status.checkpointInterval, let age = status.checkpointAge,
-            age > self.overdueIntervals * interval + (status.checkpointMilliseconds ?? 0)
+            min(age, status.uptime ?? age) > self.overdueIntervals * interval + (status.checkpointMilliseconds ?? 0)
         else { return [] }
         return [.checkpointOverdue(age: status.checkpoint ?? status.restoredCheckpoint == nil ? nil : age)]
+    }
+
+    private static func staleness(_ status: StreamStatus, isStarting: Bool) -> [Verdict] {
+        guard status.checkpointAt != nil, let age = status.checkpointAge else { return [] }
+        let warning = HealthWarning(checkpointAge: age, freshness: status.freshness)
+        return isStarting || warning.severity != .note ? [.finding(warning)] : []
     }
 
     private static func pressure(_ status: StreamStatus) -> [Verdict] {

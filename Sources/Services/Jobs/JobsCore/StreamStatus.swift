@@ -42,7 +42,18 @@ package struct StreamStatus: Hashable, Sendable {
     package var missingFields: String?
     package var eventTimeHint: String?
     package var nilKeys: String?
+
+    /// The warnings that the stream has collected, as opposed to those that are derived from its metrics.
+    package var warnings: [HealthWarning] = []
+
+    /// The joined texts of some ``warnings``, for clients and nodes that do not know that list.
     package var changedDefinitions: String?
+
+    /// The time in milliseconds since this run started.
+    package var uptime: Int64?
+
+    /// The freshness in milliseconds, if the stream maintains a view that has caught up.
+    package var freshness: Int64?
 
     /// The time of the snapshot in milliseconds since 1970.
     package var writtenAt: Int64?
@@ -116,6 +127,12 @@ package struct StreamStatus: Hashable, Sendable {
     package var graph: [StreamVertex] = []
 
     package init() {}
+
+    /// The time at which the newest checkpoint was last known to be current, or nil if there is no checkpoint.
+    var checkpointAt: Int64? {
+        guard self.checkpoint ?? self.restoredCheckpoint != nil, let writtenAt, let checkpointAge else { return nil }
+        return writtenAt &- checkpointAge
+    }
 
     /// The sums of the counts of all sources and operators.
     package var totals: RecordCounts { self.graph.reduce(into: RecordCounts()) { $0.add($1.counts) } }
@@ -191,6 +208,8 @@ package struct StreamStatus: Hashable, Sendable {
             ("delivering", \.delivering), ("recovery-milliseconds", \.recoveryMilliseconds),
         ]
         for counter in QueryCounter.allCases { numbers.append((counter.row.name, \.queryCounts[counter])) }
+        numbers.append(("uptime", \.uptime))
+        numbers.append(("freshness", \.freshness))
         numbers.append(("restored-checkpoint", \.restoredCheckpoint))
         numbers.append(("retained-log-bytes", \.retainedLogBytes))
         return numbers
@@ -216,6 +235,7 @@ package struct StreamStatus: Hashable, Sendable {
             lines.append("operator \(Self.line(known.text))")
             if let subtasks = known.subtasksText { lines.append("subtasks \(subtasks)") }
         }
+        lines += self.warnings.map { "health \(Self.line($0.line))" }
         lines += self.graph.map { "vertex \(Self.line($0.text))" }
         return lines.joined(separator: "\n") + "\n"
     }
@@ -238,6 +258,7 @@ package struct StreamStatus: Hashable, Sendable {
             case "state": self.state = value
             case "operator": if let known = OperatorStatus(parsing: value) { self.operators.append(known) }
             case "subtasks": if let last = self.operators.indices.last { self.operators[last].readSubtasks(value) }
+            case "health": if let warning = HealthWarning(parsing: value) { self.warnings.append(warning) }
             case "vertex":
                 if let vertex = StreamVertex(parsing: value, at: self.graph.count) { self.graph.append(vertex) }
             default:

@@ -9,48 +9,63 @@ package struct ViewInput: Hashable, Sendable {
     /// The number of earlier split counts that are kept for each source.
     private static let historyLimit = 16
 
-    package private(set) var entries: [String: Int64]
-
-    package init(entries: [String: Int64]) { self.entries = entries.filter { $0.key.hasPrefix(Self.prefix) } }
-
     /// The time in milliseconds since 1970 up to which all input is included, or nil until the job has caught up.
-    package var coveredAt: Int64? {
-        get { self.entries[Self.prefix + "covered"] }
-        set { self.entries[Self.prefix + "covered"] = newValue }
+    package var coveredAt: Int64?
+
+    /// The newest request to catch up that is satisfied, if the job is a stream.
+    private var storedToken: Int64?
+
+    /// The first change to the input that the job could not follow, and because of which its rows may be wrong.
+    package private(set) var doubt: String?
+
+    /// The start positions and the split counts, and any entries of a later release.
+    private var history: [String: Int64]
+
+    package init(entries: [String: Int64]) {
+        var history = entries.filter { $0.key.hasPrefix(Self.prefix) }
+        self.coveredAt = history.removeValue(forKey: Self.prefix + "covered")
+        self.storedToken = history.removeValue(forKey: Self.prefix + "token")
+        if let name = history.keys.filter({ $0.hasPrefix(Self.doubtPrefix) }).min() {
+            history[name] = nil
+            self.doubt = String(name.dropFirst(Self.doubtPrefix.count))
+        }
+        self.history = history
+    }
+
+    /// The stored form.
+    package var entries: [String: Int64] {
+        var entries = self.history
+        entries[Self.prefix + "covered"] = self.coveredAt
+        entries[Self.prefix + "token"] = self.storedToken
+        if let doubt { entries[Self.doubtPrefix + doubt] = 1 }
+        return entries
     }
 
     /// The newest request to catch up that is satisfied, or 0.
     package var token: Int64 {
-        get { self.entries[Self.prefix + "token"] ?? 0 }
-        set { self.entries[Self.prefix + "token"] = newValue }
-    }
-
-    /// The first change to the input that the job could not follow, and because of which its rows may be wrong.
-    package var doubt: String? {
-        self.entries.keys.filter { $0.hasPrefix(Self.doubtPrefix) }.min().map {
-            String($0.dropFirst(Self.doubtPrefix.count))
-        }
+        get { self.storedToken ?? 0 }
+        set { self.storedToken = newValue }
     }
 
     package mutating func noteDoubt(_ change: String) {
-        if self.doubt == nil { self.entries[Self.doubtPrefix + change.prefix(Self.doubtLengthLimit)] = 1 }
+        self.doubt = self.doubt ?? String(change.prefix(Self.doubtLengthLimit))
     }
 
     /// Records the position at which a new job starts to read a split, whose title starts with its source and a colon.
     package mutating func noteStart(of title: String, at position: Int64) {
-        if position > 0 { self.entries[Self.startPrefix + title] = position }
+        if position > 0 { self.history[Self.startPrefix + title] = position }
     }
 
     /// Records how many splits of a source have had records by the given time.
     package mutating func noteSplitCount(_ count: Int, of source: String, at time: Int64) {
         let known = self.splitCounts.filter { $0.source == source }
         guard count > known.last?.count ?? -1 else { return }
-        self.entries["\(Self.countPrefix)\(count):\(source)"] = time
-        for old in known.dropLast(Self.historyLimit) { self.entries["\(Self.countPrefix)\(old.count):\(source)"] = nil }
+        self.history["\(Self.countPrefix)\(count):\(source)"] = time
+        for old in known.dropLast(Self.historyLimit) { self.history["\(Self.countPrefix)\(old.count):\(source)"] = nil }
     }
 
     private var splitCounts: [(source: String, count: Int, time: Int64)] {
-        self.entries.compactMap { name, time -> (source: String, count: Int, time: Int64)? in
+        self.history.compactMap { name, time -> (source: String, count: Int, time: Int64)? in
             guard name.hasPrefix(Self.countPrefix) else { return nil }
             let parts = name.dropFirst(Self.countPrefix.count).split(separator: ":", maxSplits: 1)
             guard parts.count == 2, let count = Int(parts[0]) else { return nil }
@@ -62,8 +77,8 @@ package struct ViewInput: Hashable, Sendable {
     /// Describes the input of an older generation that this generation could not read, if there is any.
     package func loss(since old: ViewInput) -> String? {
         let (own, earlier) = (self.splitCounts, old.splitCounts.filter { $0.count > 0 })
-        for (name, start) in self.entries.sorted(by: { $0.key < $1.key }) {
-            let previous = old.entries[name] ?? 0
+        for (name, start) in self.history.sorted(by: { $0.key < $1.key }) {
+            let previous = old.history[name] ?? 0
             guard start > previous, earlier.contains(where: { name.hasPrefix("\(Self.startPrefix)\($0.source):") })
             else { continue }
             return

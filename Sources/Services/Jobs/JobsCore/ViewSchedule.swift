@@ -14,6 +14,29 @@ package struct ViewSchedule: Sendable {
         package var token: Int64 = 0
     }
 
+    /// The event time of the sources on whose watermarks the view's rows depend.
+    package struct EventTime: Hashable, Sendable {
+        /// The lowest watermark of the sources that are not idle.
+        package var current: Int64
+
+        /// The watermark that the records which have been read would give if no split held it back.
+        package var reachable: Int64
+
+        package init(current: Int64 = .max, reachable: Int64 = .min) {
+            (self.current, self.reachable) = (current, reachable)
+        }
+
+        package mutating func add(_ other: EventTime) {
+            self = EventTime(current: min(self.current, other.current), reachable: max(self.reachable, other.reachable))
+        }
+    }
+
+    /// The longest `idle_after` for which a client waits, and the additional time in which idleness is detected.
+    private static let idleWait: (limit: Int64, margin: Int64) = (60_000, 10_000)
+
+    /// The pause after the second failed checkpoint in a row, which doubles up to the upper bound.
+    private static let backoff: ClosedRange<Int64> = 1_000...10_000
+
     /// The interval until the view is ready, because no client reads those checkpoints.
     private static let buildingInterval: Int64 = 30_000
 
@@ -28,11 +51,17 @@ package struct ViewSchedule: Sendable {
 
     private let freshness: Int64
     private let idleInterval: Int64
-    private var isReady: Bool
+    package private(set) var isReady: Bool
     private var committed = Progress()
     private var startedAt: Int64
     private var request: (token: Int64, receivedAt: Int64, listedAt: Int64?)?
     private var current = Progress()
+    private let watermarkTimeout: Int64
+    private var awaitedWatermark: (target: Int64, until: Int64)?
+    private var failures: (pause: Int64, until: Int64) = (0, 0)
+
+    /// Whether this run has read anything or has caught up, without which a checkpoint would look like a recovery.
+    private var hasProgressed = false
 
     /// Whether the view has been idle for so long that its sources should make fewer requests.
     package private(set) var isResting = false
@@ -44,25 +73,47 @@ package struct ViewSchedule: Sendable {
     package private(set) var started = Progress()
 
     /// Creates the schedule of a run, which takes a checkpoint after `idleInterval` even if nothing has changed.
-    package init(freshness: Int64, idleInterval: Int64, restored: ViewInput, now: Int64) {
+    package init(freshness: Int64, idleInterval: Int64, idleAfter: Int64 = 0, restored: ViewInput, now: Int64) {
+        self.watermarkTimeout = idleAfter > Self.idleWait.limit ? 0 : idleAfter + Self.idleWait.margin
         (self.freshness, self.idleInterval) = (freshness, max(idleInterval, freshness))
         (self.isReady, self.startedAt) = (restored.coveredAt != nil, now)
         (self.current.token, self.committed.token) = (restored.token, restored.token)
     }
 
     /// Records the progress of the sources, and the newest request to catch up.
-    package mutating func observe(coveredAt: Int64?, activity: Int64, token: Int64, now: Int64) {
+    package mutating func observe(
+        coveredAt: Int64?,
+        activity: Int64,
+        hasRead: Bool = true,
+        time: EventTime = EventTime(),
+        token: Int64,
+        now: Int64
+    ) {
+        let isBuilding = !self.isReady && self.current.coveredAt == nil
+        var coveredAt = coveredAt
+        if isBuilding, coveredAt != nil, !self.hasReached(time.reachable, time, now) { coveredAt = nil }
+        self.hasProgressed = self.hasProgressed || hasRead || coveredAt != nil
         self.current.activity = activity
         self.current.coveredAt = coveredAt ?? self.current.coveredAt
         if activity == self.committed.activity, let coveredAt, now - coveredAt < Self.evidenceLimit {
             self.confirmedAt = now
         }
-        if let request, let listedAt = request.listedAt, coveredAt ?? .min > listedAt {
+        // A refresh waits only for the first watermark, or it would take `idle_after` whenever the input pauses.
+        if let request, let listedAt = request.listedAt, coveredAt ?? .min > listedAt,
+            self.hasReached(min(time.reachable, .min + 1), time, now)
+        {
             (self.current.token, self.request) = (request.token, nil)
         }
         // A newer request waits for the current one, which frequent requests would otherwise starve.
         if self.request == nil, token > self.current.token { self.request = (token, now, nil) }
         self.isResting = self.isIdle && now - self.startedAt >= Self.restDelay
+    }
+
+    /// Returns whether the watermark has reached the target with which the wait started, or the wait has timed out.
+    private mutating func hasReached(_ target: Int64, _ time: EventTime, _ now: Int64) -> Bool {
+        let awaited = self.awaitedWatermark ?? (target: target, until: now + self.watermarkTimeout)
+        self.awaitedWatermark = time.current < awaited.target && now < awaited.until ? awaited : nil
+        return self.awaitedWatermark == nil
     }
 
     /// The time after which all sources must list their splits again, if a request is waiting for that.
@@ -91,6 +142,7 @@ package struct ViewSchedule: Sendable {
     private func isDue(_ now: Int64) -> Bool {
         if self.current.token > self.started.token { return true }
         if self.current.coveredAt != nil, self.started.coveredAt == nil { return true }
+        guard self.hasProgressed, now >= self.failures.until else { return false }
         guard self.isReady || self.current.coveredAt != nil else {
             return now - self.startedAt >= Self.buildingInterval
         }
@@ -103,7 +155,14 @@ package struct ViewSchedule: Sendable {
     /// Records that a barrier is being requested, for whatever reason.
     package mutating func noteStarted() { self.started = self.current }
 
+    /// Records a failed checkpoint, whose cause, such as a full disk, each further attempt may aggravate.
+    package mutating func noteFailed(now: Int64) {
+        let pause = self.failures.pause
+        self.failures = (min(max(2 * pause, Self.backoff.lowerBound), Self.backoff.upperBound), now + pause)
+    }
+
     package mutating func noteCommitted() {
+        self.failures = (0, 0)
         self.committed = self.started
         self.isReady = self.isReady || self.started.coveredAt != nil
     }

@@ -137,6 +137,12 @@ struct PlannedStreamQuery: PlannedStream {
         }
     }
 
+    var timedSources: [Int] {
+        self.lowered.query.sources.indices.filter {
+            self.lowered.stages(after: $0).contains(where: \.operation.usesEventTime)
+        }
+    }
+
     func sources() throws(ConnectorError) -> StreamSources { try Self.sources(self.lowered, self.draft.connectors) }
 
     private static func sources(

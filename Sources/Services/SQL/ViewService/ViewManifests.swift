@@ -8,7 +8,7 @@ internal import QueryExecution
 internal import Storage
 internal import Synchronization
 
-/// The state and size of a materialized view, as shown in `weir.views` and in metrics.
+/// The state, health and size of a materialized view, as shown in `weir.views` and in metrics.
 struct ViewSample: Sendable {
     enum State: String, Sendable {
         case building, running, restarting, replacing, ready, refreshing, stale, failed
@@ -20,7 +20,31 @@ struct ViewSample: Sendable {
     var rowCount: Int64?
     var byteCount: Int64?
     var checkpointAt: Int64?
+    var lateRecords: Int64?
+    var health = JobHealth([])
+
+    /// Whether building the view again could correct its rows, although it has not failed.
+    var hasLostRecords = false
     var doubt: String?
+
+    /// Adds the health of the view's job to the warnings about the view itself.
+    mutating func add(_ reported: JobHealth, freshness: Int64?, now: Int64) {
+        // An idle view takes no checkpoints, and instead confirms that its last one is still complete.
+        self.checkpointAt = [self.checkpointAt, reported.checkpointAt].compactMap(\.self).max()
+        var warnings =
+            reported.warnings + self.health.warnings.filter { $0.kind != .missedChange || !reported.has(.missedChange) }
+        if reported.checkpointAt == nil, self.state != .building, let checkpointAt, let freshness,
+            reported.has(.starting)
+        {
+            warnings.append(HealthWarning(checkpointAge: now - checkpointAt, freshness: freshness))
+        }
+        if let lateRecords, lateRecords > 0, !reported.has(.lateRecords) {
+            let verdict = StreamDiagnosis.Verdict.lateRecords(lateRecords, cause: nil)
+            warnings.append(HealthWarning(.lateRecords, verdict.weight, verdict.description))
+        }
+        self.health = JobHealth(warnings)
+        if self.state == .running, reported.has(.starting, .restarting, .failed) { self.state = .restarting }
+    }
 }
 
 /// A cache of the newest manifest of each view's job.
@@ -66,6 +90,23 @@ final class ViewManifests: Sendable {
         self.cached.withLock { $0 = $0.filter { kept.contains($0.key) } }
     }
 
+    /// Returns the warnings that the catalog and the checkpoint record, which are known even if no job is running.
+    private static func warnings(of view: StoredObject, _ checkpoint: ViewCheckpoint?) -> [HealthWarning] {
+        guard let generation = view.current ?? view.pending else { return [] }
+        var warnings = checkpoint?.manifest.warnings ?? []
+        if warnings.isEmpty, let doubt = checkpoint?.doubt { warnings.append(.init(.missedChange, .problem, doubt)) }
+        if let failure = generation.creationFailure?.message ?? generation.refreshFailure {
+            warnings.append(HealthWarning(.failed, .problem, failure))
+        }
+        if !generation.options.allowsPartial, let checkpoint, checkpoint.isReady,
+            let loss = checkpoint.manifest.viewInput.loss(since: generation.originalInput)
+        {
+            warnings.append(HealthWarning(.input, .problem, "the view was rebuilt from incomplete input: \(loss)"))
+        }
+        return warnings
+    }
+
+    /// Describes a view, from the cache alone if `present` is empty.
     func sample(of view: StoredObject, _ jobs: [String: GenerationJob], _ present: [ReplicaID]) -> ViewSample {
         let job = (view.current ?? view.pending).flatMap { jobs[$0.id] }
         var sample = ViewSample(name: view.name, job: job?.id)
@@ -76,6 +117,9 @@ final class ViewManifests: Sendable {
         (sample.rowCount, sample.byteCount) = (found?.rowCount, found?.byteCount)
         sample.doubt = found?.doubt
         sample.checkpointAt = found?.manifest.createdAt
+        sample.lateRecords = found?.manifest.lateRecords
+        sample.hasLostRecords = sample.lateRecords ?? 0 > 0 || found?.manifest.warnings.isEmpty == false
+        sample.health = JobHealth(Self.warnings(of: view, found))
         if job?.state == .failed || view.pending?.creationFailure != nil {
             sample.state = .failed
         } else if let current = view.current, job?.checkpoint != nil, found?.isReady != false {
@@ -86,4 +130,9 @@ final class ViewManifests: Sendable {
         }
         return sample
     }
+}
+
+extension StoredObject {
+    /// The freshness in milliseconds, if a stream maintains the view's current rows.
+    var freshness: Int64? { self.current.flatMap { $0.isStreaming ? $0.options.freshnessMilliseconds : nil } }
 }

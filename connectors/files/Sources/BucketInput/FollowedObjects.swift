@@ -15,6 +15,9 @@ final class FollowedObjects: WarningSource {
         var unfinished: [ObjectBookmark] = []
         var isResumed = false
         var log: (@Sendable (String) -> Void)?
+
+        /// The callback for warnings that do not mean that records were lost or repeated.
+        var advise: (@Sendable (String) -> Void)?
         var notes: Set<String> = []
         var failure: String?
 
@@ -54,7 +57,7 @@ final class FollowedObjects: WarningSource {
 
     func logWarnings(to log: @escaping @Sendable (String) -> Void) {
         // A stream that restarts in the same process must not remember the objects of its earlier run.
-        self.state.withLock { $0 = State(log: log) }
+        self.state.withLock { $0 = State(log: log, advise: ConnectorCaller.current?.warn ?? log) }
     }
 
     func recall(_ splits: [StreamSplit]) {
@@ -88,9 +91,11 @@ final class FollowedObjects: WarningSource {
         var notes: [String] = []
         defer { self.warn(notes) }
         let files: [FileFinder.File]
-        do { files = try self.input.list(noting: { notes.append($0) }) } catch {
+        do { files = try self.input.list(noting: { self.warn([$0], isAdvice: true) }) } catch {
             // The failure of the first listing fails the stream, so it needs no warning.
-            if self.state.withLock({ $0.failure == nil && $0.objectCount != nil }) { notes.append(error.message) }
+            if self.state.withLock({ $0.failure == nil && $0.objectCount != nil }) {
+                self.warn([error.message], isAdvice: true)
+            }
             self.state.withLock { $0.failure = error.message }
             throw error
         }
@@ -115,8 +120,10 @@ final class FollowedObjects: WarningSource {
         "'\(bookmark.path)' was removed or replaced before it was read completely, so its remaining records are lost"
     }
 
-    private func warn(_ notes: [String]) {
-        let (log, new) = self.state.withLock { state in (state.log, notes.filter { state.notes.insert($0).inserted }) }
+    private func warn(_ notes: [String], isAdvice: Bool = false) {
+        let (log, new) = self.state.withLock { state in
+            (isAdvice ? state.advise : state.log, notes.filter { state.notes.insert($0).inserted })
+        }
         for note in new { log?(note) }
     }
 

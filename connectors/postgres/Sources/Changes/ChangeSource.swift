@@ -43,7 +43,9 @@ struct ChangeSource: FingerprintedSource, PacedSource, ReservingSource, WarningS
 
     func title(ofSplit name: String) -> String { TableBookmark(name)?.table ?? name }
 
-    func logWarnings(to log: @escaping @Sendable (String) -> Void) { self.monitor.logWarnings(to: log) }
+    func logWarnings(to log: @escaping @Sendable (String) -> Void) {
+        self.monitor.logWarnings(to: ConnectorCaller.current?.warn ?? log)
+    }
 
     var fingerprint: [String: UInt64] { self.monitor.fingerprint }
 

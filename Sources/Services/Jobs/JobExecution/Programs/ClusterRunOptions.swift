@@ -37,6 +37,9 @@ package struct ClusterRunOptions: Sendable {
     /// The maximum number of restarts after subtasks are lost, or nil for the default.
     package var restartLimit: Int?
 
+    /// The cluster job that runs the program, if this process manages it.
+    package var job: UInt64?
+
     /// A name that all runs of the job share, by which a sink recognises the output of an earlier run.
     package var outputID: String?
 

@@ -136,7 +136,7 @@ package final class ProgramReport: RunObserver {
         let now = SystemWallClock().millisecondsSince1970
         for var candidate in candidates {
             candidate.endedAt = now
-            if failure == nil { candidate.health = JobHealth(worstOf: summaries.map(\.health)) }
+            if failure == nil { candidate.health = JobHealth(summaries.flatMap(\.health.warnings)).abridged(to: .max) }
             guard let data = try? encoder.encode(candidate), data.count <= limit else { continue }
             return String(decoding: data, as: UTF8.self)
         }

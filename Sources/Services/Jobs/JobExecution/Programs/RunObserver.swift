@@ -33,9 +33,13 @@ package protocol RunObserver: AnyObject, Sendable {
 
     /// Receives a message from `log-info`, a related function, or the engine.
     func log(_ level: LogLevel, _ message: String)
+
+    /// Receives a warning that must be shown even if other warnings are suppressed.
+    func warnOfWrongResults(_ message: String)
 }
 
 extension RunObserver {
+    package func warnOfWrongResults(_ message: String) { self.log(.warning, message) }
     package func actorsRun(_ types: [String]) {}
     package func topLevelEvaluated() {}
     package func topLevelFailed(_ reason: String) {}

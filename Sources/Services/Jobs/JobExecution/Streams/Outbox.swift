@@ -327,9 +327,10 @@ final class OutboxDelivery: Sendable {
         _ effect: @escaping @Sendable () throws(ConnectorError) -> Void
     ) {
         self.state.withLock { $0.isBusy = true }
+        let caller = ConnectorCaller(warn: ConnectorCaller.current?.warn) { false }
         let body: @Sendable (Int) -> Void = { _ in
             var failure: ConnectorError?
-            do throws(ConnectorError) { try effect() } catch { failure = error }
+            do throws(ConnectorError) { try caller.run(effect) } catch { failure = error }
             self.state.withLock { state in
                 state.failure = failure
                 state.isBusy = false

@@ -279,7 +279,9 @@ struct StreamDeliveries {
             self.inProgress[delivery.sink] = checkpoint
             self.spans[delivery.sink] = span?.begin("deliver \(delivery.sink.rawValue)")
             let recorded = self.job.options.allowsDuplicates ? nil : try? self.recorded(delivery.sink)
-            delivery.start(tokens, checkpoint: checkpoint, recorded: recorded ?? nil) { job.wakeup.signal() }
+            ConnectorCaller(warn: job.options.warn, isCancelled: { false }).run {
+                delivery.start(tokens, checkpoint: checkpoint, recorded: recorded ?? nil) { job.wakeup.signal() }
+            }
         }
     }
 

@@ -20,7 +20,7 @@ extension StreamJob {
             state.metrics.note = state.metrics.note ?? text
             return true
         }
-        if isNew { self.options.warn(text) }
+        if isNew { (self.unitText == nil ? self.options.warn : self.warnings.log)(text) }
     }
 
     var flowDiagnosis: FlowDiagnosis {
@@ -45,7 +45,7 @@ extension StreamJob {
         }
         guard isDue, let text = self.flowDiagnosis.missingFields else { return }
         self.state.withLock { $0.hasReportedMissingFields = true }
-        self.options.warn(text)
+        self.warnings.log(text)
     }
 
     /// Logs a one-time warning about nil keys.
@@ -58,7 +58,7 @@ extension StreamJob {
         }
         guard isDue, let text = self.flowDiagnosis.nilKeys else { return }
         self.state.withLock { $0.hasReportedNilKeys = true }
-        self.options.warn(text)
+        self.warnings.log(text)
     }
 
     /// Returns a description of the nil keys, and of the join keys that cannot match because of their types.
@@ -95,6 +95,6 @@ extension StreamJob {
         let totals = self.state.withLock { $0.hasReportedLateRecords ? nil : self.totals($0) }
         guard let cause = totals?.lateCause(self.endpoints.sources) else { return }
         self.state.withLock { $0.hasReportedLateRecords = true }
-        self.options.warn("\(self.stream.name) has started to drop late records: \(cause)")
+        self.warnings.log("\(self.stream.name) has started to drop late records: \(cause)")
     }
 }

@@ -65,7 +65,8 @@ extension StreamJob {
                     if self.stream.warnings?.accept(note: $0) != true { note($0) }
                     guard let conflict = self.stream.warnings?.layouts.conflict else { return }
                     self.fail(JobFailure(ConnectorError(.user, retry: .never, conflict)))
-                }
+                },
+                warn: { [warnings = self.warnings] in warnings.report($0) }
             )
         )
     }

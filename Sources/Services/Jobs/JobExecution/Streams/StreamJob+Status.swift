@@ -33,7 +33,7 @@ extension StreamJob {
         let sample = StreamMonitor.Sample(
             now: now,
             inputRecords: self.counters.inputRecords,
-            outputRecords: self.counters.outputRecords,
+            outputRecords: self.outputRecords,
             watermark: self.counters.watermark,
             blockedSources: Double(blocked.sources) / parallelism,
             blockedWriters: Double(blocked.writers) / parallelism,
@@ -77,7 +77,7 @@ extension StreamJob {
         status.checkpointProblem = state.checkpointProblem
         if self.tracksEventTime { status.slowestSplit = self.counters.slowestSplit }
         status.inputRecords = self.counters.inputRecords
-        status.outputRecords = self.counters.outputRecords
+        status.outputRecords = self.outputRecords
         status.inputPerSecond = state.monitor.inputPerSecond
         status.outputPerSecond = state.monitor.outputPerSecond
         status.silence = state.monitor.silence
@@ -109,20 +109,29 @@ extension StreamJob {
         let flow = self.flowDiagnosis
         (status.droppingOperator, status.missingFields) = (flow.droppingOperator, flow.missingFields)
         (status.eventTimeHint, status.nilKeys) = (self.unitText, self.keyProblems(flow))
-        status.changedDefinitions = state.changedDefinitions
+        status.uptime = now
         guard self.options.store != nil else { return status }
         status.checkpointInterval = self.options.checkpoints.interval
         status.checkpoint = state.checkpoint?.number
-        status.checkpointAge = now - (state.checkpoint?.endedAt ?? 0)
+        let checkpointAt = state.checkpoint?.endedAt ?? state.restored.map { min(0, now - (wall - $0.createdAt)) } ?? 0
+        status.checkpointAge = now - checkpointAt
+        if state.viewSchedule?.isReady ?? state.restored?.isReady == true {
+            status.freshness = self.options.view?.freshness
+        }
         if let schedule = state.viewSchedule {
             // An idle view takes no checkpoints, because its last one stays current.
             status.checkpointInterval = schedule.interval
-            status.checkpointAge = now - max(state.checkpoint?.endedAt ?? 0, schedule.confirmedAt)
+            if state.checkpoint != nil { status.checkpointAge = now - max(checkpointAt, schedule.confirmedAt) }
         }
         status.checkpointMilliseconds = state.checkpoint?.milliseconds
         status.checkpointBytes = state.checkpoint?.bytes
         status.delivering = state.deliveringSince.map { now - $0 }
         return status
+    }
+
+    /// The number of results, which for a view are the changes that its last operator has stored.
+    private var outputRecords: Int64 {
+        self.options.view == nil ? self.counters.outputRecords : self.counters.operators.last?.records ?? 0
     }
 
     /// The number of unread records, or nil if a source that is not responding may have some.
@@ -141,6 +150,16 @@ extension StreamJob {
     private func addHistory(_ state: State, to status: inout StreamStatus) {
         let totals = self.totals(state)
         (status.graph, status.lateCause) = (totals.vertices, totals.lateCause(self.endpoints.sources))
+        status.warnings = self.warnings.all
+        if state.viewSchedule?.started.coveredAt != nil, case let time = self.counters.coverage.eventTime,
+            time.current == WatermarkTracker.none, time.reachable != WatermarkTracker.none,
+            let split = status.slowestSplit
+        {
+            let text = "no window closes until '\(split)' has a record or becomes idle (idle_after)"
+            status.warnings.append(HealthWarning(.stale, .warning, text))
+        }
+        let changes = status.warnings.filter(\.isAboutDefinitions).map(\.text)
+        status.changedDefinitions = changes.isEmpty ? nil : changes.joined(separator: "; ")
         status.retryProblem = RetryBoard.process.problem
         status.restoredCheckpoint = state.restored?.number
         if state.checkpoint == nil, state.phase != .finished { status.restartProblem = state.restartProblem }

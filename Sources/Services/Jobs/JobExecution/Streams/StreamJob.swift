@@ -28,17 +28,11 @@ package final class StreamJob: Sendable {
         var hasReportedMissingFields = false
         var hasReportedLateRecords = false
 
-        /// The checkpoint from which this run resumed, and its record counts.
-        var restored: (number: Int64, counts: StreamTotals.Table)?
+        /// The checkpoint from which this run resumed.
+        var restored: (number: Int64, counts: StreamTotals.Table, createdAt: Int64, isReady: Bool)?
 
         /// The reason why the previous run ended without completing a checkpoint.
         var restartProblem: String?
-
-        /// A warning that the restored state was computed with different parameters or definitions.
-        var changedDefinitions: String?
-
-        /// The newest change to the input that the stream could not follow.
-        var missedChange: String?
 
         /// Whether a worker process of the stream was lost.
         var hasLostWorker = false
@@ -86,6 +80,7 @@ package final class StreamJob: Sendable {
     let distribution: StreamDistribution?
     private let trace: SpanParent?
     let counters: StreamCounters
+    let warnings: StreamWarnings
     let state = Mutex(State())
     let wakeup = Wakeup()
     let started = SystemMonotonicClock().now
@@ -112,6 +107,10 @@ package final class StreamJob: Sendable {
             $0.sink.paced?.checkpointInterval(requested: options.requestedInterval)
         }
         if let longest = intervals.max() { paced.checkpoints.interval = longest }
+        let warnings = StreamWarnings(options)
+        paced.warn = { warnings.report(HealthWarning(.other, .note, $0)) }
+        stream.warnings?.deliver(to: paced.warn)
+        self.warnings = warnings
         self.options = paced
         self.distribution = distribution
         self.trace = trace

@@ -48,6 +48,9 @@ package struct StreamOptions: Sendable {
     /// The callback that receives warnings while the stream runs.
     package var warn: @Sendable (String) -> Void = { _ in }
 
+    /// The callback that receives the warnings that `--quiet` does not suppress, or nil to use ``warn``.
+    package var warnOfWrongResults: (@Sendable (String) -> Void)?
+
     /// A warning that was determined before the run started.
     package var note: String?
 

@@ -102,6 +102,10 @@ extension StreamRunner {
             }
             self.perform(self.coordinator.step(.stored(number, now: now)))
         case .failure(let error):
+            if self.job.state.withLock({ $0.checkpointProblem == nil }) {
+                self.job.warnings.log("cannot write checkpoint \(number): \(error)")
+            }
+            self.view?.schedule.noteFailed(now: now)
             // The job continues, because the previous checkpoint still exists and the next one may succeed.
             self.job.state.withLock { state in
                 state.metrics.checkpointProblem = "checkpoint \(number): \(error)"
@@ -183,6 +187,7 @@ extension StreamRunner {
         )
         manifest.isSavepoint = self.coordinator.isLast(number)
         manifest.counts = self.job.state.withLock { self.job.totals($0, at: number) }.table
+        manifest.warnings = self.job.warnings.all.filter(\.isPermanent)
         manifest.operators = self.job.stream.operatorShapes
         let fingerprints = self.job.stream.plan.fingerprints.merging(self.catalogFingerprints) { $1 }.filter {
             !$0.value.isEmpty

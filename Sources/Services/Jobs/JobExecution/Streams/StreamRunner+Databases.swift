@@ -1,14 +1,12 @@
 internal import ConnectorKit
+internal import JobsCore
 internal import Storage
 internal import Synchronization
 internal import TableKit
 internal import WorkerService
 
-/// The texts of warnings that several targets issue or recognise.
+/// The texts of warnings that several targets issue.
 package enum JobWarning {
-    /// The words that introduce a warning that `--quiet` does not suppress.
-    package static let wrongResults = "the results may be wrong: "
-
     package static func notOverwritten(_ table: String) -> String {
         "--overwrite replaces only files, so the table \(table) keeps its rows; to replace them, empty it first"
     }
@@ -30,12 +28,7 @@ extension StreamRunner {
     func watchCatalogs() {
         for (owner, source) in self.fingerprintedSources {
             let stored = self.recovery.start.state?.manifest.fingerprints?[owner] ?? [:]
-            source.compare(with: stored) { [weak job = self.job] change in
-                job?.options.warn(JobWarning.wrongResults + change)
-                job?.state.withLock {
-                    ($0.changedDefinitions, $0.missedChange) = (JobWarning.wrongResults + change, change)
-                }
-            }
+            source.compare(with: stored) { [warnings = self.job.warnings] in warnings.report(missedChange: $0) }
         }
     }
 
@@ -46,12 +39,7 @@ extension StreamRunner {
             let warnings = try self.job.waiting(for: sink.summary) { () throws(ConnectorError) in
                 try sink.warnings(among: sinks, isNewJob: isNew)
             }
-            for warning in warnings {
-                self.job.options.warn(warning)
-                self.job.state.withLock { state in
-                    state.changedDefinitions = state.changedDefinitions.map { "\($0); \(warning)" } ?? warning
-                }
-            }
+            for warning in warnings { self.job.warnings.report(HealthWarning(.output, .problem, warning)) }
         }
     }
 }

@@ -113,14 +113,11 @@ extension StreamRunner {
     }
 
     private func warnOfExistingEntries() throws(ConnectorError) {
-        var warnings: [String] = []
         for (_, sink) in self.job.endpoints.sinks {
             guard let keyed = sink as? any KeyedSink,
                 let warning = try self.job.waiting(for: sink.summary, { keyed.existingEntriesWarning() })
             else { continue }
-            warnings.append(warning)
-            self.job.options.warn(warning)
-            self.job.state.withLock { $0.changedDefinitions = warnings.joined(separator: "; ") }
+            self.job.warnings.report(HealthWarning(.output, .problem, warning))
         }
     }
 

@@ -1,6 +1,7 @@
 internal import ConnectorKit
 internal import CoreTypes
 internal import Engine
+internal import JobPlan
 internal import JobsCore
 internal import Platform
 internal import Storage
@@ -30,12 +31,16 @@ package struct ViewStreamOptions: Sendable {
 
     /// Whether the watermark alone can remove rows.
     let expiresRows: Bool
+
+    /// The indices of the sources for whose watermarks an operator waits.
+    let timedSources: [Int]
     let requests: CatchUpRequests
 
     /// Whether the freshness is below the default, so that a quick reaction matters more than the cost of idling.
     var isUrgent: Bool { self.freshness < 500 }
 
-    package init(freshness: Int64, expiresRows: Bool, requests: CatchUpRequests) {
+    package init(freshness: Int64, expiresRows: Bool, timedSources: [Int], requests: CatchUpRequests) {
+        self.timedSources = timedSources
         (self.freshness, self.expiresRows, self.requests) = (freshness, expiresRows, requests)
     }
 }
@@ -50,7 +55,7 @@ extension StreamRunner {
 
     mutating func prepareView(_ splits: [AssignedSplit]) {
         guard let options = self.job.options.view else { return }
-        var input = ViewInput(entries: self.recovery.start.stageWatermarks)
+        var input = self.recovery.start.state?.manifest.viewInput ?? ViewInput(entries: [:])
         for split in splits where self.recovery.start.state == nil && split.split == nil {
             input.noteStart(of: self.job.endpoints.sources.title(ofSplit: split.name), at: split.position)
         }
@@ -58,18 +63,18 @@ extension StreamRunner {
         let schedule = ViewSchedule(
             freshness: options.freshness,
             idleInterval: self.transactionalGroups.isEmpty ? intervals.standard : intervals.releasing,
+            idleAfter: options.timedSources.map { self.job.stream.graph.sources[$0].settings.idleAfter }.max() ?? 0,
             restored: input,
             now: self.job.now
         )
         self.view = (schedule, input)
         self.paceSources(options, isResting: false)
         for part in self.job.endpoints.sources.parts {
-            (part.source as? any ReplaceableSource)?.reportReplacements { [weak job = self.job] change in
-                job?.options.warn(JobWarning.wrongResults + change)
-                job?.state.withLock { $0.missedChange = change }
+            (part.source as? any ReplaceableSource)?.reportReplacements { [warnings = self.job.warnings] in
+                warnings.report(missedChange: $0)
             }
         }
-        self.job.counters.coverage.enable(subtaskCount: self.job.stream.parallelism)
+        self.job.counters.coverage.enable(subtaskCount: self.job.stream.parallelism, timedSources: options.timedSources)
         options.requests.state.withLock { [wakeup = self.job.wakeup] in $0.wakeup = wakeup }
     }
 
@@ -95,7 +100,9 @@ extension StreamRunner {
             return Self.tickMilliseconds
         }
         let (time, blockCount) = self.job.counters.coverage.read(waking: wasIdle ? self.job.wakeup : nil)
-        var activity = blockCount + self.job.state.withLock { $0.missedChange == nil ? 0 : 1 }
+        var activity = blockCount + self.job.warnings.changeCount
+        let hasRead = self.job.counters.inputRecords > 0 || self.job.warnings.changeCount > 0
+        let eventTime = self.job.counters.coverage.eventTime
         // Event time can also advance without input, and the rows that it releases then reach another stage.
         let stages = self.job.counters.operators.dropFirst()
         if stages.contains(where: { $0.watermark != WatermarkTracker.none }) {
@@ -106,7 +113,14 @@ extension StreamRunner {
         let coveredAt = time.map { $0 - self.job.started.milliseconds - 1 }
         let token = options.requests.state.withLock { $0.token }
         let (now, wasResting) = (self.job.now, self.view?.schedule.isResting)
-        self.view?.schedule.observe(coveredAt: coveredAt, activity: activity, token: token, now: now)
+        self.view?.schedule.observe(
+            coveredAt: coveredAt,
+            activity: activity,
+            hasRead: hasRead,
+            time: eventTime,
+            token: token,
+            now: now
+        )
         if self.view?.schedule.isResting != wasResting { self.paceSources(options, isResting: wasResting == false) }
         let isRunning = self.job.state.withLock { [schedule = self.view?.schedule] state in
             state.viewSchedule = schedule
@@ -122,13 +136,13 @@ extension StreamRunner {
         let wall = SystemWallClock().millisecondsSince1970
         if let time = progress.coveredAt { input.coveredAt = wall - (self.job.now - time) }
         input.token = progress.token
-        if let change = self.job.state.withLock({ $0.missedChange }) { input.noteDoubt(change) }
+        if let change = self.job.warnings.missedChange { input.noteDoubt(change) }
         for part in self.job.endpoints.sources.parts where part.source is any StreamSource {
             let prefix = part.name + ":"
             let count = manifest.splits.count { $0.position > 0 && $0.name.hasPrefix(prefix) }
             input.noteSplitCount(count, of: part.name, at: wall)
         }
         self.view?.input = input
-        manifest.stageWatermarks.merge(input.entries) { $1 }
+        manifest.viewInput = input
     }
 }

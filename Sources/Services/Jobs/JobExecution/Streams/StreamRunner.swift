@@ -79,11 +79,22 @@ struct StreamRunner {
         self.silence = job.options.untilIdle.map { SilenceWatch(limit: $0) }
         job.state.withLock { state in
             state.worker = self.worker
-            state.restored = self.recovery.start.state.map { ($0.manifest.number, $0.manifest.counts ?? [:]) }
+            state.restored = self.recovery.start.state.map {
+                (
+                    $0.manifest.number, $0.manifest.counts ?? [:], $0.manifest.createdAt,
+                    $0.manifest.viewInput.coveredAt != nil
+                )
+            }
             state.metrics.note = self.recovery.note ?? job.options.note
-            state.changedDefinitions = self.recovery.changedDefinitions
         }
-        if let warning = self.recovery.changedDefinitions { job.options.warn(warning) }
+        if let manifest = self.recovery.start.state?.manifest {
+            // A checkpoint of an earlier release has only the doubt of a view.
+            let doubts = manifest.viewInput.doubt.map { [HealthWarning(missedChange: $0)] } ?? []
+            job.warnings.restore(manifest.warnings.isEmpty ? doubts : manifest.warnings)
+        }
+        if let text = self.recovery.changedDefinitions {
+            job.warnings.report(.init(.changedDefinitions, .problem, text))
+        }
     }
 
     mutating func run() {
@@ -165,9 +176,7 @@ struct StreamRunner {
 
     private func findSplits() throws(ConnectorError) -> [AssignedSplit] {
         let (job, known) = (self.job, self.recovery.splits.mapValues(\.position))
-        for part in job.endpoints.sources.parts {
-            (part.source as? any WarningSource)?.logWarnings(to: job.options.warn)
-        }
+        job.endpoints.sources.reportWarnings { [warnings = job.warnings] in warnings.report($0) }
         let framings = job.stream.graph.sources.enumerated().flatMap { index, source in
             source.parts.map { _ in job.stream.framing(of: index) }
         }

@@ -12,6 +12,18 @@ struct JobRequestResponder: Sendable {
 
         /// The reason why each waiting job has not started.
         let waiting: [UInt64: String]
+        let catalog: JobCatalog?
+
+        /// The number of warnings that the runs share in one reply.
+        private static let warningBudget = 512
+
+        var health: [UInt64: JobHealth] {
+            let now = SystemWallClock().millisecondsSince1970
+            return self.runs.reduce(into: [:]) { found, run in
+                let health = self.catalog?[run.key]?.health(run.value.progress, now: now)
+                found[run.key] = health?.abridged(to: Self.warningBudget / self.runs.count)
+            }
+        }
     }
 
     let workers: ClusterWorkers
@@ -42,9 +54,7 @@ struct JobRequestResponder: Sendable {
                 }
                 give((managed.runs[job]?.progress ?? waiting).map { .progress($0) } ?? .notManaged)
             case .startups: give(Self.json(managed.runs.compactMapValues { $0.progress?.startup }))
-            case .health:
-                let now = SystemWallClock().millisecondsSince1970
-                give(Self.json(managed.runs.compactMapValues { $0.progress?.health(now: now) }))
+            case .health: give(Self.json(managed.health))
             case .log(let job): give(.bytes(self.workers.logs.text(of: job)))
             case .runs: give(.jobs(managed.runs.keys.sorted()))
             case .history(let job): give(Self.json(self.histories.series(of: job)))

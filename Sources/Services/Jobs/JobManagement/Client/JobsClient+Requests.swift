@@ -109,7 +109,7 @@ extension JobsClient {
         await self.askManagers(.startups, of: jobs)
     }
 
-    /// Returns the health of each running job whose manager responds in time, without regard to its restarts.
+    /// Returns the health of each running job whose manager responds in time.
     package func health(of jobs: [JobCatalog.Job]) async -> [UInt64: JobHealth] {
         await self.askManagers(.health, of: jobs)
     }
@@ -134,7 +134,7 @@ extension JobsClient {
 
     // MARK: Metrics
 
-    private static func value<Value: Decodable>(_ reply: [UInt8]?, as type: Value.Type) -> Value? {
+    static func value<Value: Decodable>(_ reply: [UInt8]?, as type: Value.Type) -> Value? {
         guard let reply, case .bytes(let json) = try? NodeReply(reply) else { return nil }
         return try? JSONDecoder().decode(type, from: Data(json))
     }

@@ -119,6 +119,12 @@ package struct JobsLink: Sendable {
         return report
     }
 
+    /// Returns the health of the jobs that a node manages, or nothing if it does not respond.
+    package func health(ofJobsOn manager: ReplicaID) -> [UInt64: JobHealth] {
+        let reply = try? self.ask(NodeRequest.health.bytes, of: manager, milliseconds: Self.progressMilliseconds)
+        return JobsClient.value(reply, as: [UInt64: JobHealth].self) ?? [:]
+    }
+
     /// Returns the disk of a node, on which ``directory(of:)`` has that node's copy of a checkpoint.
     package func disk(of node: ReplicaID) -> any Disk {
         PeerDisk(peer: node, isWanted: self.isWanted) { requests, milliseconds in

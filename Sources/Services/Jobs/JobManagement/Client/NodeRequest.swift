@@ -338,13 +338,6 @@ package struct JobProgressReport: Hashable, Sendable {
 
     /// The startup status, or nil once the job has started.
     package var startup: JobStartup?
-
-    /// Returns the job's health at time `now`, without regard to its restarts.
-    package func health(now: Int64) -> JobHealth {
-        let streams = self.streams.compactMap { StreamStatus(parsing: $0) }
-        let starting = self.startup.map { [JobHealth(.unknown, $0.reason)] } ?? []
-        return JobHealth(worstOf: starting + [JobHealth(streams: streams, batches: self.batches, now: now)])
-    }
 }
 
 extension StreamSupervisor.CopyCommand {

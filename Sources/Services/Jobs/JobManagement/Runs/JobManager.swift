@@ -328,12 +328,15 @@ package final class JobManager: NodeService {
             runs.map { (id: $0.key, progress: $0.value.progress) }, SystemWallClock().millisecondsSince1970
         )
         metrics.add(jobs, reports)
-        metrics.add(
-            health: reports.map { id, progress in
-                let restarts = self.state.withLock { $0.scheduler.restarts(of: id) } ?? JobRestarts()
-                return (id, (progress?.health(now: now) ?? JobHealth(.unknown)).including(restarts, now: now))
-            }
-        )
+        let catalog = self.state.withLock { $0.scheduler.catalog }
+        var health = reports.map { (id: $0.id, health: catalog?[$0.id]?.health($0.progress, now: now) ?? .unreported) }
+        // The leader reports the jobs that no node is running, so that their alerts last between two runs.
+        let (own, others) = (Set(runs.map(\.key)), self.workers.nodes.map(\.id).filter { $0 != self.workers.id })
+        for job in jobs where job.hasHealth && !own.contains(job.id) {
+            if job.state == .running, let manager = job.manager, others.contains(manager) { continue }
+            health.append((job.id, job.health(nil, now: now)))
+        }
+        metrics.add(health: health)
         metrics.add("workers", "Worker processes running on this node.", .gauge, [("", self.workers.runningCount)])
     }
 
@@ -342,7 +345,9 @@ package final class JobManager: NodeService {
         by node: ReplicaID,
         reply: @escaping @Sendable ([UInt8]) -> Void
     ) {
-        let managed = self.state.withLock { JobRequestResponder.Managed(runs: $0.runs, waiting: $0.scheduler.waiting) }
+        let managed = self.state.withLock {
+            JobRequestResponder.Managed(runs: $0.runs, waiting: $0.scheduler.waiting, catalog: $0.scheduler.catalog)
+        }
         self.requests.reply(request, managed) { reply($0.bytes) }
     }
 }

@@ -65,6 +65,15 @@ extension NodeMetrics {
             }
         }
         self.add("job_health", "1 for the current health status of a job, and 0 for the others.", .gauge, values)
+        let warnings = jobs.flatMap { id, health -> [(String, Int)] in
+            let groups = Dictionary(grouping: health.warnings) {
+                Self.labels([
+                    ("job", JobName.text(of: id)), ("kind", $0.kind.rawValue), ("severity", $0.severity.rawValue),
+                ])
+            }
+            return groups.map { ($0.key, $0.value.count) }.sorted { $0.0 < $1.0 }
+        }
+        self.add("job_warnings", "Number of current warnings of a job, by kind and severity.", .gauge, warnings)
     }
 
     private mutating func add(counts streams: [(labels: String, status: StreamStatus)]) {

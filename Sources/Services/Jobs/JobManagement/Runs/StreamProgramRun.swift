@@ -22,10 +22,7 @@ final class StreamProgramRun: ManagedRun {
         var situation = "is starting"
         var workerCount: Int?
         var refreshToken: Int64 = 0
-        var streams: [String] = []
-
-        /// Whether the current worker has reported the status of any stream.
-        var hasReportedStreams = false
+        var reports = StreamReports()
 
         /// The checkpoints whose log proposals failed and must be retried.
         var refused: [StreamCheckpoint] = []
@@ -111,10 +108,10 @@ final class StreamProgramRun: ManagedRun {
     func nodesChanged() { self.wakeup.signal() }
 
     var progress: JobProgressReport? {
-        let (situation, streams, hasReported) = self.state.withLock {
-            ($0.situation, $0.streams, $0.hasReportedStreams)
-        }
-        let isExpectingStreams = !hasReported && self.delegated?.expectedNames?.isEmpty != true
+        let (situation, reports) = self.state.withLock { ($0.situation, $0.reports) }
+        let isExpectingStreams = !reports.hasReported && self.delegated?.expectedNames?.isEmpty != true
+        let now = SystemWallClock().millisecondsSince1970
+        let streams = reports.hasReported || isExpectingStreams ? reports.statuses(now: now) : []
         let startup =
             isExpectingStreams
             ? JobStartup("no stream is running yet: the job \(situation)")
@@ -281,7 +278,11 @@ final class StreamProgramRun: ManagedRun {
         switch effect {
         case .copy(let order): self.copies.add(order)
         case .launch(let number, let node): self.launch(number, on: node, &runState)
-        case .log(let checkpoint): self.log(checkpoint, runState.epoch)
+        case .log(let checkpoint):
+            // A reader may learn of the commit before this thread does. If the proposal fails, the run ends.
+            let now = SystemWallClock().millisecondsSince1970
+            if self.isView { self.state.withLock { $0.reports.noteViewCheckpoint(checkpoint.number, at: now) } }
+            self.log(checkpoint, runState.epoch)
         case .reply(let checkpoint, _):
             runState.spans.end(checkpoint)
             self.endTrial(&runState)
@@ -298,6 +299,7 @@ final class StreamProgramRun: ManagedRun {
 
     /// Records the reason for a restart in this node's log and in the job catalog.
     private func recordRestart(_ restart: StreamSupervisor.Restart, _ epoch: UInt64) {
+        self.state.withLock { $0.reports.noteRestart() }
         let failure = restart.detail.flatMap { ProgramResult(json: $0)?.failure }.map { ": \($0)" } ?? ""
         let reason = restart.reason + failure
         self.node.note("job-\(self.id) is restarting from its checkpoints: \(reason)")
@@ -369,10 +371,9 @@ final class StreamProgramRun: ManagedRun {
     private func launch(_ number: Int, on node: ReplicaID, _ runState: inout RunState) {
         self.dismissAll()
         runState.listener?.close()
-        // Discard the reports of the previous worker.
         self.state.withLock { state in
-            (state.streams, state.unreadReport, state.hasReportedStreams) = ([], nil, false)
-            state.home = node
+            state.reports.noteRestart()
+            (state.unreadReport, state.home) = (nil, node)
         }
         (runState.workerNumber, runState.sent, runState.sentToken) = (number, nil, 0)
         if runState.trial != nil { runState.trial = ReplacementTrial() }
@@ -442,8 +443,8 @@ final class StreamProgramRun: ManagedRun {
             self.enqueue(.published(checkpoint, incarnation: incarnation))
         case .progress(let streams):
             self.state.withLock { state in
-                (state.streams, state.unreadReport) = (streams, streams)
-                if !streams.isEmpty { state.hasReportedStreams = true }
+                state.reports.note(streams)
+                state.unreadReport = streams
             }
         case .streamEnded(let number, let detail): self.delegated?.end(number, with: ProgramResult(json: detail))
         case .ended(let state, let detail):

@@ -238,6 +238,7 @@ package final class WorkerSession: Sendable {
                 }
             case .stream(let prepared):
                 prepared.stream.warnings?.forward { [weak self] in self?.send(.note($0)) }
+                prepared.sources.reportWarnings { [weak self] in self?.send(.note($0.note)) }
                 let member = try self.makeMember(prepared)
                 self.state.withLock { $0.member = member }
             }

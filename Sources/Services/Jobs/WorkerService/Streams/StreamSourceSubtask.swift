@@ -311,7 +311,9 @@ final class StreamSourceSubtask: StreamSubtask {
     private func reportCoverage() {
         guard let coverage, !self.isInTransaction, exchange(&self.isCoverageDue, with: false) else { return }
         let times = self.feeds.compactMap { $0.input.coveredTime(now: self.mailReadAt) }
-        if times.count == self.feeds.count, let time = times.min() { coverage.set(time, of: self.id.index) }
+        if times.count == self.feeds.count, let time = times.min() {
+            coverage.set(time, of: self.id.index, reading: self.feeds)
+        }
     }
 
     private var progress: [SplitProgress] { self.feeds.flatMap { $0.input.progress($0.stage) } }

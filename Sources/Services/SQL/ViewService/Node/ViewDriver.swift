@@ -38,6 +38,7 @@ final class ViewDriver {
     /// For each replacement that is ready, the time and the old job's checkpoint at that time.
     private var handovers: [UInt64: (since: Duration, checkpoint: StreamCheckpoint)] = [:]
     private var sampledAt = Duration.zero
+    private var restartCount = 0
     private(set) var samples: [ViewSample] = []
 
     private static let idleMilliseconds: Int64 = 1_000
@@ -130,9 +131,12 @@ final class ViewDriver {
         let due = Set(steps)
         self.dueSince = self.dueSince.filter { due.contains($0.key) }
         for step in steps { try self.perform(step, reconciler.catalog, ledger) }
-        if isChanged || self.clock.now - self.sampledAt >= Self.sampleInterval {
+        let restartCount = jobs.values.reduce(0) { $0 + Int(ledger[$1.id]?.restarts.count ?? 0) }
+        if exchange(&self.restartCount, with: restartCount) != restartCount || isChanged
+            || self.clock.now - self.sampledAt >= Self.sampleInterval
+        {
             self.sampledAt = self.clock.now
-            self.samples = views.map { self.manifests.sample(of: $0, jobs, reconciler.present) }
+            self.samples = self.sample(views, jobs, ledger, reconciler.present)
             self.manifests.keepOnly(jobs.values)
             self.handovers = self.handovers.filter { ledger[$0.key] != nil }
             self.catchUpCounts = self.catchUpCounts.filter { ledger[$0.key] != nil }
@@ -141,6 +145,27 @@ final class ViewDriver {
         guard reconciler.slotCount != nil else { return Self.retryMilliseconds }
         let waits = views.compactMap { $0.current?.refreshDueAt }.map { $0 - now }.filter { $0 > 0 }
         return (waits + [Self.idleMilliseconds]).min()
+    }
+
+    private func sample(
+        _ views: [StoredObject],
+        _ jobs: [String: GenerationJob],
+        _ ledger: JobCatalog,
+        _ present: [ReplicaID]
+    ) -> [ViewSample] {
+        let managers = Set(
+            jobs.values.compactMap { ledger[$0.id] }.filter { $0.state == .running }.compactMap(\.manager)
+        )
+        let reports = Dictionary(managers.intersection(present).map { ($0, self.link.health(ofJobsOn: $0)) }) { $1 }
+        let now = SystemWallClock().millisecondsSince1970
+        return views.map { view in
+            var sample = self.manifests.sample(of: view, jobs, present)
+            let health = sample.job.flatMap { ledger[$0] }.map { job in
+                job.health(reported: job.manager.flatMap { reports[$0]?[job.id] }, now: now)
+            }
+            sample.add(health ?? .unreported, freshness: view.freshness, now: now)
+            return sample
+        }
     }
 
     private func verdict(
@@ -158,7 +183,7 @@ final class ViewDriver {
             }
             return repeated.map { .failed($0.reason) }
         }
-        let ready = ViewReconciler.Verdict.ready(ViewInput(entries: new.manifest.stageWatermarks))
+        let ready = ViewReconciler.Verdict.ready(new.manifest.viewInput)
         guard let last = old?.checkpoint else { return ready }
         if !options.allowsPartial {
             guard let before = try? self.manifests.read(last, present) else { return nil }

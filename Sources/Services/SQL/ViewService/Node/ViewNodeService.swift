@@ -137,6 +137,18 @@ package final class ViewNodeService: NodeService, DataFollower {
             return (NodeMetrics.labels([("view", sample.name), ("state", sample.state.rawValue), ("id", job)]), 1)
         }
         metrics.add("view_state", "The state and the job of each materialized view.", .gauge, states)
+        let health = samples.flatMap { sample in
+            JobHealth.Status.allCases.map { status -> (String, Int) in
+                (
+                    NodeMetrics.labels([("view", sample.name), ("status", status.rawValue)]),
+                    status == sample.health.status ? 1 : 0
+                )
+            }
+        }
+        metrics.add("view_health", "1 for the current health status of a view, and 0 for the others.", .gauge, health)
+        let now = SystemWallClock().millisecondsSince1970
+        let ages = series { $0.checkpointAt.map { max(0, now - $0) / 1_000 } }
+        metrics.add("view_checkpoint_age_seconds", "The time since a view was last known to be current.", .gauge, ages)
         metrics.add("view_rows", "The number of rows in a materialized view.", .gauge, series(\.rowCount))
         metrics.add(
             "view_bytes",

@@ -56,8 +56,8 @@ struct FollowedView {
     /// The reason why the newest checkpoint is not served, and the time from which reads fail because of it.
     var problem: (error: QueryError, from: Duration)?
 
-    /// The warning about a job that runs but makes no progress, and the time from which a read checks that again.
-    var delay: (warning: String?, checkAt: Duration) = (nil, .zero)
+    /// The warnings that concern readers, and the time from which a read checks them again.
+    var health: (warnings: [HealthWarning], checkAt: Duration) = ([], .zero)
 
     var isBehind: Bool { self.loadedRound < self.wantedRound }
 
@@ -101,7 +101,10 @@ struct FollowedViews {
             let job = view.object?.current.flatMap { generations.jobs[$0.id] }
             if job?.checkpoint?.digest != view.job?.checkpoint?.digest {
                 (view.wantedRound, view.retryAt) = (round, now)
+                if view.health.warnings.contains(where: { $0.consequence == .stale }) { view.health.checkAt = now }
             }
+            if job?.id != view.job?.id { view.health.warnings = [] }
+            if job?.epoch != view.job?.epoch { view.health.checkAt = now }
             view.job = job
             if job?.checkpoint == nil { view.note(.building, from: view.served == nil ? now : now + Self.silenceLimit) }
             self.store(view, oid)
@@ -114,8 +117,8 @@ struct FollowedViews {
         self.views[oid] = view
         let isPlain =
             view.job != nil && view.job?.state != .failed && view.object?.current?.refreshFailure == nil
-            && view.served?.loss == nil && view.served?.doubt == nil && view.delay.warning == nil
-        let end = min(self.contactAt + Self.silenceLimit, view.delay.checkAt)
+            && view.served?.loss == nil && view.served?.doubt == nil && view.health.warnings.isEmpty
+        let end = min(self.contactAt + Self.silenceLimit, view.health.checkAt)
         view.gate.state.withLock { gate in
             (gate.open, gate.validUntil) = (isPlain ? view.served : nil, min(end, view.problem?.from ?? end))
         }

@@ -235,7 +235,7 @@ final class ViewFollower: Sendable {
         }
         var loss = view.served?.loss
         if view.served?.job != committed.job {
-            let input = ViewInput(entries: checkpoint.manifest.stageWatermarks)
+            let input = checkpoint.manifest.viewInput
             loss = generation.options.allowsPartial ? nil : input.loss(since: generation.originalInput)
         }
         return ServedSnapshot(

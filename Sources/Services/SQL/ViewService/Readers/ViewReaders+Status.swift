@@ -8,12 +8,13 @@ internal import JobsCore
 internal import Platform
 internal import QueryPlan
 
-/// The table `weir.views`, and the warnings about delayed views.
+/// The table `weir.views`, and the warnings that reads carry.
 extension ViewReaders {
     private static let fields = [
         Field("name", .text), Field("state", .text), Field("job", .text), Field("checkpoint_age", .double),
         Field("lag", .bigint), Field("bytes", .bigint), Field("error", .text), Field("kind", .text),
-        Field("row_count", .bigint), Field("pending_job", .text),
+        Field("row_count", .bigint), Field("pending_job", .text), Field("health", .text), Field("warnings", .text),
+        Field("late_records", .bigint),
     ]
 
     package func systemTable(_ name: String, in catalog: CatalogState) throws(QueryError) -> (any Table)? {
@@ -32,37 +33,59 @@ extension ViewReaders {
     }
 
     /// The interval at which the reads of a view check its job, and the time for which they wait for that check.
-    private static let delayCheck = (interval: Duration.seconds(5), timeout: Duration.milliseconds(200))
+    private static let healthCheck = (interval: Duration.seconds(1), timeout: Duration.milliseconds(200))
 
-    /// The delay beyond a view's freshness at which reads carry a warning.
-    private static let delayMilliseconds: Int64 = 15_000
+    /// The interval after a check that has timed out, so that reads rarely wait for a node that does not respond.
+    private static let retryInterval = Duration.seconds(5)
 
-    /// Returns a warning if a view's job has not failed, but is restarting after an error or cannot read its input.
-    func delayWarning(for view: StoredObject, job id: UInt64) -> String? {
+    /// Returns the warnings of a followed view that concern its readers.
+    func warnings(of view: StoredObject) -> [HealthWarning] {
         let (clock, now) = (self.follower.clock, self.follower.clock.now)
-        func record(_ warning: String?, in state: inout FollowedViews) {
-            state.views[view.oid]?.delay = (warning, now + Self.delayCheck.interval)
+        func record(_ warnings: [HealthWarning], for interval: Duration, in state: inout FollowedViews) {
+            state.views[view.oid]?.health = (warnings, now + interval)
             if let followed = state.views[view.oid] { state.store(followed, view.oid) }
         }
-        let known = self.follower.state.withLock { state in
-            let known = state.views[view.oid]?.delay ?? (warning: nil, checkAt: now)
-            if known.checkAt <= now { record(known.warning, in: &state) }
-            return known
+        let (known, generations) = self.follower.state.withLock { state in
+            let known = state.views[view.oid]?.health ?? (warnings: [], checkAt: now)
+            if known.checkAt <= now { record(known.warnings, for: Self.retryInterval, in: &state) }
+            return (known, state.generations)
         }
-        let link = self.follower.link.waiting { clock.now < now + Self.delayCheck.timeout }
-        guard known.checkAt <= now, let current = view.current, current.isStreaming, let job = try? link.job(id),
-            let report = link.progress(of: job)
-        else { return known.warning }
-        let status = report.streams.first.flatMap { StreamStatus(parsing: $0) }
-        var cause = report.situation.hasPrefix("runs") ? status?.retryProblem : job.restarts.reasons.last?.reason
-        if cause == nil, let age = status?.checkpointAge,
-            age > current.options.freshnessMilliseconds + Self.delayMilliseconds
-        {
-            cause = status?.warning ?? "it has not been updated for \(age / 1_000) s"
+        guard known.checkAt <= now, view.freshness != nil else { return known.warnings }
+        let deadline = now + Self.healthCheck.timeout
+        var sample = self.follower.manifests.sample(of: view, generations.jobs, [])
+        let link = self.follower.link.waiting { clock.now < deadline }
+        do { _ = try self.addHealth(to: &sample, of: view, generations.present, link) } catch { return known.warnings }
+        guard clock.now < deadline else { return known.warnings }
+        let found = sample.health.warnings.filter { $0.consequence != nil }
+        self.follower.state.withLock { record(found, for: Self.healthCheck.interval, in: &$0) }
+        return found
+    }
+
+    /// Shows the warnings of a view that has just been built or refreshed, and makes the next read check them again.
+    func reportHealth(of view: StoredObject, _ warn: (String) -> Void) {
+        let (object, known) = self.follower.state.withLock { state in
+            state.views[view.oid]?.health.checkAt = .zero
+            if let followed = state.views[view.oid] { state.store(followed, view.oid) }
+            return (state.catalog?[view.key], state.generations)
         }
-        let warning = cause.map { "the materialized view '\(view.name)' may be stale: \($0)" }
-        self.follower.state.withLock { record(warning, in: &$0) }
-        return warning
+        guard let object, object.freshness != nil else { return }
+        var sample = self.follower.manifests.sample(of: object, known.jobs, known.present)
+        _ = try? self.addHealth(to: &sample, of: object, known.present, self.follower.link)
+        for warning in sample.health.warnings { warning.notice(about: view).map(warn) }
+    }
+
+    /// Adds the health of a view's job to a sample, and returns the job's lag.
+    private func addHealth(
+        to sample: inout ViewSample,
+        of view: StoredObject,
+        _ present: [ReplicaID],
+        _ link: JobsLink
+    ) throws -> Int64? {
+        let job = try sample.job.flatMap { try link.job($0) }
+        let report = job.flatMap { $0.manager.map(present.contains) == true ? link.progress(of: $0) : nil }
+        let now = SystemWallClock().millisecondsSince1970
+        sample.add(job?.health(report, now: now) ?? .unreported, freshness: view.freshness, now: now)
+        return report?.streams.first.flatMap { StreamStatus(parsing: $0) }?.lagRecords
     }
 
     private func row(
@@ -72,31 +95,31 @@ extension ViewReaders {
     ) throws(QueryError) -> [Scalar] {
         var sample = self.follower.manifests.sample(of: view, known.jobs, known.present)
         let generation = view.current ?? view.pending
-        let job = try self.cluster { link in try sample.job.flatMap { try link.job($0) } }
-        let report = job.flatMap {
-            $0.manager.map(known.present.contains) == true ? self.follower.link.progress(of: $0) : nil
-        }
-        let status = report?.streams.first.flatMap { StreamStatus(parsing: $0) }
-        var error = job?.failure ?? generation?.creationFailure?.message ?? status?.warning ?? status?.retryProblem
-        if sample.state == .running, report?.situation.hasPrefix("runs") != true {
-            (sample.state, error) = (.restarting, job?.restarts.reasons.last?.reason)
-        }
+        let lag = try self.cluster { try self.addHealth(to: &sample, of: view, known.present, $0) }
         if let secret = generation.flatMap({ catalog.missingSecrets(of: $0).first }) {
-            error = "the secret '\(secret)' does not exist"
+            sample.health = sample.health.adding([.init(.starting, .problem, "the secret '\(secret)' does not exist")])
         }
+        let errors = sample.health.warnings.filter { $0.consequence != nil }.map(\.text)
+        let warnings = sample.health.warnings.filter { $0.severity != .note }.map { "\($0.kind.rawValue): \($0.text)" }
         let now = SystemWallClock().millisecondsSince1970
-        // An idle view takes no checkpoints, and instead confirms that its last one is still complete.
-        let confirmed = status.flatMap { status in status.checkpointAge.map { (status.writtenAt ?? now) - $0 } }
-        let age = [sample.checkpointAt, confirmed].compactMap(\.self).max().map { Double(max(0, now - $0)) / 1_000 }
+        let age = sample.checkpointAt.map { Double(max(0, now - $0)) / 1_000 }
         let text = { (value: String?) in value.map { Scalar.bytes(Array($0.utf8)) } ?? .null }
         let number = { (value: Int64?) in value.map(Scalar.int64) ?? .null }
         let pending = view.pending.flatMap { known.jobs[$0.id]?.id }
         return [
             text(view.name), text(sample.state.rawValue), text(sample.job.map(JobName.text)),
-            age.map(Scalar.double) ?? .null, number(status?.lagRecords), number(sample.byteCount),
-            text(error ?? generation?.refreshFailure ?? sample.doubt ?? view.failure?.message),
+            age.map(Scalar.double) ?? .null, number(lag), number(sample.byteCount),
+            text(errors.isEmpty ? view.failure?.message : errors.joined(separator: "; ")),
             text(generation?.isStreaming == true ? "streaming" : "batch"), number(sample.rowCount),
-            text(pending.map(JobName.text)),
+            text(pending.map(JobName.text)), text(sample.health.status.rawValue),
+            text(warnings.isEmpty ? nil : warnings.joined(separator: "\n")), number(sample.lateRecords),
         ]
+    }
+}
+
+extension HealthWarning {
+    /// Returns the warning as a client of the view receives it, or nil if it does not concern the view's rows.
+    func notice(about view: StoredObject) -> String? {
+        self.consequence.map { "the materialized view '\(view.name)' may be \($0.rawValue): \(self.text)" }
     }
 }

@@ -45,6 +45,7 @@ extension ViewReaders {
             guard catalog[view.key]?.current?.id == generation else { throw error }
         }
         do { try self.awaitLoad(of: view, cancellation) } catch { if error != .cancelled { throw error } }
+        self.reportHealth(of: view, warn)
     }
 
     package func refresh(
@@ -76,7 +77,10 @@ extension ViewReaders {
             started = (changed, id)
             return nil
         }
-        guard let started else { return try self.awaitLoad(of: view, cancellation) }
+        guard let started else {
+            try self.awaitLoad(of: view, cancellation)
+            return self.reportHealth(of: view, warn)
+        }
         try self.wait(for: started.generation, of: started.view, cancellation: cancellation, warn: warn)
     }
 
@@ -86,14 +90,19 @@ extension ViewReaders {
         warn: (String) -> Void
     ) throws(QueryError) {
         let known = try self.cluster { try $0.generations() }
-        guard let current = view.current,
-            known.jobs[current.id]?.state == .failed || self.needsSnapshot(known.jobs[current.id]?.id)
-                || self.follower.manifests.sample(of: view, known.jobs, known.present).doubt != nil
-        else { return }
+        let sample = self.follower.manifests.sample(of: view, known.jobs, known.present)
+        let isRequired = sample.state == .failed || sample.doubt != nil || self.needsSnapshot(sample.job)
+        guard view.current != nil, isRequired || sample.hasLostRecords else { return }
         let (id, now) = (Generation.randomID(), SystemWallClock().millisecondsSince1970)
         let catalog = try self.store.update { _ = $0.beginRefresh(of: view.key, id: id, at: now) }
         guard let changed = catalog[view.key], let pending = changed.pending else { return }
-        try self.wait(for: pending.id, of: changed, cancellation: cancellation, warn: warn)
+        do throws(QueryError) {
+            try self.wait(for: pending.id, of: changed, cancellation: cancellation, warn: warn)
+        } catch {
+            // A script that repeats its definitions must not fail because a working view has dropped a record.
+            guard !isRequired, error.code == "not-ready" else { throw error }
+            warn("\(error.message); the view keeps its rows")
+        }
     }
 
     /// Asks a generation's job once to cover all input, and returns whether it has committed such a checkpoint.
@@ -171,12 +180,16 @@ extension ViewReaders {
             return "its job has not started yet"
         }
         let (name, report) = (JobName.text(of: id), self.follower.link.progress(of: job))
-        guard let status = report?.streams.first.flatMap({ StreamStatus(parsing: $0) }) else {
+        guard let status = report?.streams.first.flatMap({ StreamStatus(parsing: $0) }),
+            status.state != JobState.restarting.rawValue
+        else {
             let restart = job.restarts.reasons.last.map { ", and was restarted because \($0.reason)" } ?? ""
             return "\(name) \(report?.situation ?? "is starting")\(restart)"
         }
         let lag = status.lagRecords.map { $0 > 0 ? ", and \(Quantity.exact($0)) remain" : "" } ?? ""
-        let problem = (status.warning ?? status.retryProblem).map { "; \($0)" } ?? ""
+        let idle = status.lagRecords == 0 ? status.slowestSplit.map { "'\($0)' is holding back event time" } : nil
+        let problem =
+            (status.warning ?? status.retryProblem ?? status.checkpointProblem ?? idle).map { "; \($0)" } ?? ""
         return "\(name) has read \(Quantity.exact(status.inputRecords ?? 0)) records\(lag)\(problem)"
     }
 }

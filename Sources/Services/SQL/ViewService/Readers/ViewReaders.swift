@@ -72,7 +72,15 @@ package final class ViewReaders: ViewProvider {
             let waits = isReplaced && reading.served.fields != view.definition.fields
             return waits && self.follower.clock.now < deadline ? nil : reading
         }
-        if let warning = warning ?? self.delayWarning(for: view, job: served.job) { warn(warning) }
+        if let warning { warn(warning) }
+        for found in self.warnings(of: view) {
+            // The warning above is more current and has advice, so it takes the place of one with the same cause.
+            let cause = found.kind == .missedChange ? served.doubt : found.kind == .input ? served.loss : nil
+            if let warning, warning.contains(cause.flatMap { found.text.contains($0) ? $0 : nil } ?? found.text) {
+                continue
+            }
+            found.notice(about: view).map(warn)
+        }
         return served
     }
 

@@ -48,6 +48,7 @@ package final class DistributedStream: StreamExecution {
         package let fail: @Sendable (JobFailure) -> Void
         /// Logs a human-readable message.
         package let note: @Sendable (String) -> Void
+        let warn: @Sendable (HealthWarning) -> Void
 
         package typealias Launch =
             @Sendable (WorkerID, _ port: Int, JobToken, _ onEnd: @escaping @Sendable (String) -> Void) throws -> Void
@@ -56,12 +57,14 @@ package final class DistributedStream: StreamExecution {
             launch: @escaping Launch,
             lose: @escaping @Sendable (String) -> Void,
             fail: @escaping @Sendable (JobFailure) -> Void,
-            note: @escaping @Sendable (String) -> Void
+            note: @escaping @Sendable (String) -> Void,
+            warn: @escaping @Sendable (HealthWarning) -> Void
         ) {
             self.launch = launch
             self.lose = lose
             self.fail = fail
             self.note = note
+            self.warn = warn
         }
     }
 
@@ -324,7 +327,9 @@ package final class DistributedStream: StreamExecution {
             self.events.fail(JobFailure(.permanent, message: "worker \(worker.place) cannot run the stream: \(reason)"))
             self.lose(worker.place, "cannot run the stream: \(reason)")
         case .note(let text) where RetryBoard.process.accept(note: text): break
-        case .note(let text): self.events.note("worker \(worker.place): \(text)")
+        case .note(let text):
+            if let warning = HealthWarning(note: text) { return self.events.warn(warning) }
+            self.events.note("worker \(worker.place): \(text)")
         case .stream(let event): self.receive(event, from: worker.place)
         case .join, .opened, .report, .stored, .lost, .reading, .output, .piece, .metrics:
             self.lose(worker.place, "sent an unexpected message")

@@ -116,12 +116,14 @@ extension StatementRun {
             ViewStreamOptions(
                 freshness: $0.freshness,
                 expiresRows: $0.retain != nil,
+                timedSources: planned.timedSources,
                 requests: options.streaming.catchUps
             )
         }
         let make: @Sendable (Int) throws(ConnectorError) -> StreamJob = { incarnation throws(ConnectorError) in
             var run = try options.streaming.options(of: name, options.settings, incarnation: incarnation)
             (run.warn, run.view, run.usesEventTime) = (warn, view, usesEventTime)
+            run.warnOfWrongResults = { observer.warnOfWrongResults("stream \(name): \($0)") }
             var distribution = distribution
             distribution?.settings.incarnation = incarnation
             return StreamJob(

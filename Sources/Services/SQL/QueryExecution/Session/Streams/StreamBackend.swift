@@ -21,6 +21,8 @@ package protocol PlannedStream {
     var generation: Int { get }
     /// Whether the result that is returned to the session may contain retractions.
     var updatesResult: Bool { get }
+    /// The indices of the sources for whose watermarks an operator waits.
+    var timedSources: [Int] { get }
 
     /// Loads the tables that the stream is joined with, and creates the stream for one process.
     func compile(_ resources: StreamResources) throws(QueryError) -> CompiledStream

@@ -103,9 +103,7 @@ extension StatementRun {
             createdAt: startedAt,
             watermark: .max
         )
-        var input = ViewInput(entries: [:])
-        input.coveredAt = startedAt
-        manifest.stageWatermarks = input.entries
+        manifest.viewInput.coveredAt = startedAt
         manifest.pieces = pieces.map {
             .init(owner: owner, checkpoint: number, index: $0.index, name: $0.name, keyCount: Int64($0.rowCount))
         }

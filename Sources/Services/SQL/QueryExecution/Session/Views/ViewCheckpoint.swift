@@ -17,7 +17,7 @@ package struct ViewCheckpoint: Sendable {
         guard let first = manifest.pieces.first(where: { ViewSummary(name: $0.name) != nil }),
             let summary = ViewSummary(name: first.name)
         else { return nil }
-        (self.manifest, self.summary, self.input) = (manifest, summary, ViewInput(entries: manifest.stageWatermarks))
+        (self.manifest, self.summary, self.input) = (manifest, summary, manifest.viewInput)
         for piece in manifest.pieces where piece.owner == first.owner && piece != first {
             guard self.runs.count < ViewSnapshot.runLimit,
                 let blob = manifest.blobs.first(where: { $0.owner == piece.owner && $0.checkpoint == piece.checkpoint })

@@ -58,6 +58,51 @@ import Testing
         #expect(self.schedule.started.token == 7)
     }
 
+    @Test mutating func `failed checkpoints are repeated at growing intervals`() {
+        _ = self.tick(1, covered: 0)
+
+        let times = stride(from: Int64(200), to: 36_000, by: 100).filter { now in
+            guard self.tick(now, covered: now, activity: now, commits: false) else { return false }
+            self.schedule.noteFailed(now: now)
+            return true
+        }
+
+        #expect(times == [200, 300, 1_300, 3_300, 7_300, 15_300, 25_300, 35_300])
+    }
+
+    @Test func `a resumed view takes no checkpoint until it has read a record or has caught up`() {
+        var schedule = ViewSchedule(
+            freshness: 100,
+            idleInterval: 100,
+            restored: .init(entries: ["(view)covered": 1]),
+            now: 0
+        )
+
+        let taken = [nil, 900].map { (covered: Int64?) in
+            schedule.observe(coveredAt: covered, activity: 0, hasRead: false, token: 0, now: 1_000)
+            return schedule.startsCheckpoint(now: 1_000)
+        }
+
+        #expect(taken == [false, true])
+    }
+
+    @Test(arguments: [(49, 200, false), (50, 200, true), (49, 10_100, true)] as [(Int64, Int64, Bool)])
+    mutating func `a build waits for a fixed watermark, but not indefinitely`(watermark: Int64, now: Int64, isDue: Bool)
+    {
+        self.schedule.observe(coveredAt: 90, activity: 1, time: .init(current: .min, reachable: 50), token: 0, now: 100)
+
+        self.schedule.observe(
+            coveredAt: now,
+            activity: 2,
+            time: .init(current: watermark, reachable: 80),
+            token: 0,
+            now: now
+        )
+        let isTaken = self.schedule.startsCheckpoint(now: now)
+
+        #expect(isTaken == isDue)
+    }
+
     @Test(arguments: [(5, 2, false), (6, 2, true), (5, 1, true), (5, 0, true)])
     func `a later start or a missing file is lost input`(start: Int, fileCount: Int, isLost: Bool) {
         var (old, new) = (ViewInput(entries: [:]), ViewInput(entries: [:]))

@@ -1,0 +1,33 @@
+package import JobsCore
+
+/// The values that a manifest stores in tables whose unknown names earlier releases ignore.
+extension CheckpointManifest {
+    private static let warningsRow = "warnings"
+
+    /// What the checkpoint of a materialized view records about its input.
+    package var viewInput: ViewInput {
+        get { ViewInput(entries: self.stageWatermarks) }
+        set {
+            for name in self.viewInput.entries.keys { self.stageWatermarks[name] = nil }
+            self.stageWatermarks.merge(newValue.entries) { $1 }
+        }
+    }
+
+    /// The permanent warnings of the stream, which must be set after ``counts``.
+    package var warnings: [HealthWarning] {
+        get {
+            (self.counts?[Self.warningsRow] ?? [:]).sorted { $0.value < $1.value }.compactMap {
+                HealthWarning(parsing: $0.key)
+            }
+        }
+        set {
+            let row = Dictionary(newValue.enumerated().map { ($1.line, UInt64($0)) }) { $1 }
+            self.counts?[Self.warningsRow] = row.isEmpty ? nil : row
+        }
+    }
+
+    /// The number of records that the stream has dropped as late in all of its runs.
+    package var lateRecords: Int64 {
+        Int64(clamping: (self.counts ?? [:]).values.reduce(0 as UInt64) { $0 &+ ($1["late"] ?? 0) })
+    }
+}

@@ -1,0 +1,28 @@
+internal import ConnectorKit
+package import JobsCore
+
+extension StreamSources {
+    /// Passes on the warnings of all sources.
+    ///
+    /// The callback of a `WarningSource` is for warnings about its records. A source gives advice through the
+    /// `ConnectorCaller` that is current when it receives that callback.
+    package func reportWarnings(to report: @escaping @Sendable (HealthWarning) -> Void) {
+        ConnectorCaller(warn: { report(HealthWarning(.other, .note, $0)) }, isCancelled: { false }).run {
+            for part in self.parts {
+                (part.source as? any WarningSource)?.logWarnings { report(HealthWarning(.input, .warning, $0)) }
+            }
+        }
+    }
+}
+
+extension HealthWarning {
+    private static let notePrefix = "health: "
+
+    /// The message with which a worker reports the warning, and which a manager of an earlier release only logs.
+    var note: String { Self.notePrefix + self.line }
+
+    init?(note: String) {
+        guard note.hasPrefix(Self.notePrefix) else { return nil }
+        self.init(parsing: String(note.dropFirst(Self.notePrefix.count)))
+    }
+}
