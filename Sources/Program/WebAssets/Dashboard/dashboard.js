@@ -2,7 +2,7 @@
 
 import { actorView, actorsView, dataView, mapView } from "./actors.js";
 import { counted, h, patch, span } from "./elements.js";
-import { followLogs, jobView } from "./job.js";
+import { followPanels, jobView } from "./job.js";
 import { jobsView, nodesView } from "./lists.js";
 import {
   Poller, fetchJob, known, refreshActor, refreshActors, refreshCatalog, refreshCluster, refreshData, refreshHistory,
@@ -50,7 +50,7 @@ const page = {
 };
 const cluster = new Poller(refreshCluster, render);
 const content = new Poller(refresh, () => {
-  followLogs(page);
+  followPanels(page);
   render();
 });
 

@@ -2,13 +2,14 @@
 
 import { batchSections, stageGraph } from "./batches.js";
 import { ago, badge, bytes, confirm, count, counted, duration, failure as failureText, h } from "./elements.js";
-import { problemOf, stateBadge, stateOf, submitted } from "./lists.js";
+import { nameOf, problemOf, stateBadge, stateOf, submitted } from "./lists.js";
+import { diagnosis } from "./metrics.js";
 import { Problem, request, hasEnded, known } from "./node.js";
 import { streamSections } from "./streams.js";
 import { edit } from "./submit.js";
 import { traceTable } from "./trace.js";
 
-const LOGS_MILLISECONDS = 3_000;
+const PANEL_MILLISECONDS = 3_000;
 const SAVE_MILLISECONDS = 120_000;
 
 /** A page of output can be very short, so each load makes several requests, up to these line and request limits. */
@@ -22,18 +23,20 @@ let extras = { id: null };
 /** Renders a job. `page` provides `render()` and `poll()`. */
 export function jobView(id, page) {
   const job = known.job?.id === id ? known.job : null;
-  if (extras.id !== id) extras = { id, message: null, isStopping: false, output: {}, program: {}, logs: {}, trace: {} };
+  if (extras.id !== id) extras = { id, message: null, isStopping: false, output: {}, program: {}, view: {}, logs: {}, trace: {} };
   if (!job) return h("p", { key: "wait", class: "empty" }, `Loading ${id}…`);
   if (job.missing) return unknown(id);
   return [
     head(job, page),
     h("p", { key: "message", role: "status", class: extras.message?.kind ?? "message" }, extras.message?.text || null),
+    health(job),
+    job.view && definition(),
     restarts(job),
     streamSections(job, page),
     batchSections(job, page),
     hasEnded(job) ? result(job) : null,
     hasReadableOutput(job) && extra(job, page, "output", "Output", readOutput, outputLines),
-    extra(job, page, "program", "Program", readProgram, programText),
+    !job.view && extra(job, page, "program", "Program", readProgram, programText),
     extra(job, page, "logs", "Logs", readLogs, logTexts),
     extra(job, page, "trace", "Trace", readTrace, traceTable),
   ];
@@ -45,12 +48,46 @@ function unknown(id) {
     h("p", {}, "Jobs that ended long ago are removed from the history. ", h("a", { href: "#/jobs" }, "Show all jobs")));
 }
 
-/** Refreshes the logs while their panel is open. */
-export function followLogs(page) {
-  const { logs, id } = extras;
+/** Refreshes the logs while their panel is open, and the size of a view. */
+export function followPanels(page) {
+  const { logs, view, id } = extras;
   const job = known.job;
-  if (!logs?.isOpen || job?.id !== id || hasEnded(job) || performance.now() < logs.requestedAt + LOGS_MILLISECONDS) return;
-  load(job, page, "logs", readLogs);
+  if (!job || job.id !== id) return;
+  const isDue = ({ requestedAt = -Infinity }) => performance.now() >= requestedAt + PANEL_MILLISECONDS;
+  if (logs.isOpen && !hasEnded(job) && isDue(logs)) load(job, page, "logs", readLogs);
+  if (job.view && isDue(view)) load(job, page, "view", readView);
+}
+
+/** Renders the warnings of a running job that has no stream or batch job, in whose section they would appear. */
+function health(job) {
+  if (hasEnded(job) || !problemOf(job) || job.progress?.streams.length || job.progress?.batches?.length) return null;
+  return h("section", { key: "health", class: "panel" }, warnings(job));
+}
+
+function warnings(job) {
+  const { reason, warnings: all = [{ severity: "problem", text: reason }] } = problemOf(job);
+  return diagnosis(all.filter(({ text }) => text !== job.result?.failure).map(({ severity, text }) => ({ weight: severity, text })));
+}
+
+// The materialized view of a job.
+
+async function readView(job) {
+  const { objects, views } = await request("GET", "/v1/sql/catalog");
+  const view = views.find((other) => other.job === job.id);
+  if (view) return { ...view, text: objects.find(({ name, kind }) => name === view.name && kind === "materialized view")?.definition };
+  // The catalog shows a replacement only after it has caught up.
+  return { text: withoutMarkers((await readProgram(job)).source) };
+}
+
+/** Removes the comments in which Weir stores a view's settings and the definitions that a script uses. */
+const withoutMarkers = (source) => source.replace(/^-- weir:(view|stored) .*\n?/gm, "");
+
+function definition() {
+  const { value: view, problem } = extras.view;
+  return h("section", { key: "view", class: "panel" },
+    h("h2", {}, "Materialized view",
+      view?.row_count >= 0 && view.bytes !== null ? h("small", {}, `${counted(view.row_count, "row")}, ${bytes(view.bytes)}`) : null),
+    view ? h("pre", { key: "text", class: "lines definition", tabindex: 0 }, view.text) : h("p", { key: "wait" }, problem ?? "Loading…"));
 }
 
 // The heading: the job's status and actions.
@@ -65,9 +102,9 @@ function head(job, page) {
   ];
   return h("div", { key: "head", class: "head" },
     h("div", {},
-      h("h1", {}, job.program, " ", isStopping ? badge("stopping") : stateBadge(job)),
+      h("h1", {}, nameOf(job), " ", isStopping ? badge("stopping") : stateBadge(job)),
       h("p", { class: "facts" }, [job.id, ...facts].filter(Boolean).join(" · "))),
-    h("div", { class: "buttons" },
+    job.view ? h("a", { key: "rows", href: `#/sql/${encodeURIComponent(job.view)}` }, "Show rows") : h("div", { class: "buttons" },
       h("button", { key: "again", onclick: () => runAgain(job, page) }, "Run again…"),
       job.checkpoints?.length && job.state !== "finished"
         ? h("button", { key: "save", onclick: () => save(job, page) }, "Savepoint…") : null,
@@ -158,11 +195,11 @@ function restarts(job) {
 
 function result(job) {
   const { failure, jobs = [], lines = [] } = job.result ?? {};
-  const canResume = job.checkpoints?.length && job.state !== "finished";
+  const canResume = !job.view && job.checkpoints?.length && job.state !== "finished";
   return h("section", { key: "result", class: "panel" },
     h("h2", {}, "Result"),
     failure ? failureText(failure) : null,
-    problemOf(job) && h("p", { key: "health", class: "verdict problem" }, problemOf(job).reason),
+    problemOf(job) && warnings(job),
     jobs.length ? summaries(jobs) : null,
     jobs.filter(({ stages }) => stages?.length).map(({ name, stages }) =>
       [h("h3", { key: `title ${name}`, class: "stages-title" }, name), stageGraph(stages, `stages ${name}`)]),
@@ -227,7 +264,7 @@ function programText({ source, args, secrets }) {
     parameters.length
       ? h("pre", { key: "parameters", class: "lines" }, parameters.map(([key, value]) => `${key}=${value}`).join("\n"))
       : null,
-    h("pre", { key: "source", class: "lines", tabindex: 0 }, source),
+    h("pre", { key: "source", class: "lines", tabindex: 0 }, withoutMarkers(source)),
   ];
 }
 

@@ -14,6 +14,8 @@ const ENDED_COUNT = 200;
 const search = { text: "", state: null, showsAll: false };
 const STATES = ["running", "starting", "degraded", "unhealthy", "failing", "finished", "failed", "cancelled"];
 
+export const nameOf = (job) => job.view ?? job.program;
+
 /** Returns the verdict on a job if it is degraded or unhealthy. */
 export function problemOf(job) {
   const health = job.health ?? job.result?.health;
@@ -24,7 +26,8 @@ export function problemOf(job) {
 export function stateOf(job) {
   if (!hasEnded(job) && job.restarts?.isFailing) return "failing";
   if (job.state !== "running") return job.state;
-  return job.starting ? "starting" : problemOf(job)?.status ?? "running";
+  const hasFailed = job.health?.warnings?.some(({ kind }) => kind === "restarting" || kind === "failed");
+  return job.starting && !hasFailed ? "starting" : problemOf(job)?.status ?? "running";
 }
 
 /** Renders the state of a job, which is green only if the job is known to be healthy. */
@@ -118,7 +121,7 @@ function jobRow(job) {
   const [summary, situation] = hasEnded(job) ? outcome(job) : activity(job, progress);
   return h("tr", { key: job.id, onclick: open },
     h("th", { scope: "row", class: "id" }, h("a", { href: `#/jobs/${encodeURIComponent(job.id)}` }, job.id)),
-    h("td", { class: "program", title: job.program }, job.program),
+    h("td", { class: "program", title: job.program }, nameOf(job)),
     h("td", { class: "state" }, job.isStopping ? badge("stopping") : stateBadge(job)),
     h("td", { class: "since" }, submitted(job)),
     h("td", { class: "runs number" }, String(job.restarts?.count ?? 0)),

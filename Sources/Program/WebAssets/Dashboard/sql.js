@@ -259,6 +259,11 @@ const KINDS = [
 ];
 const BADGES = { running: "running", ready: "running", failed: "failed" };
 
+function viewBadge({ state, health }) {
+  const isSettled = BADGES[state] === "running";
+  return ["degraded", "unhealthy"].includes(health) ? badge(health, isSettled ? health : state) : badge(BADGES[state] ?? "starting", state);
+}
+
 function catalogPanel(page) {
   const all = objects().filter(({ kind }) => kind !== "schema");
   const found = all.filter(({ name }) => name.toLowerCase().includes(state.filter.toLowerCase()));
@@ -296,10 +301,10 @@ function entry({ name, kind, columns, definition, dependencies }, all, page) {
   const links = (title, others) => (others.length ? h("p", { key: title }, `${title} `, others.map((other, index) =>
     [index ? ", " : null, h("button", { class: "link", onclick: () => reveal(other.name, page) }, other.name)])) : null);
   return h("details", { key: name, id: `object ${name}` },
-    h("summary", {}, h("span", {}, name), view ? badge(BADGES[view.state] ?? "starting", view.state) : null,
+    h("summary", {}, h("span", {}, name), view ? viewBadge(view) : null,
       inputs.length ? h("small", {}, `from ${inputs.map((other) => other.name).join(", ")}`) : null),
     h("div", { class: "object" },
-      view?.error ? h("p", { key: "error", class: "problem" }, view.error) : null,
+      view?.error ?? view?.warnings ? h("p", { key: "error", class: "problem" }, view.error ?? view.warnings) : null,
       h("dl", { key: "columns" }, columns.map((column) => [h("dt", {}, column.name), h("dd", {}, column.type.toLowerCase())])),
       links("Reads", inputs),
       links("Used by", all.filter((other) => other.dependencies.includes(name))),

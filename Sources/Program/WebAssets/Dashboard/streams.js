@@ -13,8 +13,8 @@ export function streamSections(job, page) {
     const vertices = graphs[index] ?? [];
     return h("section", { key: `stream ${stream.job}`, class: "panel" },
       h("div", { class: "title" },
-        h("h2", {}, stream.job, h("small", {}, stream.state === "stopping" ? "stopping" : "stream")), ranges(page)),
-      route(stream),
+        h("h2", {}, job.view ?? stream.job, h("small", {}, ["stopping", "restarting"].includes(stream.state) ? stream.state : "stream")), ranges(page)),
+      route(job.view ? { ...stream, output: `the view ${job.view}` } : stream),
       diagnosis(diagnoses[index] ?? []),
       metrics(stream, vertices, history.points, job),
       vertices.length ? operatorGraph(vertices, known, stream.writtenAt) : known.length > 0 && flow(known, stream.writtenAt),
@@ -54,7 +54,7 @@ function metrics(stream, vertices, points, job) {
   return h("dl", { key: "metrics", class: "metrics" },
     metric("Read", rate(inputPerSecond), `${counted(inputRecords ?? 0, "record")} in this run`,
       chart(points, "inputPerSecond", "records read per second")),
-    metric("Written", rate(outputPerSecond), `${counted(outputRecords ?? 0, "result")} in this run`,
+    metric("Written", rate(outputPerSecond), `${counted(outputRecords ?? 0, job.view ? "change" : "result")} in this run`,
       chart(points, "outputPerSecond", "results written per second")),
     metric("Lag", lagRecords === null ? "unknown" : count(lagRecords),
       lagRecords === null ? "not reported by the source" : "unread records",
@@ -68,7 +68,8 @@ function checkpointMetric(stream, job) {
   const stored = job.checkpoints?.find((checkpoint) => checkpoint.stream === stream.job);
   if (stream.checkpoint === null) {
     const restored = stream.restoredCheckpoint ?? stored?.number;
-    if (restored !== undefined) return metric("Checkpoint", `#${restored}`, stream.restoredCheckpoint ? "restored" : "");
+    const age = stream.restoredCheckpoint ? `restored, ${span(stream.checkpointAge ?? 0)} old` : "";
+    if (restored !== undefined) return metric("Checkpoint", `#${restored}`, age);
     const interval = stream.checkpointInterval;
     return metric("Checkpoint", "none yet", interval ? `scheduled every ${span(interval)}` : "");
   }
