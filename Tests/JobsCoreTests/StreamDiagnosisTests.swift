@@ -61,6 +61,7 @@ import Testing
     @Test func `a stream that waits for its broker reports that before it has read anything`() {
         var status = StreamStatus.healthy(Self.now)
         status.state = "created"
+        status.checkpoint = nil
         status.warning = "no broker is responding"
 
         let verdicts = StreamDiagnosis(status, now: Self.now).verdicts
