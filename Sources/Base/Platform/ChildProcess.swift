@@ -135,16 +135,33 @@ package final class ChildProcess: Sendable {
     }
 }
 
-/// Direct, unbuffered access to this process's output streams.
+/// Access to this process's output streams.
 package enum ProcessOutput {
+    package static let errors = LogQueue { ProcessOutput.writeDirectly($0, to: STDERR_FILENO) }
+    package static let results = LogQueue { ProcessOutput.writeDirectly($0, to: STDOUT_FILENO) }
+    private static let queues = Atomic(false)
+
+    /// Whether output passes through ``errors`` and ``results``, because this process must not wait for its readers.
+    package static var isQueued: Bool { self.queues.load(ordering: .relaxed) }
+
+    package static func startQueueing() { self.queues.store(true, ordering: .relaxed) }
+
     /// Writes the bytes to standard error, and stops early if a write fails.
     package static func writeErrors(_ bytes: [UInt8]) {
+        if self.isQueued { self.errors.add(bytes) } else { self.writeDirectly(bytes, to: STDERR_FILENO) }
+    }
+
+    private static func writeDirectly(_ bytes: [UInt8], to descriptor: Int32) {
         var rest = bytes[...]
         while !rest.isEmpty {
             let count = unsafe rest.withUnsafeBytes { buffer in
-                unsafe write(STDERR_FILENO, buffer.baseAddress, buffer.count)
+                unsafe write(descriptor, buffer.baseAddress, buffer.count)
             }
-            if count < 0, errno == EINTR { continue }
+            if count < 0, errno == EINTR || errno == EAGAIN {
+                var request = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
+                _ = unsafe poll(&request, 1, -1)
+                continue
+            }
             guard count > 0 else { return }
             rest = rest.dropFirst(count)
         }

@@ -23,6 +23,8 @@ package enum CommandLineProgram {
             exit(CommandStatus.refused.code)
         }
         let status = self.run(Array(CommandLine.arguments.dropFirst()), console: console)
+        ProcessOutput.results.drain()
+        ProcessOutput.errors.drain()
         // A detached thread may be blocked in a call to an external system. Skip the exit handlers, which would destroy
         // state that the thread uses.
         if DetachedThread.areRunning || ConnectorCatalog.hasBackgroundThreads { _exit(status.code) }
@@ -49,6 +51,7 @@ package enum CommandLineProgram {
         do {
             var command = try self.command(arguments)
             if command is NodeCommand {
+                ProcessOutput.startQueueing()
                 for note in NodeSettings.notes(on: ProcessInfo.processInfo.environment) { console.note(note) }
             }
             if let command = command as? any ToolCommand { return command.perform(console) }

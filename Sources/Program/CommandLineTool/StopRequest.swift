@@ -35,6 +35,7 @@ final class StopRequest: Sendable {
         guard isFirst else {
             self.console.note("stopped immediately; the next run will remove any partial output")
             // `exit` would destroy state that other threads are still using.
+            ProcessOutput.errors.drain()
             _exit(signal.exitCode)
         }
         self.console.note("\(self.note()); press Ctrl-C again to exit immediately")

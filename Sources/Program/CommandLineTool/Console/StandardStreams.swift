@@ -11,6 +11,9 @@ struct StandardStreams: OutputStreams {
     func reserveResults() { Self.results.store(ProcessOutput.takeOutput(), ordering: .relaxed) }
 
     func write(_ bytes: [UInt8], to stream: OutputChannel) throws(OutputFailure) {
+        if ProcessOutput.isQueued {
+            return (stream == .results ? ProcessOutput.results : ProcessOutput.errors).add(bytes)
+        }
         let descriptor = stream == .results ? Self.results.load(ordering: .relaxed) : STDERR_FILENO
         var written = 0
         while written < bytes.count {

@@ -155,8 +155,14 @@ package final class SQLNodeService: NodeService {
             if let socket = listener.accept() { link.run(on: socket) { self.serve($0, $1, respond: $2) } }
         }
         let variable = "\(SQLHost.socketVariable)=\(name)"
-        let process = try ChildProcess(ChildProcess.ownProgram, arguments: [SQLHost.commandName], variable: variable)
+        let process = try ChildProcess(
+            ChildProcess.ownProgram,
+            arguments: [SQLHost.commandName],
+            variable: variable,
+            readsErrors: true
+        )
         self.state.withLock { $0.process = process }
+        while let bytes = process.readErrors() { ProcessOutput.writeErrors(bytes) }
         return process.wait()
     }
 

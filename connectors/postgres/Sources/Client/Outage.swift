@@ -1,5 +1,6 @@
 internal import ConnectorKit
 internal import Glibc
+internal import Platform
 
 /// The policy for calls that block their job: they wait for an unavailable server, and warn that they do.
 struct Outage: Sendable {
@@ -26,8 +27,7 @@ struct Outage: Sendable {
 
     static func log(_ text: String) {
         // A node copies its workers' standard error to its own log.
-        let line = "warning: \(text)\n"
-        _ = unsafe write(STDERR_FILENO, line, line.utf8.count)
+        ProcessOutput.writeErrors(Array("warning: \(text)\n".utf8))
     }
 
     /// Opens a connection whose waits end if the calling job is cancelled.

@@ -335,6 +335,12 @@ package final class JobManager: NodeService {
             }
         )
         metrics.add("workers", "Worker processes running on this node.", .gauge, [("", self.workers.runningCount)])
+        metrics.add(
+            "log_lines_dropped_total",
+            "Lines that were dropped because the log was not being read.",
+            .counter,
+            [("", ProcessOutput.errors.droppedLineCount)]
+        )
     }
 
     package func asked(

@@ -28,6 +28,7 @@ package final class WorkerLogs: Sendable {
 
     /// Appends output from a job's workers and forwards it to this node's log.
     func append(_ bytes: [UInt8], of job: UInt64) {
+        ProcessOutput.errors.waitForCapacity()
         ProcessOutput.writeErrors(bytes)
         self.note(bytes, of: job)
     }
