@@ -81,6 +81,9 @@ package struct ConnectorContext: Sendable {
     /// Whether the program runs on a node, whose files, sockets and credentials it must not use.
     package var isRestricted = false
 
+    /// The reason why a test run must not change external systems, or nil if the run may do so.
+    package var writeRefusal: String?
+
     /// Returns the numeric addresses of a host that the node's allow-list permits, or nil if there is no restriction.
     ///
     /// It throws if none is permitted. Connect to these addresses, because the name may resolve differently next time.

@@ -8,7 +8,7 @@ package final class DevelopmentRun {
     private let broker: DevelopmentBroker
     private let catalog: ConnectorCatalog
 
-    /// The default connector settings, which direct programs to this broker unless they specify another.
+    /// The default connector settings, which direct programs to this broker even if they specify another.
     package let defaults: [String: String]
 
     /// Starts a broker with the given topics.
@@ -18,7 +18,9 @@ package final class DevelopmentRun {
         let broker = try DevelopmentBroker(topics: topics)
         self.broker = broker
         // Shorten the fetch wait, because by default the broker delays an empty response by half a second.
-        self.defaults = ["kafka.brokers": broker.brokers, "kafka.fetch.wait.max.ms": "10"]
+        self.defaults = [
+            "kafka.brokers": broker.brokers, "kafka.fetch.wait.max.ms": "10", DevelopmentBroker.setting: broker.brokers,
+        ]
         self.catalog = ConnectorCatalog(defaults: ["kafka.brokers": broker.brokers])
     }
 

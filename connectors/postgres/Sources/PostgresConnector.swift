@@ -53,6 +53,9 @@ package struct PostgresConnector: TableConnector {
 
     private func address(_ call: ConnectorSettings, as role: ConnectorRole) throws(QueryError) -> TableAddress {
         do { _ = try self.accepts(call, as: role) } catch { throw QueryError(error) }
+        if role == .batchSink || role == .streamSink, let refusal = self.context.writeRefusal {
+            throw QueryError(call.error(refusal))
+        }
         do { return try TableAddress(call, self.context) } catch { throw error.queryError("use the PostgreSQL table") }
     }
 
@@ -140,6 +143,7 @@ package struct PostgresConnector: TableConnector {
 
     private func recordTarget(_ call: ConnectorSettings) throws(ConnectorError) -> SinkTarget {
         _ = try self.accepts(call, as: .batchSink)
+        if let refusal = self.context.writeRefusal { throw call.error(refusal) }
         do { return SinkTarget(try TableAddress(call, self.context), schema: nil) } catch {
             throw call.error("\(error)")
         }

@@ -1,3 +1,4 @@
+import HTTPCalls
 import JobExecution
 import CoreTypes
 import ArgumentParser
@@ -9,8 +10,8 @@ import ProgramRuntime
 struct DevelopmentOptions: ParsableArguments {
     @Flag(
         help: ArgumentHelp(
-            "Start an in-memory development broker with at-least-once delivery for this run, and use it as "
-                + "kafka.brokers."
+            "Start an in-memory development broker with at-least-once delivery for this run, and use it for "
+                + "all topics."
         )
     )
     var devBroker = false
@@ -25,7 +26,13 @@ struct DevelopmentOptions: ParsableArguments {
     )
     var fill: [TopicFill] = []
 
+    @Flag(help: "With --dev-broker, allow changes to databases, buckets and web services.")
+    var allowExternalWrites = false
+
     func validate() throws {
+        guard self.devBroker || !self.allowExternalWrites else {
+            throw ValidationError("--allow-external-writes requires --dev-broker")
+        }
         guard self.devBroker || self.fill.isEmpty else {
             throw ValidationError("--fill requires --dev-broker: it cannot fill other brokers")
         }
@@ -51,6 +58,7 @@ struct DevelopmentOptions: ParsableArguments {
             let message = "cannot use both --dev-broker and -D kafka.brokers; remove one of them"
             throw ConnectorError(.user, retry: .never, message)
         }
+        if !self.allowExternalWrites { OutboundClient.refuseWrites() }
         let run = try DevelopmentRun(topics: self.fill.map(\.topic))
         console.note("started an in-memory development broker (at-least-once delivery): \(run.brokers)")
         for fill in self.fill {

@@ -5,6 +5,7 @@ internal import Engine
 internal import Environment
 internal import FluentSyntax
 internal import FoundationEssentials
+internal import HTTPCalls
 internal import JobExecution
 internal import PathCalls
 internal import Platform
@@ -155,6 +156,9 @@ struct ClusterBuiltins {
             arguments.count > 1 ? arguments[1] : .nil,
             at: range
         )
+        if let refusal = OutboundClient.writeRefusal {
+            throw EvaluationError(.host(message: "cannot join a cluster: \(refusal)"), at: range)
+        }
         guard let joining = self.context.options.joining else {
             try self.checkIsMember(of: joinParameters.clusterName, at: range)
             return .nil

@@ -48,6 +48,10 @@ package final class OutboundClient: Sendable {
         streamingTo receiver: (any BodyReceiver)? = nil,
         completion: @escaping Completion
     ) -> OutboundCall {
+        if request.method != "GET", request.method != "HEAD", let refusal = Self.writeRefusal {
+            self.execute { completion(.failure(OutboundError(.invalidRequest(refusal), origin: request.url.origin))) }
+            return OutboundCall {}
+        }
         let id = self.lastID.add(1, ordering: .relaxed).newValue
         let dispatcher = self.dispatcher
         dispatcher.loop.execute { dispatcher.start(id, request, receiver, completion: completion) }

@@ -19,6 +19,9 @@ public final class DevelopmentBroker: @unchecked Sendable {
     /// The value includes a margin for unevenly filled partitions.
     public static let topicBytesLimit: Int64 = Int64(partitionCount) * (5 << 20) / 2
 
+    /// The setting whose address replaces the brokers of every topic.
+    package static let setting = "weir.development-broker"
+
     private let client: OpaquePointer
     private let cluster: OpaquePointer
 

@@ -59,6 +59,11 @@ struct KafkaConfiguration: Sendable {
         if case .map(let values) = call.options["properties"] {
             for (name, value) in values { properties[name] = Self.text(value) }
         }
+        if defaults.developmentBroker != nil {
+            // The development broker has neither TLS nor authentication.
+            properties = properties.filter { name, _ in !["security.", "sasl.", "ssl."].contains { name.hasPrefix($0) }
+            }
+        }
         self.properties = properties
     }
 
@@ -98,7 +103,7 @@ struct KafkaConfiguration: Sendable {
         _ call: ConnectorSettings,
         _ defaults: KafkaDefaults
     ) throws(ConnectorError) -> String {
-        let brokers = call.texts("brokers")?.joined(separator: ",") ?? defaults.brokers
+        let brokers = defaults.developmentBroker ?? call.texts("brokers")?.joined(separator: ",") ?? defaults.brokers
         guard let brokers, brokers.contains(where: { $0 != "," && $0 != " " }) else {
             let advice = "set :brokers \"host:port\", or run with -D kafka.brokers=host:port"
             throw call.error("no brokers are specified; \(advice)")

@@ -6,6 +6,7 @@ struct KafkaDefaults: Sendable {
 
     let brokers: String?
     let group: String?
+    let developmentBroker: String?
 
     /// The librdkafka properties, without the prefix.
     let properties: [String: String]
@@ -20,6 +21,7 @@ struct KafkaDefaults: Sendable {
         self.brokers = named.removeValue(forKey: "brokers") ?? servers
         self.group = named.removeValue(forKey: "group.id")
         self.properties = named
+        self.developmentBroker = defaults[DevelopmentBroker.setting]
     }
 }
 

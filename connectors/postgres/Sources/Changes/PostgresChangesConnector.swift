@@ -93,6 +93,7 @@ package struct PostgresChangesConnector: TableConnector {
 
     private func source(_ call: ConnectorSettings, schema: RowSchema?) throws(ConnectorError) -> ChangeSource? {
         guard try self.accepts(call, as: .streamSource) else { return nil }
+        if let refusal = self.context.writeRefusal { throw call.error("it needs a replication slot, but \(refusal)") }
         guard call.texts.count == 1 else { throw call.error("it reads one table; combine several with union") }
         do { return ChangeSource(call, server: try PostgresServer(call, self.context), schema: schema) } catch {
             throw error.connectorError("read the changes of \(call.texts[0])")
