@@ -100,7 +100,12 @@ struct StreamRunner {
             self.coordinator.skipNumbers(through: newest)
             self.prepareView(splits)
             try self.startThreads(tables, splits)
-            self.job.state.withLock { $0.phase = .running }
+            // A failure during the start could not cancel the subtasks that did not exist yet.
+            let failure = self.job.state.withLock { state in
+                if state.failure == nil { state.phase = .running }
+                return state.failure
+            }
+            if let failure { self.job.fail(failure) }
             self.assign(splits)
             self.checkpointStartPositions()
         } catch {

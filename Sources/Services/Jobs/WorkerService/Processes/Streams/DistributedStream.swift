@@ -197,10 +197,14 @@ package final class DistributedStream: StreamExecution {
         try self.awaitAll(.opened)
         let addresses = [own] + others.compactMap { listener.address(of: self.worker($0)) }
         for place in others {
-            self.state.withLock { state in
+            let isLost = self.state.withLock { state in
+                // No event would ever end the subtasks of a worker whose loss has already been handled.
+                guard state.members[place]?.isLost == false else { return true }
                 state.members[place]?.live = self.subtasks(at: place)
                 state.members[place]?.readiness = .begun
+                return false
             }
+            if isLost { throw StartError(description: "worker \(place) was lost while the stream was starting") }
             self.send(.begin(addresses), to: place)
         }
         exchange.connect(self.transport, to: addresses)
