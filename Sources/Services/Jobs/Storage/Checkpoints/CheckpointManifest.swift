@@ -132,8 +132,8 @@ package struct CheckpointManifest: Hashable, Sendable {
 
     /// The maximum size of a manifest, in bytes.
     ///
-    /// Larger files are rejected.
-    package static let byteLimit = 64 << 20
+    /// A larger checkpoint is not committed. A manifest must fit into one message to a worker process.
+    package static let byteLimit = 256 << 20
 }
 
 /// An error in parsing a manifest.
@@ -195,7 +195,9 @@ extension CheckpointManifest {
         guard let text = String(validating: bytes, as: UTF8.self) else {
             throw ManifestError(line: 1, reason: "it is not valid UTF-8")
         }
-        var lines = text.split(separator: "\n", omittingEmptySubsequences: false)
+        var lines = text.utf8.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).map {
+            Substring($0)
+        }
         guard lines.popLast() == "", let last = lines.popLast(), last.hasPrefix("end ") else {
             throw ManifestError(line: lines.count + 1, reason: "it is truncated")
         }
@@ -212,7 +214,9 @@ extension CheckpointManifest {
         self.init(number: 0, job: "", parallelism: 0, createdAt: 0, watermark: 0)
         self.version = version
         for (index, line) in lines.enumerated().dropFirst() {
-            let fields = line.split(separator: " ", omittingEmptySubsequences: false).map(String.init)
+            let fields = line.utf8.split(separator: UInt8(ascii: " "), omittingEmptySubsequences: false).map {
+                String(Substring($0))
+            }
             guard self.take(fields) else {
                 throw ManifestError(line: index + 1, reason: "'\(line)' is not a valid entry")
             }
@@ -318,6 +322,7 @@ extension CheckpointManifest {
     /// The empty string is written as `%`.
     static func escaped(_ text: String) -> String {
         if text.isEmpty { return "%" }
+        if text.utf8.allSatisfy(Self.isPlain) { return text }
         var result = ""
         for byte in text.utf8 {
             if Self.isPlain(byte) {

@@ -7,7 +7,6 @@ internal import Environment
 extension DiskCheckpointStore {
     static let fingerprintsName = "fingerprints"
     static let countsName = "counts"
-    private static let tableBytesLimit: Int64 = 4 << 20
 
     func writeTables(of manifest: CheckpointManifest) throws(EnvironmentError) {
         let isNeeded = (manifest.fingerprints ?? [:]).keys.contains {
@@ -32,6 +31,7 @@ extension DiskCheckpointStore {
         let body = lines.sorted().joined()
         let bytes = Array((body + Self.lastLine(after: body) + "\n").utf8)
         let path = "\(self.path(number))/\(name)"
+        try self.checkIsReadable(bytes, at: path)
         // Remove any file left by a failed earlier attempt.
         try? self.disk.remove(path)
         let file = try self.disk.createFile(path)
@@ -44,7 +44,7 @@ extension DiskCheckpointStore {
 
     func table(_ name: String, of number: Int64) -> [String: [String: UInt64]]? {
         guard let file = try? self.disk.openFile("\(self.path(number))/\(name)"),
-            let size = try? file.size, size <= Self.tableBytesLimit
+            let size = try? file.size, size <= self.byteLimit
         else { return nil }
         var bytes = [UInt8](repeating: 0, count: Int(size))
         guard unsafe bytes.withUnsafeMutableBytes({ try? unsafe file.read(at: 0, into: $0) }) == Int(size) else {

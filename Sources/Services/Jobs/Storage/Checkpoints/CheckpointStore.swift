@@ -117,7 +117,11 @@ package struct DiskCheckpointStore: CheckpointStore {
     private static let blobsName = "blobs"
     private static let draftName = "blob.new"
 
-    package init(disk: any Disk, directory: String) {
+    /// The maximum size of the files that are read into memory at once.
+    let byteLimit: Int
+
+    package init(disk: any Disk, directory: String, byteLimit: Int = CheckpointManifest.byteLimit) {
+        self.byteLimit = byteLimit
         self.disk = disk
         self.directory = directory
     }
@@ -170,10 +174,11 @@ package struct DiskCheckpointStore: CheckpointStore {
     func writeManifest(_ manifest: CheckpointManifest) throws(EnvironmentError) {
         let directory = self.path(manifest.number)
         let path = "\(directory)/\(Self.manifestName)"
+        let bytes = Array(manifest.text.utf8)
+        try self.checkIsReadable(bytes, at: path)
         try self.writeTables(of: manifest)
         try? self.disk.remove("\(path).new")
         let file = try self.disk.createFile("\(path).new")
-        let bytes = Array(manifest.text.utf8)
         let result = unsafe bytes.withUnsafeBytes { buffer in
             Result { () throws(EnvironmentError) in try unsafe file.append(buffer) }
         }
@@ -186,6 +191,15 @@ package struct DiskCheckpointStore: CheckpointStore {
         try self.disk.synchronizeDirectory(directory)
         try self.disk.synchronizeDirectory(self.directory)
         try self.disk.synchronizeDirectory(self.parent)
+    }
+
+    /// Refuses to write a file that would be rejected when the stream resumes.
+    func checkIsReadable(_ bytes: [UInt8], at path: String) throws(EnvironmentError) {
+        guard bytes.count > self.byteLimit else { return }
+        let detail =
+            "it would have \(bytes.count) bytes, but the limit of a manifest is \(self.byteLimit); the stream "
+            + "has too many files or partitions"
+        throw EnvironmentError("write '\(path)'", reason: .other(code: 0), detail: detail)
     }
 
     /// Makes the directory entries of shared blobs durable before the manifest is written.
@@ -265,7 +279,7 @@ package struct DiskCheckpointStore: CheckpointStore {
         do {
             let file = try self.disk.openFile(path)
             let size = try file.size
-            guard size <= CheckpointManifest.byteLimit else {
+            guard size <= self.byteLimit else {
                 throw CheckpointError.damaged(path, "it exceeds the maximum size of a manifest")
             }
             var bytes = [UInt8](repeating: 0, count: Int(size))
