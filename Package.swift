@@ -260,7 +260,7 @@ let services: [Target] = [
     ),
     target(
         "Services/Outbound/SchemaRegistry",
-        ["Columns", "ConnectorKit", "HTTPCalls", "HTTPCore", "RecordCodecs", "TableKit", "WireFormat"]
+        ["Columns", "ConnectorKit", "HTTPCalls", "HTTPCore", "Platform", "RecordCodecs", "TableKit", "WireFormat"]
     ),
     target(
         "Services/Outbound/RemoteStorage",

@@ -28,6 +28,22 @@ import Testing
         #expect(((try? LocalDisk().list(directory + "/a/job/blobs")) ?? []).isEmpty)
     }
 
+    @Test(arguments: [true, false])
+    func `a checkpoint that is too large to read is not committed`(isInTable: Bool) throws {
+        let directory = "/tmp/weir-checkpoints-\(SystemEntropy().next())"
+        let store = DiskCheckpointStore(disk: LocalDisk(), directory: directory, byteLimit: 1_000)
+        defer { Self.removeAll(directory) }
+        var manifest = CheckpointManifest(number: 1, job: "job", parallelism: 1, createdAt: 0, watermark: 0)
+        try store.commit(manifest)
+        let name = String(repeating: "x", count: 1_000)
+        manifest.number = 2
+        if isInTable { manifest.fingerprints = [name: ["a": 1]] } else { manifest.operators[name] = "a" }
+
+        #expect(throws: CheckpointError.self) { try store.commit(manifest) }
+
+        #expect(try store.list().numbers == [1])
+    }
+
     /// Crashes the process or the machine at every operation while a checkpoint is written.
     @Test(arguments: 0..<UInt64(12))
     func `a crash leaves the new checkpoint complete or absent, and earlier ones intact`(seed: UInt64) throws {

@@ -56,6 +56,9 @@ package enum Failpoint: String, CaseIterable, Sendable {
     case programWriting = "program-writing"
     case programWritten = "program-written"
 
+    /// A batch job has committed its output, and its program has not recorded that yet.
+    case batchCommitted = "batch-committed"
+
     private static let variable = "WEIR_FAILPOINT"
     private static let armed: (point: Failpoint, count: Int)? = Self.read()
     private static let reached = Atomic<Int>(0)

@@ -55,6 +55,13 @@ struct NodeProgramRunner: ProgramRunner {
         options.cluster = attempt.cluster
         options.trace = attempt.trace
         options.ownOutputs = attempt.ownOutputs
+        options.streaming.ownJob = JobsLink(self.node).ownJob(attempt.job, epoch: attempt.epoch)
+        options.start(
+            from: submission.savepoint,
+            parameters: attempt.submission.runParameters,
+            self.runtime,
+            isCancelled: attempt.cluster.keepsOutput
+        )
         options.access = NodeAccess(node: self.node, sql: self.sql)
         options.serving = self.serving
         options.data = self.data
@@ -76,6 +83,7 @@ struct NodeProgramRunner: ProgramRunner {
         options.cluster = QueryCluster(attempt.cluster, ownOutputs: attempt.ownOutputs, attempt.sharedInputLauncher)
         options.trace = attempt.trace
         let source = SourceFile(name: submission.name, bytes: submission.source)
+        options.streaming.ownJob = JobsLink(self.node).ownJob(attempt.job, epoch: attempt.epoch)
         let tables = MapTables(connectors) { [data] in data }
         return QueryProgram(source, options: options, connectors: tables, observer: observer)
     }

@@ -54,7 +54,10 @@ extension RuntimeConfiguration {
             }
         }
         let (before, after) = (shapes(job.program), shapes(submission))
-        if let lost = before.keys.sorted().first(where: { after[$0] == nil }) {
+        if let lost = before.keys.sorted().first(where: { after[$0] == nil }),
+            !submission.isSQL || submission.programName != job.program.programName
+                || !self.findings(of: submission, isWanted: isWanted).mayHaveUncheckedStream
+        {
             return "\(ProgramReview.missingStreamPrefix) \(lost), whose state and input positions would be lost; the "
                 + "stream of a SQL file is named after the file"
         }

@@ -3,6 +3,7 @@ package import ConnectorKit
 package import FluentSyntax
 package import JobExecution
 internal import JobPlan
+internal import Platform
 internal import QueryExecution
 internal import JobsCore
 internal import Synchronization
@@ -42,6 +43,7 @@ package final class LocalProgram: RunnableProgram {
             self.context.jobStore.close()
             self.context.data.close()
             self.context.membership.end()
+            self.context.nodeLog.drain()
         }
         let hasFailed = if case .finished = outcome { false } else { true }
         // Commit the writes that preceded the failure. A flush error is ignored, because the original failure is more
@@ -69,6 +71,10 @@ package final class LocalProgram: RunnableProgram {
 
     private func evaluate(runs: Bool) -> RunOutcome {
         if runs, let problem = self.program.submissionProblem(.error) { return .refused([problem]) }
+        do { if runs { try self.context.options.streaming.batches?.open() } } catch {
+            if error.isOutage { self.context.observer.foundOutage(error.message) }
+            return .failed(error.message)
+        }
         if runs, let feed = self.context.options.streamFeed {
             feed.serve(self.program, in: self.context)
             return .finished

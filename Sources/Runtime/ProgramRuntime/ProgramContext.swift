@@ -30,7 +30,11 @@ final class ProgramContext: Sendable {
 
     /// The time zone rules, which are the same for all jobs of the program wherever they run.
     let timeZones: TimeZones
+
+    /// The log of the node that `cluster:join` starts, whose event loop must not wait for the output.
+    let nodeLog: LogQueue
     let jobs = SubmittedJobs()
+    let batchRuns = Mutex(BatchRuns())
 
     /// The index of the program's lambdas, built on first use.
     private let lambdas = Mutex<LambdaIndex?>(nil)
@@ -43,9 +47,14 @@ final class ProgramContext: Sendable {
         observer: any RunObserver
     ) {
         self.program = program
+        var options = options
+        if program.mayRepeatBatchJobs, options.only == nil || options.streamFeed != nil {
+            options.streaming.batches = BatchRecorder(streams: program.streamNames, options.streaming)
+        }
         self.options = options
         self.catalog = connectors
         self.observer = observer
+        self.nodeLog = LogQueue { observer.log(.info, String(decoding: $0.dropLast(), as: UTF8.self)) }
         self.membership = ProgramMembership(options.access)
         self.data = ProgramStorage(options) { observer.log(.warning, $0) }
         self.jobStore = JobStore(self.data, self.membership, options)
@@ -363,7 +372,7 @@ final class ProgramContext: Sendable {
 
     private func sink(_ call: ConnectorCall) throws(EvaluationError) -> any Sink {
         do {
-            let isOwn = call.outputDirectory.map { JobOutput(directory: $0).isOf(self.options.ownOutputs) } ?? false
+            let isOwn = call.outputDirectory.map { JobOutput(directory: $0).isOf(self.ownOutputs) } ?? false
             return try self.connectors.makeSink(
                 call.settings(overwriting: self.overwrites(call) || isOwn)
             )

@@ -5,6 +5,7 @@ internal import FluentSyntax
 internal import JobExecution
 internal import JobPlan
 internal import Platform
+internal import Synchronization
 
 /// An evaluator that runs the top-level forms of a program in order.
 struct ProgramEvaluation: ~Copyable {
@@ -265,6 +266,8 @@ struct ProgramEvaluation: ~Copyable {
     @discardableResult private mutating func handleEvents() throws(ProgramProblem) -> Bool {
         let wasOn = exchange(&self.machine.host.journal.isOn, with: false)
         defer { self.machine.host.journal.isOn = wasOn }
+        self.context.batchRuns.withLock { $0.isInHandler = true }
+        defer { self.context.batchRuns.withLock { $0.isInHandler = false } }
         do {
             while let event = self.machine.host.cluster.forms.takeEvent() {
                 self.machine.beginForm()

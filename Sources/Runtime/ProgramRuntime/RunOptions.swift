@@ -1,3 +1,4 @@
+internal import BackupStorage
 package import DataService
 package import Engine
 package import Environment
@@ -110,4 +111,20 @@ package struct RunOptions: Sendable {
     package var isWanted: @Sendable () -> Bool = { true }
 
     package init() {}
+}
+
+extension RunOptions {
+    /// Sets the savepoint of a submitted program, unless `savepoint` is empty.
+    package mutating func start(
+        from savepoint: String,
+        parameters: [String: String],
+        _ runtime: RuntimeConfiguration,
+        isCancelled: @escaping @Sendable () -> Bool
+    ) {
+        if !savepoint.isEmpty { self.streaming.beginning = savepoint }
+        self.streaming.remote = SavepointAddress(savepoint).map { address in
+            RemoteSavepoint(address) { url in try runtime.folder(url, parameters: parameters, isCancelled: isCancelled)
+            }
+        }
+    }
 }

@@ -7,14 +7,6 @@ extension Program {
 
     package var definesRaftNode: Bool { self.forms.contains { $0.containsAny { $0.builtin == .raftNode } } }
 
-    /// Whether the program has handlers for map or cluster events.
-    ///
-    /// These events are not replayed in a later run.
-    package var hasEventHandlers: Bool {
-        let builtins: [Builtin?] = [.watchMap, .clusterOnNodeJoin, .clusterOnNodeLeave]
-        return self.forms.contains { $0.containsAny { builtins.contains($0.builtin) } }
-    }
-
     package func definesActor(_ type: String) -> Bool {
         self.forms.contains { form in
             if case .define(type, let value) = form.kind { value.builtin == .distributedActor } else { false }

@@ -165,7 +165,10 @@ struct ClusterBuiltins {
         }
         do throws(ClusterError) {
             try self.context.membership.join { () throws(ClusterError) in
-                try joining.join(joinParameters, log: { [observer = self.context.observer] in observer.log(.info, $0) })
+                try joining.join(
+                    joinParameters,
+                    log: { [log = self.context.nodeLog] in log.add(Array("\($0)\n".utf8)) }
+                )
             }
         } catch {
             throw EvaluationError(.host(message: "\(error)"), at: range)

@@ -20,6 +20,9 @@ final class StreamFeed: Sendable {
 
     private static let pollMilliseconds: Int64 = 100
 
+    /// The interval at which the batch jobs that the manager has recorded are read, for the next checkpoints.
+    private static let ledgerInterval = Duration.seconds(2)
+
     func add(_ request: StreamRequest) {
         self.requests.withLock { $0.append(request) }
         self.wakeup.signal()
@@ -29,8 +32,14 @@ final class StreamFeed: Sendable {
     func serve(_ program: Program, in context: ProgramContext) {
         var running: [UInt64: RunningJob] = [:]
         var lastNumber: UInt64 = 0
+        var readAt = ContinuousClock.now
         while !context.wasCancelled {
-            for request in self.requests.withLock({ exchange(&$0, with: []) }) {
+            let requests = self.requests.withLock { exchange(&$0, with: []) }
+            if !requests.isEmpty || readAt.duration(to: .now) >= Self.ledgerInterval {
+                _ = try? context.options.streaming.batches?.readCatalog()
+                readAt = .now
+            }
+            for request in requests {
                 // Requests arrive in order, and a cancellation may arrive after its stream has ended.
                 if request.number > lastNumber {
                     lastNumber = request.number

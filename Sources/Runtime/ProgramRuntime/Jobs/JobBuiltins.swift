@@ -105,6 +105,9 @@ struct JobBuiltins {
             let reason = job.isBatch ? "a dataflow does not have a single result" : "a stream has no final results"
             throw EvaluationError(.host(message: "\(reason); read its output instead"), at: range)
         }
+        for rebuilt in try self.context.rebuildOutputs(readBy: job.definition.resultInputs, at: range) {
+            try self.wait(for: rebuilt, at: range)
+        }
         self.results.append(try ResultReader(definition, connectors: self.context.connectors, at: range))
         return Value(.stream, bits: UInt64(self.results.count - 1))
     }

@@ -58,7 +58,7 @@ extension ProgramContext {
             dropsKeys: dataflow.dropsKeys
         ) { call in
             self.overwrites(call)
-                || call.outputDirectory.map { JobOutput(directory: $0).isOf(self.options.ownOutputs) } == true
+                || call.outputDirectory.map { JobOutput(directory: $0).isOf(self.ownOutputs) } == true
         }
         var environment = DataflowEnvironment(
             program: self.source,

@@ -1,4 +1,4 @@
-internal import BackupStorage
+internal import JobManagement
 internal import StreamingSQL
 internal import QueryExecution
 internal import CoreTypes
@@ -116,6 +116,7 @@ package final class ProgramSession: Sendable {
         }
         let (state, failure) = self.run(description, security)
         let detail = self.report.text(failure: failure, limit: JobCatalog.detailBytesLimit)
+        if let notice = self.report.notice { link.send(.progress([notice.text])) }
         link.finish(with: .ended(state, detail: detail))
     }
 
@@ -174,15 +175,13 @@ package final class ProgramSession: Sendable {
         options.clusterJob = self.stateDirectory.split(separator: "/").last.flatMap { JobName.number(of: String($0)) }
         options.streaming.resumes = true
         options.streaming.catchUps = self.catchUps
-        if !description.savepoint.isEmpty { options.streaming.beginning = description.savepoint }
-        options.streaming.remote = SavepointAddress(description.savepoint).map { address in
-            RemoteSavepoint(address) { url in
-                try self.runtime.folder(url, parameters: description.parameters) {
-                    self.state.withLock { $0.isStopRequested }
-                }
-            }
+        options.start(from: description.savepoint, parameters: description.parameters, self.runtime) {
+            self.state.withLock { $0.isStopRequested }
         }
-        options.streaming.agree = { self.agree($0, $1, $2) }
+        options.streaming.ownJob = options.clusterJob.map {
+            JobsLink(send: StoreRelay.sender(nodeDirectory: self.nodeDirectory)).ownJob($0)
+        }
+        options.streaming.agree = { self.agree($0, $1, $2, position: $3) }
         options.trace = self.state.withLock { $0.trace }.map { trace in
             let recorder = SpanRecorder(place: trace.place, entropy: SystemEntropy()) { span in
                 self.link.withLock { $0 }?.send(.span(span))
@@ -208,11 +207,11 @@ package final class ProgramSession: Sendable {
     /// Waits until the manager has committed the checkpoint.
     ///
     /// If the manager rejects it, this process exits instead.
-    private func agree(_ stream: String, _ number: Int64, _ digest: UInt64) {
+    private func agree(_ stream: String, _ number: Int64, _ digest: UInt64, position: Int64) {
         let wakeup = Wakeup()
         self.state.withLock { $0.waiting[stream] = wakeup }
         // A view reports rarely, but its status must be known by the time that it is ready.
-        if self.state.withLock({ $0.isView }) { self.reportProgress() }
+        self.reportProgress(adding: .position(position, stream: stream))
         self.link.withLock { $0 }?.send(.published(stream: stream, number: number, digest: digest))
         while self.state.withLock({ ($0.stored[stream] ?? 0) < number }) { wakeup.wait() }
     }
@@ -243,13 +242,14 @@ package final class ProgramSession: Sendable {
         self.wakeup.signal()
     }
 
-    private func reportProgress() {
+    private func reportProgress(adding notice: ProgramNotice? = nil) {
         guard self.clock.now - self.state.withLock({ $0.lastContact }) < Self.silenceLimit else {
             return self.onEnd("the job's manager has stopped responding")
         }
         // The manager must learn of a failure before it receives the final checkpoints that the failure triggers.
         let hasFailure = self.report.hasFailure
-        self.link.withLock { $0 }?.send(.progress(self.report.streams + self.report.failures))
+        let notices = [self.report.notice, notice].compactMap { $0?.text }
+        self.link.withLock { $0 }?.send(.progress(self.report.streams + self.report.failures + notices))
         // The other streams stop after a final checkpoint, and all streams later resume from their checkpoints.
         if hasFailure { self.state.withLock { $0.program }?.cancel() }
     }

@@ -57,6 +57,8 @@ package final class RemoteSavepoint: Sendable {
         throw BackupError("it has no complete savepoint of the stream \(stream)")
     }
 
+    package func manifest(of stream: String) throws -> CheckpointManifest? { try self.find(stream)?.manifest() }
+
     /// The URL of the savepoint, for messages.
     package var name: String { self.address.url.description }
 

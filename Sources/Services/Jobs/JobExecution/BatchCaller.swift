@@ -1,4 +1,4 @@
-package import ConnectorKit
+internal import ConnectorKit
 internal import Synchronization
 
 /// The caller that the connectors of a batch job see, which extends the one under which the job was created.
@@ -20,7 +20,7 @@ final class BatchCaller: Sendable {
 
 extension ConnectorCaller {
     /// Runs `body` under the current caller, for the part of its output with the given name.
-    package static func naming<Value, Failure: Error>(
+    static func naming<Value, Failure: Error>(
         output name: String,
         _ body: () throws(Failure) -> Value
     ) throws(Failure) -> Value {

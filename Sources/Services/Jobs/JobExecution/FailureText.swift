@@ -114,5 +114,11 @@ extension JobFailure {
             case .reader: .readerGone
             }
         self.init(cause, message: error.message)
+        self.isOutage = error.isOutage
     }
+}
+
+extension ConnectorError {
+    /// Whether an external system is unavailable, so that a stream should wait for it.
+    package var isOutage: Bool { self.domain == .external && self.retry != .never }
 }

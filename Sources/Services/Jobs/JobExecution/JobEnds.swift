@@ -124,6 +124,7 @@ struct JobEnds: Sendable {
     ) -> BatchCoordinator.Input {
         var committed: [String] = []
         do {
+            try BatchAttempt.current?.willCommit(tickets: self.work.sinks.compactMap(\.ticket))
             if let deadLetters = self.work.mapReduce?.endpoints.deadLetters {
                 let ordered = outputs.sorted { $0.key.subtask.index < $1.key.subtask.index }
                 try deadLetters.commit(Self.numbered(ordered.flatMap(\.value.deadLetterParts)))
@@ -202,6 +203,7 @@ struct JobEnds: Sendable {
             elapsed: elapsed
         )
         if self.work.graph != nil { summary.operators = BatchMeter().operators(all, of: self.work) }
+        summary.isOutage = failure?.isOutage == true
         return summary
     }
 

@@ -53,6 +53,9 @@ package struct JobSummary: Sendable {
     /// The final status of each stage of a graph job, or an empty list for other jobs.
     package var operators: [OperatorStatus] = []
 
+    /// Whether the job failed because an external system is unavailable.
+    package var isOutage = false
+
     /// The stream-specific metrics, or nil for a batch job.
     package var stream: StreamMetrics?
 

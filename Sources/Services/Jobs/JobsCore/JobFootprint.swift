@@ -45,7 +45,7 @@ package struct JobFootprint: Hashable, Sendable {
     package init() {}
 
     /// Returns the first of this job's outputs that any of the given inputs reads.
-    func output(readBy inputs: [Input]) -> Output? {
+    package func output(readBy inputs: [Input]) -> Output? {
         self.outputs.first { output in inputs.contains { $0.reads(output) } }
     }
 }

@@ -8,52 +8,6 @@ package import CoreTypes
 /// has all of its state. If the worker is lost again, or if its node is lost, the program moves to another node that
 /// has a replica. Workers are numbered by incarnation, and reports about earlier incarnations are ignored.
 package struct StreamSupervisor: Sendable {
-    package struct Configuration: Hashable, Sendable {
-        /// The number of other nodes to which each checkpoint is replicated, if enough nodes are available.
-        package var copyCount = 2
-
-        /// The number of consecutive worker exits without a new checkpoint after which the job fails.
-        ///
-        /// Workers that are lost in a node failure are not counted. The retries last long enough for the workers of an
-        /// unresponsive earlier job manager to exit and release the sinks.
-        package var failureLimit = 8
-
-        /// The minimum time in milliseconds between restarts on one node, because a failure's cause may persist.
-        package var returnInterval: Int64 = 600_000
-
-        /// The restart delay in milliseconds after a first failure, which usually does not recur.
-        package var firstPause: Int64 = 0
-
-        /// The delay after the second failure, doubled for each further failure.
-        package var pauseMinimum: Int64 = 400
-        package var pauseMaximum: Int64 = 10_000
-
-        /// The timeouts in milliseconds for a worker's first message and for each later message.
-        package var startTimeout: Int64 = 30_000
-        package var silenceTimeout: Int64 = 10_000
-
-        /// The timeout in milliseconds after which a checkpoint proceeds without waiting for the remaining replicas.
-        package var copyTimeout: Int64 = 60_000
-
-        /// The minimum time in milliseconds that the program stays on a node before it may be moved for load balancing,
-        /// because each move repeats some work.
-        package var stayInterval: Int64 = 600_000
-
-        /// The timeout, in milliseconds, for a program to stop.
-        package var stopTimeout: Int64 = 120_000
-
-        package init() {}
-
-        /// Creates the default configuration, overridden by the values that the job's restart policy sets.
-        package init(_ policy: RestartPolicy) {
-            if let limit = policy.limit { self.failureLimit = Int(limit) + 1 }
-            guard let delays = policy.delays else { return }
-            self.firstPause = delays.lowerBound
-            self.pauseMinimum = min(2 * delays.lowerBound, delays.upperBound)
-            self.pauseMaximum = delays.upperBound
-        }
-    }
-
     /// A command that specifies the checkpoints that a node must have on its disk.
     package struct CopyCommand: Hashable, Sendable {
         /// The number that identifies the command in the reply.
@@ -98,6 +52,7 @@ package struct StreamSupervisor: Sendable {
         case workerEnded(incarnation: Int, how: String, isNodeLost: Bool)
         /// The program has ended.
         case programEnded(incarnation: Int, JobCatalog.Job.State, detail: String)
+        case noticed(ProgramNotice, incarnation: Int)
         case stopRequested
     }
 
@@ -164,6 +119,12 @@ package struct StreamSupervisor: Sendable {
     private var lastCommandNumber: UInt64 = 0
     private var incarnation = 0
     private var failureCount = 0
+
+    /// Whether the current worker has reported that an external system is unavailable.
+    private var hasOutage = false
+
+    /// The sums of each stream's read positions, which the workers of earlier releases do not report.
+    private var positions: [String: (committed: Int64?, published: Int64)] = [:]
     private var lastNode: ReplicaID?
 
     /// Whether the previous node may be reused, because it is still up and has lost only one worker recently.
@@ -231,20 +192,40 @@ package struct StreamSupervisor: Sendable {
         case .workerEnded(let incarnation, let how, let isNodeLost):
             guard incarnation == self.incarnation, case .running = self.phase else { return [] }
             let hasReturned = self.returnedAt.map { self.now - $0 < self.configuration.returnInterval } ?? false
+            // The exit of a worker may be reported before the failure of its program.
+            if self.hasOutage, !self.isFirstStart, self.stoppingSince == nil {
+                return self.ended(incarnation, .failed, "")
+            }
             self.isLastNodeFit = !isNodeLost && self.failureCount == 0 && !hasReturned
             if self.isLastNodeFit { self.returnedAt = self.now }
             return self.lose("its worker \(how)", isNodeLost: isNodeLost)
         case .programEnded(let incarnation, let state, let detail): return self.ended(incarnation, state, detail)
+        case .noticed(let notice, let incarnation):
+            if incarnation == self.incarnation { self.apply(notice) }
+            return []
         case .stopRequested: return self.requestStop()
         }
     }
 
+    private mutating func apply(_ notice: ProgramNotice) {
+        switch notice {
+        case .outage: self.hasOutage = true
+        case .position(let sum, let stream): self.positions[stream, default: (nil, sum)].published = sum
+        case .waiting: break
+        }
+    }
+
+    private var isFirstStart: Bool { self.isNew && (self.committed.isEmpty || self.failsFast) && self.incarnation == 1 }
+
     /// Handles the end of the program, which may be reported after the exit of its worker.
     private mutating func ended(_ incarnation: Int, _ state: JobCatalog.Job.State, _ detail: String) -> [Effect] {
         guard incarnation == self.incarnation else { return [] }
-        let isFirst = self.isNew && (self.committed.isEmpty || self.failsFast) && self.incarnation == 1
-        if state == .failed, !isFirst, self.stoppingSince == nil {
+        if state == .failed, !self.isFirstStart, self.stoppingSince == nil {
             guard case .running = self.phase else { return [] }
+            if self.hasOutage {
+                (self.publications, self.phase) = ([:], .pausing(until: self.now + self.configuration.outagePause))
+                return [.note("is waiting for an external system, and then restarts from its checkpoints")]
+            }
             // The cause may be specific to the node or temporary, such as a disk error or a lock that an earlier run
             // holds.
             self.failureDetail = detail
@@ -412,8 +393,13 @@ package struct StreamSupervisor: Sendable {
             return [.endWorker(incarnation: self.incarnation), .abandon]
         }
         self.committed[checkpoint.stream] = checkpoint
-        self.failureCount = 0
-        self.failureDetail = nil
+        let position = self.positions[checkpoint.stream]
+        self.positions[checkpoint.stream]?.committed = position?.published
+        if position == nil || position?.committed != position?.published
+            || self.now - self.placedAt >= self.configuration.steadyInterval
+        {
+            (self.failureCount, self.failureDetail) = (0, nil)
+        }
         // If the worker has been lost, there is no need to reply.
         guard self.publications.removeValue(forKey: checkpoint.stream) != nil else { return self.placeIfDue() }
         return [.reply(checkpoint, isStored: true)] + self.moveIfWorthwhile()
@@ -428,7 +414,7 @@ package struct StreamSupervisor: Sendable {
         self.lastNode = node
         self.isLastNodeFit = false
         self.lastMessageAt = self.now
-        self.hasConnected = false
+        (self.hasConnected, self.hasOutage) = (false, false)
         return [.launch(incarnation: self.incarnation, node: node)]
     }
 

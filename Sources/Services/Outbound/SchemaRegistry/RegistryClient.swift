@@ -3,6 +3,7 @@ internal import ConnectorKit
 internal import Dispatch
 internal import HTTPCalls
 internal import HTTPCore
+internal import Platform
 internal import RecordCodecs
 internal import Synchronization
 internal import TableKit
@@ -219,6 +220,7 @@ final class RegistryClient: Sendable {
                 }
                 if !error.message.isEmpty, error.message != reported { (caller?.warn ?? self.warn)(error.message) }
                 reported = error.message
+                if !reported.isEmpty { RetryBoard.current.report(reported) }
                 _ = signal.wait(timeout: .now() + .milliseconds(250))
             }
         }

@@ -9,14 +9,25 @@ internal import JobsCore
 extension ProgramContext {
     /// Starts a job in this process or on the program's cluster, after the earlier jobs on which it depends.
     func start(_ definition: ProgramDefinition, at range: SourceRange) throws(EvaluationError) -> RunningJob {
+        try self.start(definition, as: self.submission(of: definition), at: range)
+    }
+
+    func start(
+        _ definition: ProgramDefinition,
+        as batch: BatchSubmission,
+        at range: SourceRange
+    ) throws(EvaluationError) -> RunningJob {
         let footprint = definition.footprint(stopsWhenIdle: self.options.settings.untilIdle != nil)
+        if batch.finished == nil {
+            _ = try self.rebuildOutputs(readBy: footprint.snapshots + footprint.subscriptions, at: range)
+        }
         let decision = self.jobs.decide(footprint)
         let earlier = self.jobs.all
         for hazard in decision.hazards {
             self.observer.log(.warning, "job \(definition.name): \(Self.text(of: hazard, earlier))")
         }
         let prerequisites = JobPrerequisites(entries: decision.prerequisites.map { (earlier[$0.job], $0.condition) })
-        let driver = try self.makeDriver(definition, after: prerequisites, among: earlier, at: range)
+        let driver = try self.makeDriver(definition, as: batch, after: prerequisites, among: earlier, at: range)
         let running: RunningJob
         do {
             running = try RunningJob(definition, job: driver, observer: self.observer)
@@ -30,6 +41,7 @@ extension ProgramContext {
 
     private func makeDriver(
         _ definition: ProgramDefinition,
+        as batch: BatchSubmission,
         after prerequisites: JobPrerequisites,
         among earlier: [RunningJob],
         at range: SourceRange
@@ -46,11 +58,6 @@ extension ProgramContext {
             return try self.delegate(stream, to: streams, at: range)
         }
         let id = JobID(rawValue: "job-\(self.uuid().prefix(8))")
-        let caller = ConnectorCaller(
-            outputID: self.options.cluster?.outputID.map { "\($0)-\(earlier.count)" },
-            warn: self.warning(ofJob: definition.name),
-            isCancelled: { [weak self] in self?.wasCancelled == true }
-        )
         let create: @Sendable () throws(EvaluationError) -> any JobDriver = { () throws(EvaluationError) in
             switch definition {
             case .job(let job): try self.makeDriver(job, id: id, after: earlier, at: range)
@@ -60,7 +67,7 @@ extension ProgramContext {
             }
         }
         let make: @Sendable () throws(EvaluationError) -> any JobDriver = { () throws(EvaluationError) in
-            try caller.run(create)
+            try self.makeRecorded(definition, as: batch, id: id, after: earlier, create)
         }
         guard !prerequisites.entries.isEmpty else { return try make() }
         if let unset = (try? self.plan(definition))?.unsetParameters.first {

@@ -28,7 +28,7 @@ extension ProgramDefinition {
         return footprint
     }
 
-    private var sinks: [ConnectorCall] {
+    var sinks: [ConnectorCall] {
         let (sinks, policy): ([ConnectorCall?], ErrorPolicy) =
             switch self {
             case .job(let job): ([job.output], job.onError)
@@ -54,7 +54,7 @@ extension ProgramDefinition {
 }
 
 extension ConnectorCall {
-    private var names: [String] { self.arguments.compactMap(\.optionText) }
+    var names: [String] { self.arguments.compactMap(\.optionText) }
 
     var isTable: Bool { self.traits.contains(.jsonRecords) && !self.traits.contains(.secretURL) }
 

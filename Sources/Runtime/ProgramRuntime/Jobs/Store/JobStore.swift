@@ -16,7 +16,7 @@ final class JobStore: Sendable {
     private struct State {
         var maps: [String: MapFollower] = [:]
         var relay: StoreRelay?
-        var batchSinkCount = 0
+        var batchSinkNumbers: [String: [Int]] = [:]
     }
 
     private let open: @Sendable () throws -> any DataLog
@@ -39,13 +39,18 @@ final class JobStore: Sendable {
         }
     }
 
-    /// Returns the next sequence number for a batch job's sink.
-    ///
-    /// The numbering is the same in every run of the program.
-    func nextBatchSinkNumber() -> Int {
+    /// Assigns numbers to the sinks of a batch job, which are the same in every run even if other jobs are skipped.
+    func reserveBatchSinks(_ numbers: Range<Int>, for outputID: String?) {
+        guard let outputID, !numbers.isEmpty else { return }
+        self.state.withLock { $0.batchSinkNumbers[outputID] = Array(numbers) }
+    }
+
+    /// Returns the number of a job's next sink, and starts again with the first one if the job is planned again.
+    func nextBatchSinkNumber(of outputID: String) -> Int? {
         self.state.withLock { state in
-            state.batchSinkCount += 1
-            return state.batchSinkCount
+            guard let number = state.batchSinkNumbers[outputID]?.removeFirst() else { return nil }
+            state.batchSinkNumbers[outputID]?.append(number)
+            return number
         }
     }
 

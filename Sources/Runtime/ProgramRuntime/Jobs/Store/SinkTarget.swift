@@ -105,15 +105,19 @@ final class SinkTarget: Sendable {
     private static let checkMilliseconds: Int64 = 5_000
 
     func existingEntriesWarning() -> String? {
-        guard case .map = self.kind else { return nil }
+        guard case .map = self.kind, self.hasEntries == true else { return nil }
+        return "\(self.summary) already had entries when the job started, and those that the job does not write keep "
+            + "their old values; if that is not intended, write to a new map"
+    }
+
+    /// Whether the map has entries, or nil if the store does not respond.
+    var hasEntries: Bool? {
         let query = DataQuery.rows(space: DataKey.space(ofMap: self.name), prefix: [], after: nil)
         let client = try? self.store.client(timeoutMilliseconds: min(self.timeoutMilliseconds, Self.checkMilliseconds))
         let page = try? client?.calling { calls throws(EvaluationError.Code) in
             try calls.read(query) { try DataStore.rows(from: $0) }
         }
-        guard page?.elements.isEmpty == false else { return nil }
-        return "\(self.summary) already had entries when the job started, and those that the job does not write keep "
-            + "their old values; if that is not intended, write to a new map"
+        return page.map { !$0.elements.isEmpty }
     }
 
     /// Runs `body`, and converts any store failure to a connector error that names this sink.

@@ -32,6 +32,9 @@ struct StoreConnectors: ListingResolver {
     /// jobs.
     var repeatedJob: (job: UInt64, epoch: UInt64)?
 
+    /// The observer to notify if a connector cannot be created because of an outage.
+    var observer: (any RunObserver)?
+
     init(_ base: any ConnectorResolver, store: JobStore) {
         self.base = base
         self.store = store
@@ -56,25 +59,43 @@ struct StoreConnectors: ListingResolver {
             if let problem = call.text("problem") { throw ConnectorError(.user, retry: .never, problem) }
             origin = .changes(limitBytes: Int(call.integer("retain") ?? StoreConnector.retainedBytesDefault))
         default:
-            let source = try self.base.makeSource(call)
+            let source = try self.reportingOutage { () throws(ConnectorError) in try self.base.makeSource(call) }
             return self.readsPipes ? (source as? any PipeSource)?.readingPipes ?? source : source
         }
         return StoreSource(origin, call, in: self.store, hasCheckpoints: self.hasCheckpoints)
     }
 
     func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> any Sink {
-        guard let target = try self.target(of: call) else { return try self.base.makeSink(call) }
-        let name = "sink \(self.store.nextBatchSinkNumber()) \(target.summary)"
-        // The marker is stored with the job's journal, so it is removed when the job ends.
-        let marker = self.repeatedJob.flatMap { run in
-            DataKey(ProgramJournal.space(of: run.job), name.utf8).map { (key: $0, epoch: run.epoch) }
+        guard let target = try self.target(of: call) else {
+            return try self.reportingOutage { () throws(ConnectorError) in try self.base.makeSink(call) }
         }
-        return StoreBatchSink(target, sharedMarker: marker, spill: self.spill)
+        return StoreBatchSink(target, sharedMarker: self.marker(of: target), spill: self.spill)
+    }
+
+    private func marker(of target: SinkTarget) -> (key: DataKey, epoch: UInt64)? {
+        guard let id = ConnectorCaller.current?.outputID, let number = self.store.nextBatchSinkNumber(of: id) else {
+            return nil
+        }
+        // The marker of a cluster job is stored with its journal, so it is removed when the job ends.
+        let (job, epoch) = self.repeatedJob ?? (0, 0)
+        let name = "sink \(number) \(job == 0 ? id : target.summary)"
+        return DataKey(ProgramJournal.space(of: job), name.utf8).map { (key: $0, epoch: epoch) }
     }
 
     func makeStreamSink(_ call: ConnectorSettings) throws(ConnectorError) -> any StreamSink {
-        guard let target = try self.target(of: call) else { return try self.base.makeStreamSink(call) }
+        guard let target = try self.target(of: call) else {
+            return try self.reportingOutage { () throws(ConnectorError) in try self.base.makeStreamSink(call) }
+        }
         return StoreStreamSink(target: target)
+    }
+
+    private func reportingOutage<Endpoint>(
+        _ make: () throws(ConnectorError) -> Endpoint
+    ) throws(ConnectorError) -> Endpoint {
+        do { return try make() } catch {
+            if error.isOutage { self.observer?.foundOutage(error.message) }
+            throw error
+        }
     }
 
     private func target(of call: ConnectorSettings) throws(ConnectorError) -> SinkTarget? {
@@ -153,9 +174,9 @@ extension ProgramContext {
             isAlone: self.hasOwnData && self.options.jobData == nil
         )
         connectors.readsPipes = self.options.cluster == nil && self.options.settings.workerCount == nil
+        connectors.observer = self.observer
         connectors.spill = self.makeSpillStore()
         connectors.hasCheckpoints = self.options.streaming.stateDirectory != nil
-        guard !self.program.hasEventHandlers else { return connectors }
         if case .cluster(let cluster) = self.options.actors {
             connectors.repeatedJob = (cluster.job, cluster.epoch)
         } else {

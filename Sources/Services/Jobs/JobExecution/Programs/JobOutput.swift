@@ -72,6 +72,14 @@ package struct JobOutput: Sendable {
         return runs.contains { summary.hasPrefix("{\"run\":\"\($0)\"") }
     }
 
+    /// Whether the path is a local directory.
+    package var isDirectory: Bool { (try? self.disk.list(self.directory)) != nil }
+
+    /// Whether the path is local, and nothing exists there on this machine.
+    package var isMissing: Bool {
+        !self.directory.contains("://") && !self.isDirectory && (try? self.disk.openFile(self.directory)) == nil
+    }
+
     /// The start of the `_SUCCESS` file, which marks the output as complete, or an empty string if there is none.
     private var summary: String {
         guard let file = try? self.disk.openFile("\(self.directory)/_SUCCESS"),

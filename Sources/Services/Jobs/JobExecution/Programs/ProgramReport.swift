@@ -10,6 +10,10 @@ package final class ProgramReport: RunObserver {
         var lines: [String] = []
         var actors: [String] = []
         var topLevelFailure: String?
+        var outage: String?
+
+        /// The latest warning that a connector is waiting, unless a job has started or ended since.
+        var wait: String?
         var isEvaluated = false
         var isDeployed = false
         var running: [(name: String, snapshot: @Sendable () -> JobSnapshot)] = []
@@ -34,12 +38,17 @@ package final class ProgramReport: RunObserver {
     private static let echoedLengthLimit = 2_000
 
     package func jobStarted(_ name: String, snapshot: @escaping @Sendable () -> JobSnapshot) {
-        self.state.withLock { $0.running.append((name, snapshot)) }
+        self.state.withLock { state in
+            state.running.append((name, snapshot))
+            state.wait = nil
+        }
     }
 
     package func jobEnded(_ summary: JobSummary) {
         self.state.withLock { state in
             state.jobs.append(summary)
+            state.wait = nil
+            if summary.isOutage { state.outage = summary.failure }
             state.running.removeAll { $0.name == summary.name }
         }
     }
@@ -69,6 +78,15 @@ package final class ProgramReport: RunObserver {
     }
 
     package func topLevelFailed(_ reason: String) { self.state.withLock { $0.topLevelFailure = reason } }
+
+    package func foundOutage(_ cause: String) { self.state.withLock { $0.outage = cause } }
+
+    /// The outage that has made the program fail, or the one that delays the planning of a job.
+    package var notice: ProgramNotice? {
+        let (outage, wait, isPlanning) = self.state.withLock { ($0.outage, $0.wait, $0.running.isEmpty) }
+        if let outage { return .outage(outage) }
+        return isPlanning ? (RetryBoard.process.problem ?? wait).map { .waiting($0) } : nil
+    }
 
     package func topLevelEvaluated() { self.state.withLock { $0.isEvaluated = true } }
 
@@ -100,6 +118,7 @@ package final class ProgramReport: RunObserver {
     }
 
     package func log(_ level: LogLevel, _ message: String) {
+        if level == .warning, message.contains("waiting") { self.state.withLock { $0.wait = message } }
         self.add(
             "\(level.rawValue): \(message.prefix(Self.lineBytesLimit))",
             echoed: "\(level.rawValue): \(message.prefix(Self.echoedLengthLimit))"

@@ -26,6 +26,9 @@ package protocol RunObserver: AnyObject, Sendable {
     /// Jobs that were submitted before it may still be running.
     func topLevelFailed(_ reason: String)
 
+    /// Reports that a job could not be planned, because an external system is unavailable.
+    func foundOutage(_ cause: String)
+
     /// Receives a line from `println`.
     ///
     /// The line has no terminator and may not be valid UTF-8.
@@ -38,6 +41,7 @@ package protocol RunObserver: AnyObject, Sendable {
 extension RunObserver {
     package func actorsRun(_ types: [String]) {}
     package func topLevelEvaluated() {}
+    package func foundOutage(_ cause: String) {}
     package func topLevelFailed(_ reason: String) {}
 }
 

@@ -1,5 +1,6 @@
 internal import ConnectorKit
 internal import Environment
+internal import JobsCore
 internal import Platform
 internal import Synchronization
 
@@ -28,10 +29,13 @@ extension StreamJob {
     /// The interval at which the status file is rewritten while the stream waits to start.
     private static let pollMilliseconds: Int64 = 500
 
+    /// The pause between the attempts to reach a system, which continue until the stream is stopped.
+    private static let retryMilliseconds: Int64 = 2_000
+
     /// Runs `body`, which may block on an external system, and meanwhile reports what the stream is waiting for.
     ///
-    /// Rethrows any error from `body`. If the stream is stopped and `body` does not return within the grace period,
-    /// this method throws an error without waiting for it.
+    /// A stream that resumes repeats `body` during an outage. If the stream is stopped and `body` does not return
+    /// within the grace period, this method throws an error without waiting for it.
     func waiting<Value: Sendable>(
         for place: String,
         graceMilliseconds: Int64 = 500,
@@ -39,7 +43,8 @@ extension StreamJob {
     ) throws(ConnectorError) -> Value {
         self.state.withLock { $0.startWait = "is waiting for \(place)" }
         let caller = ConnectorCaller(warn: self.options.warn) { self.state.withLock { $0.failure != nil } }
-        let call = BackgroundCall("weir-start", wakeup: self.wakeup) { () throws(ConnectorError) in try caller.run(body)
+        let call = BackgroundCall("weir-start", wakeup: self.wakeup) { () throws(ConnectorError) in
+            try self.retrying(place) { () throws(ConnectorError) in try caller.run(body) }
         }
         var stoppedAt: Int64?
         while stoppedAt.map({ self.now - $0 < graceMilliseconds }) ?? true {
@@ -51,5 +56,23 @@ extension StreamJob {
             self.writeStatus()
         }
         throw ConnectorError(.external, retry: .never, "the stream was stopped while it was waiting for \(place)")
+    }
+
+    private func retrying<Value>(
+        _ place: String,
+        _ body: () throws(ConnectorError) -> Value
+    ) throws(ConnectorError) -> Value {
+        let isStarting = { self.state.withLock { $0.phase == .created && !$0.isStopping } }
+        var hasWarned = false
+        while true {
+            do { return try body() } catch {
+                guard error.isOutage, isStarting(), self.options.waitsForOutages() else { throw error }
+                let reason = "is waiting for \(place): \(error.message)"
+                self.state.withLock { $0.startWait = reason }
+                if !exchange(&hasWarned, with: true) { self.options.warn("it \(reason)") }
+                Wakeup().wait(milliseconds: Self.retryMilliseconds)
+                guard isStarting() else { throw error }
+            }
+        }
     }
 }

@@ -29,7 +29,7 @@ extension StreamJob {
     /// Creates the local or distributed execution that runs the stream's subtasks.
     func makeExecution(endpoints: StreamEndpoints, begin: StreamStart) -> any StreamExecution {
         var begin = begin
-        if begin.stageWatermarks.keys.contains(where: SinkLayouts.isEntry) {
+        if begin.stageWatermarks.keys.contains(where: { SinkLayouts.isEntry($0) || BatchLedger.isLine($0) }) {
             self.addMissingPorts(to: &begin.stageWatermarks, at: begin.watermark)
             // The groups that determined a layout no longer exist if their state is dropped.
             if begin.state?.lost.isEmpty == false {
@@ -70,9 +70,11 @@ extension StreamJob {
         )
     }
 
-    /// Stores the layouts of the sinks among the stage watermarks, where earlier versions accept unknown names.
-    func addLayouts(to manifest: inout CheckpointManifest) {
-        guard let entries = self.stream.warnings?.layouts.entries, !entries.isEmpty else { return }
+    /// Stores the sink layouts and the batch ledger as stage watermarks, where earlier versions accept unknown names.
+    func addEntries(to manifest: inout CheckpointManifest) {
+        var entries = self.stream.warnings?.layouts.entries ?? [:]
+        for line in self.options.batches?.ledger.lines ?? [] { entries[line] = 0 }
+        guard !entries.isEmpty else { return }
         self.addMissingPorts(to: &manifest.stageWatermarks, at: manifest.watermark)
         manifest.stageWatermarks.merge(entries) { $1 }
     }

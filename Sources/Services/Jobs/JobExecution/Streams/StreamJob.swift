@@ -171,7 +171,7 @@ package final class StreamJob: Sendable {
         // record.
         if !self.endpoints.sources.areBounded { metrics.note = metrics.note ?? metrics.status.nilKeys }
         let (phase, failure, rejected) = self.state.withLock { ($0.phase, $0.failure, $0.rejected) }
-        return JobSummary(
+        var summary = JobSummary(
             id: self.id,
             name: self.stream.name,
             state: phase,
@@ -194,6 +194,8 @@ package final class StreamJob: Sendable {
             elapsed: SystemMonotonicClock().now - self.started,
             stream: metrics
         )
+        summary.isOutage = failure?.isOutage == true
+        return summary
     }
 }
 

@@ -30,6 +30,12 @@ package struct StreamOptions: Sendable {
     /// Whether all windows fire when the stream is stopped, as if event time had reached its end.
     package var drains = false
 
+    /// The record of the program's batch jobs, which every checkpoint includes.
+    var batches: BatchRecorder?
+
+    /// Returns whether the start is retried during an outage, which it is not if an address may simply be wrong.
+    var waitsForOutages: @Sendable () -> Bool = { false }
+
     /// Whether the run only processes the in-flight records of its checkpoint, and then stops with a savepoint.
     package var onlyAligns = false
 

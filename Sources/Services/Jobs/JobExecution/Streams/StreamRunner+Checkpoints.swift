@@ -212,7 +212,7 @@ extension StreamRunner {
                 states.append((StateOwner(operatorID: operatorID, subtask: subtask.index), snapshot))
             }
         }
-        self.job.addLayouts(to: &manifest)
+        self.job.addEntries(to: &manifest)
         // Splits that were fully read before a restart no longer belong to any subtask.
         let named = Set(manifest.splits.map(\.name))
         manifest.splits += self.recovery.splits.values

@@ -1,5 +1,6 @@
 package import BackupStorage
 package import ConnectorKit
+internal import CoreTypes
 internal import Engine
 package import JobsCore
 internal import Platform
@@ -25,7 +26,7 @@ package struct StreamingOptions: Sendable {
     /// A callback that is invoked once a checkpoint is on disk and blocks until the checkpoint is committed.
     ///
     /// If nil, a checkpoint is committed as soon as it is on disk.
-    package var agree: (@Sendable (_ stream: String, _ number: Int64, _ digest: UInt64) -> Void)?
+    package var agree: (@Sendable (_ stream: String, _ number: Int64, _ digest: UInt64, _ position: Int64) -> Void)?
 
     /// The number of checkpoints to retain.
     package var retainedCheckpoints = 3
@@ -52,6 +53,12 @@ package struct StreamingOptions: Sendable {
     /// The requests to the stream of a materialized view.
     package var catchUps = CatchUpRequests()
 
+    /// The program's entry in the job catalog, if it runs on a cluster.
+    package var ownJob: OwnJob?
+
+    /// The record of the program's batch jobs, which every checkpoint includes.
+    package var batches: BatchRecorder?
+
     package init() {}
 }
 
@@ -74,7 +81,9 @@ extension StreamingOptions {
             let path = "\(directory)/\(name)"
             let store = DiskCheckpointStore(disk: LocalDisk(), directory: path)
             options.store = store
-            if let agree { options.store = AgreedCheckpointStore(store) { agree(name, $0.number, $0.digest) } }
+            if let agree {
+                options.store = AgreedCheckpointStore(store) { agree(name, $0.number, $0.digest, $0.positionSum) }
+            }
             options.stateDirectory = path
         }
         if let interval = settings.checkpointInterval { options.checkpoints.interval = interval }
@@ -88,7 +97,13 @@ extension StreamingOptions {
         let hasOwn = options.resumes && (try? options.store?.list())?.numbers.isEmpty == false
         if let beginning, !hasOwn, self.remote == nil { options.beginning = try Self.checkpoint(beginning, of: name) }
         options.untilIdle = settings.untilIdle
+        options.waitsForOutages = { [ownJob] in
+            guard let ownJob else { return hasOwn && settings.untilIdle == nil }
+            // A replacement must fail instead, so that its predecessor resumes.
+            return hasOwn && (try? ownJob.read())?.handover == nil
+        }
         options.drains = self.drains
+        options.batches = self.batches
         options.allowsDrop = self.allowsDrop
         options.allowsDuplicates = self.allowsDuplicates
         do { try self.download(name, &options, hasOwn: hasOwn) } catch {
@@ -146,6 +161,32 @@ extension StreamingOptions {
             .compactMap { Int($0.dropFirst(prefix.count).prefix { $0 != ";" }) }.max() ?? recorded ?? ifUnrecorded
     }
 
+    /// Returns the manifests in the savepoint from which the program starts, which may lack some of the streams.
+    func savepointManifests(of streams: [String]) throws(ConnectorError) -> [CheckpointManifest] {
+        guard let beginning else { return [] }
+        var (manifests, problem): ([CheckpointManifest], ConnectorError?) = ([], nil)
+        for stream in streams {
+            do {
+                if let remote {
+                    if let manifest = try remote.manifest(of: stream) { manifests.append(manifest) }
+                } else {
+                    let (store, number) = try Self.checkpoint(beginning, of: stream)
+                    manifests.append(try store.manifest(number))
+                }
+            } catch let error as ConnectorError where self.remote == nil {
+                problem = error
+            } catch {
+                problem = ConnectorError(
+                    .user,
+                    retry: .never,
+                    "cannot start from '\(self.remote?.name ?? beginning)': \(error)"
+                )
+            }
+        }
+        if let problem, manifests.isEmpty { throw problem }
+        return manifests
+    }
+
     private func startingManifest(
         of name: String,
         _ settings: RunSettings
@@ -182,4 +223,9 @@ extension StreamingOptions {
         let parent = path.dropLast(name.count)
         return (DiskCheckpointStore(disk: LocalDisk(), directory: parent.isEmpty ? "." : String(parent)), number)
     }
+}
+
+extension CheckpointManifest {
+    /// A number that changes whenever the stream has advanced in its input.
+    fileprivate var positionSum: Int64 { self.splits.reduce(0) { $0 &+ $1.position &+ ($1.isFinished ? 1 : 0) } }
 }

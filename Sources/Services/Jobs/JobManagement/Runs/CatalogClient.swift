@@ -60,7 +60,18 @@ package struct CatalogClient {
         if job.runCount > 0, job.state != .submitted {
             self.note(.move, because: Self.reason(ofTakingOver: known.manager, by: manager), on: manager, epoch)
         }
-        return epoch
+        return self.inheritBatchLedger(known, epoch: epoch, whileWanted: isWanted) ? epoch : nil
+    }
+
+    /// Copies the records of the batch jobs of a job's predecessors, and returns false if that failed.
+    private func inheritBatchLedger(_ job: JobCatalog.Job, epoch: UInt64, whileWanted isWanted: () -> Bool) -> Bool {
+        guard job.program.predecessor != 0, !job.checkpoints.contains(where: { $0.job == job.id }) else { return true }
+        guard let reply = try? self.node.callAndWait(.query([]), group: JobCatalog.group),
+            let jobs = JobCatalog.jobs(from: reply)
+        else { return false }
+        return BatchLedger.inherited(by: job, among: jobs).allSatisfy { line in
+            self.command(.commit(job.id, epoch: epoch, outputs: [line]), whileWanted: isWanted) != nil
+        }
     }
 
     /// Whether the job is replacing another one that has not ended yet.

@@ -251,7 +251,7 @@ final class ProgramRun: ManagedRun {
         while true {
             // Reread the outputs from the log, because an earlier run may have recorded more of them up to the moment
             // this run started.
-            attempt.ownOutputs = Set(self.catalog.read()?.outputs ?? [])
+            attempt.ownOutputs = Set(self.catalog.read()?.outputs ?? []).filter { !BatchLedger.isLine($0) }
             let startedAt = self.clock.now
             let outcome = self.run(program, attempt, report)
             guard self.state.withLock({ $0.end != .abandoned }) else { return "another node has taken over the job" }

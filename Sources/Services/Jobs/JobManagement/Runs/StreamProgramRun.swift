@@ -22,7 +22,7 @@ final class StreamProgramRun: ManagedRun {
         var situation = "is starting"
         var workerCount: Int?
         var refreshToken: Int64 = 0
-        var streams: [String] = []
+        var streams = ReportedStreams()
 
         /// Whether the current worker has reported the status of any stream.
         var hasReportedStreams = false
@@ -111,10 +111,14 @@ final class StreamProgramRun: ManagedRun {
     func nodesChanged() { self.wakeup.signal() }
 
     var progress: JobProgressReport? {
+        let name = self.job.checkpoints.first?.stream ?? String(self.program.programName)
         let (situation, streams, hasReported) = self.state.withLock {
-            ($0.situation, $0.streams, $0.hasReportedStreams)
+            (
+                $0.situation, $0.streams.statuses(placeholder: name, now: SystemWallClock().millisecondsSince1970),
+                $0.hasReportedStreams
+            )
         }
-        let isExpectingStreams = !hasReported && self.delegated?.expectedNames?.isEmpty != true
+        let isExpectingStreams = !hasReported && streams.isEmpty && self.delegated?.expectedNames?.isEmpty != true
         let startup =
             isExpectingStreams
             ? JobStartup("no stream is running yet: the job \(situation)")
@@ -165,17 +169,6 @@ final class StreamProgramRun: ManagedRun {
         var sentToken: Int64 = 0
     }
 
-    /// The environment variable that overrides the minimum time that a stream stays on a node before it may be moved.
-    private static let stayVariable = "WEIR_STREAM_STAY_SECONDS"
-
-    private static func supervision(_ policy: RestartPolicy) -> StreamSupervisor.Configuration {
-        var configuration = StreamSupervisor.Configuration(policy)
-        if let seconds = ProcessEnvironment.value(self.stayVariable).flatMap({ Int32($0) }), seconds > 0 {
-            configuration.stayInterval = 1_000 * Int64(seconds)
-        }
-        return configuration
-    }
-
     func run() {
         let isWanted = { self.state.withLock { !$0.isAbandoned } }
         guard let epoch = self.catalog.begin(self.job, by: self.workers.id, whileWanted: isWanted) else { return }
@@ -189,6 +182,11 @@ final class StreamProgramRun: ManagedRun {
         self.state.withLock { $0.epoch = epoch }
         // Read the job's catalog entry only now, because earlier runs can no longer add checkpoints to it.
         guard let job = self.catalog.read() else { return }
+        let inputs = self.runner.inputs(of: job) {
+            self.state.withLock { !$0.isAbandoned && !$0.inputs.contains(.stopRequested) }
+        } waiting: { cause in
+            self.state.withLock { _ = $0.streams.apply([ProgramNotice.waiting(cause).text]) }
+        }
         var runState = RunState(
             epoch: epoch,
             supervisor: StreamSupervisor(
@@ -197,7 +195,7 @@ final class StreamProgramRun: ManagedRun {
                 isNew: self.job.runCount == 0,
                 configuration: Self.supervision(self.program.restart)
             ),
-            inputs: self.runner.files(of: job.program) { self.state.withLock { !$0.isAbandoned } }.inputs,
+            inputs: inputs,
             spans: StreamRunSpans(self.traces.recorder.begin(run: job, epoch: epoch))
         )
         if job.handover != nil { runState.trial = ReplacementTrial() } else { self.endTrial(&runState) }
@@ -300,6 +298,7 @@ final class StreamProgramRun: ManagedRun {
     private func recordRestart(_ restart: StreamSupervisor.Restart, _ epoch: UInt64) {
         let failure = restart.detail.flatMap { ProgramResult(json: $0)?.failure }.map { ": \($0)" } ?? ""
         let reason = restart.reason + failure
+        if restart.isFailure { self.state.withLock { $0.streams.forgetCause() } }
         self.node.note("job-\(self.id) is restarting from its checkpoints: \(reason)")
         let node = restart.node ?? self.workers.id
         self.catalog.note(restart.isFailure ? .failure : .move, because: reason, on: node, epoch)
@@ -371,7 +370,8 @@ final class StreamProgramRun: ManagedRun {
         runState.listener?.close()
         // Discard the reports of the previous worker.
         self.state.withLock { state in
-            (state.streams, state.unreadReport, state.hasReportedStreams) = ([], nil, false)
+            (state.unreadReport, state.hasReportedStreams) = (nil, false)
+            state.streams.replaceWorker()
             state.home = node
         }
         (runState.workerNumber, runState.sent, runState.sentToken) = (number, nil, 0)
@@ -442,8 +442,11 @@ final class StreamProgramRun: ManagedRun {
             self.enqueue(.published(checkpoint, incarnation: incarnation))
         case .progress(let streams):
             self.state.withLock { state in
-                (state.streams, state.unreadReport) = (streams, streams)
-                if !streams.isEmpty { state.hasReportedStreams = true }
+                let notices = state.streams.apply(streams)
+                // A replacement must fail instead of waiting, so that its predecessor resumes.
+                if !state.isOnTrial { state.inputs += notices.map { .noticed($0, incarnation: incarnation) } }
+                state.unreadReport = streams
+                if streams.count > notices.count { state.hasReportedStreams = true }
             }
         case .streamEnded(let number, let detail): self.delegated?.end(number, with: ProgramResult(json: detail))
         case .ended(let state, let detail):

@@ -103,7 +103,7 @@ package struct CheckpointManifest: Hashable, Sendable {
     /// The input watermark of each stage, by channel name.
     ///
     /// In version 2, it is empty if no stage was ahead of another. In version 3, it has an entry for each port.
-    /// Names that start with `(layout)` are the entries of `SinkLayouts`.
+    /// Names that start with `(layout)` belong to `SinkLayouts`, and those with `(batch)` to `BatchLedger`.
     package var stageWatermarks: [String: Int64] = [:]
     package var splits: [SplitProgress] = []
     package var blobs: [Blob] = []

@@ -39,6 +39,9 @@ struct JobDraft {
     var inputs: [Input] = []
     var schemas = ProvidedSchemas()
 
+    /// Whether a later statement waits for the output of this job.
+    var hasDependants = false
+
     var targets: [WriteTarget] { self.members.compactMap(\.target) }
 
     /// Adds a statement to the job if it contains a query.

@@ -29,7 +29,16 @@ package final class QueryProgram: RunnableProgram {
     /// Validation diagnostics must be rendered against ``QueryText/displayed``, so a cluster receives them only as
     /// rendered text.
     package func run() -> RunOutcome {
-        let session = QuerySession(options: self.options, connectors: self.connectors, observer: self.observer)
+        var options = self.options
+        if case let text = QueryText(self.source), text.view == nil {
+            let streams = options.cluster == nil ? [text.streamName] : []
+            options.streaming.batches = BatchRecorder(streams: streams, options.streaming)
+        }
+        do { try options.streaming.batches?.open() } catch {
+            if error.isOutage { self.observer.foundOutage(error.message) }
+            return .failed(error.message)
+        }
+        let session = QuerySession(options: options, connectors: self.connectors, observer: self.observer)
         let output = ResultOutput(.table) { [observer] bytes in
             for line in bytes.dropLast().split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false) {
                 observer.printLine(Array(line))

@@ -79,7 +79,10 @@ package final class QuerySession {
             defer { if cancellation.isCancelled { run.findings.mayHaveUncheckedStream = run.hasUnboundedInput } }
             let hasPassed: @Sendable () -> Bool = { cancellation.isCancelled }
             try PendingDeadline.run(until: hasPassed) { () throws(QueryError) in
+                var isComplete = false
+                defer { if !isComplete { run.findUncheckedStream(in: statements) } }
                 try run.execute(statements, combinesWrites: true)
+                isComplete = run.findings.warning == nil
             }
         }
         var result = findings
@@ -97,10 +100,16 @@ package final class QuerySession {
         _ body: @escaping (StatementRun, [Statement]) throws(QueryError) -> Void
     ) -> (outcome: QueryOutcome, findings: QueryFindings) {
         let text = QueryText(source, parameters: self.options.parameters)
+        let caller = ConnectorCaller.current
         return DeepStack.run {
             let run = StatementRun(self, text: text, output: output, cancellation: cancellation)
             do throws(QueryError) {
-                try body(run, try text.statements())
+                let statements = try text.statements()
+                if let caller {
+                    try caller.run { () throws(QueryError) in try body(run, statements) }
+                } else {
+                    try body(run, statements)
+                }
                 return (.finished, run.findings)
             } catch {
                 return (run.outcome(of: error), run.findings)
@@ -126,7 +135,7 @@ package struct QueryFindings: Sendable {
     /// A warning that explains why the remaining statements could not be checked, if any.
     package internal(set) var warning: Diagnostic?
 
-    /// Whether the check was cancelled after the declaration of an unbounded table.
+    /// Whether the check ended early, and a remaining statement may read an unbounded table.
     package internal(set) var mayHaveUncheckedStream = false
 
     /// The files that the checked statements read.

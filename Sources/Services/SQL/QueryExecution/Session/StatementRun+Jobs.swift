@@ -48,7 +48,8 @@ extension StatementRun {
         receive: @escaping @Sendable (ColumnBatch) throws(QueryError) -> Void = { _ in }
     ) throws(QueryError) -> PlannedQuery {
         let resources = self.resources(processCount: try self.processCount(for: draft))
-        let ownOutputs = self.options.cluster?.ownOutputs ?? []
+        let earlier = BatchAttempt.current?.earlier
+        let ownOutputs = (self.options.cluster?.ownOutputs ?? []).union(earlier?.tickets ?? [])
         var formats = self.formats
         formats.supersededRuns = ownOutputs.sorted()
         return try PlannedQuery(
@@ -58,6 +59,8 @@ extension StatementRun {
             overwrites: { reference in
                 self.options.settings.overwritesOutput
                     || reference.paths.contains { JobOutput(directory: $0).isOf(ownOutputs) }
+                    // A single file has no ticket, but the earlier attempt was allowed to write it.
+                    || (earlier != nil && !reference.paths.contains { JobOutput(directory: $0).isDirectory })
             },
             receive: receive
         )
@@ -92,6 +95,13 @@ extension StatementRun {
         _ draft: JobDraft,
         receive: @escaping @Sendable (ColumnBatch) throws(QueryError) -> Void
     ) throws(QueryError) -> FinishedJob? {
+        try self.recording(draft) { () throws(QueryError) in try self.runJob(draft, receive: receive) }
+    }
+
+    private func runJob(
+        _ draft: JobDraft,
+        receive: @escaping @Sendable (ColumnBatch) throws(QueryError) -> Void
+    ) throws(QueryError) -> FinishedJob? {
         let planned = try self.plan(draft, receive: receive)
         let offset = draft.members[0].offset
         guard self.output != nil else {
@@ -104,13 +114,13 @@ extension StatementRun {
         let observer = self.session.observer
         let summary: JobSummary
         if planned.resources.isDistributed {
-            let driver = try ConnectorCaller.naming(output: "\(offset)") { () throws(QueryError) in
+            let driver = try self.caller(ofJobAt: offset).run { () throws(QueryError) in
                 try self.makeDriver(job, id: id, planned, draft)
             }
             observer.jobStarted(job.name) { driver.snapshot() }
             summary = self.cancellation.running(driver.run) { driver.cancel() }
         } else {
-            let driver = ConnectorCaller.naming(output: "\(offset)") {
+            let driver = self.caller(ofJobAt: offset).run {
                 LocalJob(id: id, graph: job, threadCount: self.options.threadCount, trace: self.options.trace)
             }
             observer.jobStarted(job.name) { driver.snapshot() }

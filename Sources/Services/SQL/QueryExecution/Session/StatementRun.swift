@@ -40,6 +40,7 @@ final class StatementRun {
     var findings = QueryFindings()
     var askedSchemas: Set<TableReference> = []
     var scope: StoredScope?
+    var batches = RecordedStatements()
 
     /// The tables of databases that earlier statements have written.
     var committedTables: Set<String> = []
@@ -50,7 +51,7 @@ final class StatementRun {
     var jobFailure: QueryFailure?
 
     /// The offset of the current statement, to which errors without a source range are attributed.
-    private var offset = 0
+    var offset = 0
 
     /// Whether the run is in its validation phase, in which an error means that the statement itself is invalid.
     var isValidating = true
@@ -59,7 +60,7 @@ final class StatementRun {
     var draft = JobDraft()
 
     /// The deferred statements, which write files and have not run yet.
-    private var deferred: JobDraft?
+    private(set) var deferred: JobDraft?
 
     /// The warnings of the binder so far, which may bind a statement or a view several times.
     private var warnings: Set<QueryError> = []
@@ -99,6 +100,9 @@ final class StatementRun {
         case .readerGone: return .readerGone
         case .query, .transient, .permanent:
             self.warnOfCommits()
+            if error.cause == .transient {
+                self.session.observer.foundOutage(self.text.failure(error, at: self.offset).text)
+            }
             return .failed(self.jobFailure ?? self.text.failure(error, at: self.offset, isRefusal: self.isValidating))
         }
     }
@@ -107,6 +111,7 @@ final class StatementRun {
         for statement in statements {
             guard !self.cancellation.isCancelled else { throw .cancelled }
             let writes = self.writesFiles(statement)
+            if try self.skipIfFinished(statement, writes: writes) { continue }
             var isDeferred = writes && (combinesWrites || self.deferred != nil)
             guard var bound = try self.bind(statement, isDeferred: isDeferred) else { return }
             if statement.isQuery, let view = self.text.view { return try self.run(view, self.draft) }
@@ -117,6 +122,7 @@ final class StatementRun {
             }
             self.isValidating = false
             if isDeferred { self.deferred = self.draft } else { try self.execute(bound) }
+            if self.isRecordedJobComplete { try self.runDeferred() }
             switch bound {
             case .createView(let view): self.session.viewStatements[view.name.lowercased()] = statement
             case .createTable(let table, nil) where table.external != nil || table.enforcesModifiers:
@@ -188,6 +194,7 @@ final class StatementRun {
                     + "never ends"
                 throw QueryError("unsupported", message, help: "run it separately, or use a view instead of the files")
             }
+            self.deferred?.hasDependants = true
             try self.runDeferred()
             return try self.bind(statement, isDeferred: isDeferred)
         }
@@ -241,7 +248,7 @@ final class StatementRun {
         return rows
     }
 
-    private func runDeferred() throws(QueryError) {
+    func runDeferred() throws(QueryError) {
         guard let draft = self.deferred.take() else { return }
         (self.offset, self.isValidating) = (draft.members[0].offset, false)
         if draft.isStream { try self.runStream(draft) } else { _ = try self.run(draft) { _ in } }

@@ -223,6 +223,10 @@ struct QueryErrors: Sendable {
     func connectorError(_ error: QueryError) -> ConnectorError {
         let domain: ConnectorError.Domain =
             error.cause == .query ? .user : error.cause == .readerGone ? .reader : .external
-        return ConnectorError(domain, retry: .never, self.render(error))
+        return ConnectorError(
+            domain,
+            retry: error.cause == .transient ? .after(.seconds(1)) : .never,
+            self.render(error)
+        )
     }
 }

@@ -86,6 +86,7 @@ extension StatementRun {
             try StreamResult(query, updates: planned.updatesResult, to: output, formats: self.formats)
         }
         let summary = try self.run(planned, draft, result: result)
+        if summary.inputRecords > 0 { self.batches.followNewInput = true }
         if summary.state != .failed { try result?.finish() } else { result?.hide() }
         switch summary.state {
         case .finished: return
@@ -136,7 +137,7 @@ extension StatementRun {
         }
         let driver: RestartingStream
         do { driver = RestartingStream(try make(1), note: warn, make: make) } catch {
-            throw QueryError("job-failed", error.message)
+            throw QueryError("job-failed", error.message, cause: error.isOutage ? .transient : .query)
         }
         observer.jobStarted(name) { driver.snapshot() }
         let summary = self.cancellation.running(driver.run) { driver.cancel() }

@@ -1,0 +1,182 @@
+internal import ConnectorKit
+internal import CoreTypes
+internal import Engine
+internal import FluentSyntax
+internal import JobExecution
+internal import JobPlan
+internal import JobsCore
+internal import Synchronization
+
+/// The place of a submitted job in the ledger of its program.
+struct BatchSubmission: Sendable {
+    /// The key of the job, or nil if it is not recorded.
+    var key: String?
+
+    /// The record of the earlier run whose output is still valid.
+    var finished: BatchLedger.Entry?
+
+    /// The numbers of the commit markers of the job's sinks in the store.
+    var storeSinks = 0..<0
+
+    /// Whether a handler submitted the job, which happens at different times in each run.
+    var isFromHandler = false
+}
+
+/// The batch jobs that this run has submitted so far.
+struct BatchRuns {
+    var isInHandler = false
+    var storeSinkCount = 0
+
+    /// The skipped jobs whose output consists of local directories that this machine does not have.
+    var missing: [(definition: ProgramDefinition, key: String)] = []
+}
+
+extension Program {
+    /// Whether the program may restart after one of its batch jobs has finished.
+    var mayRepeatBatchJobs: Bool {
+        self.submitsJobs
+            && self.forms.contains { form in
+                if case .defineJob(let job) = form.kind { !job.isStream } else { false }
+            }
+    }
+}
+
+extension ProgramDefinition {
+    /// The files that `job:get-results` reads.
+    var resultInputs: [JobFootprint.Input] {
+        self.footprint(stopsWhenIdle: false).outputs.compactMap { output -> JobFootprint.Input? in
+            if case .directory(let path) = output { .files(path, isRecursive: nil) } else { nil }
+        }
+    }
+}
+
+extension ProgramContext {
+    /// The tickets of the output that the job being created may replace.
+    var ownOutputs: Set<String> {
+        self.options.ownOutputs.subtracting(self.options.streaming.batches?.skippedTickets ?? [])
+            .union(BatchAttempt.current?.earlier?.tickets ?? [])
+    }
+
+    /// Looks up a job in the ledger, in the order in which the program submits its jobs.
+    func submission(of definition: ProgramDefinition) -> BatchSubmission {
+        if case .stream = definition { return BatchSubmission() }
+        var batch = self.batchRuns.withLock { runs in
+            guard !runs.isInHandler else { return BatchSubmission(isFromHandler: true) }
+            let first = runs.storeSinkCount + 1
+            runs.storeSinkCount += definition.sinks.count { StoreConnector(rawValue: $0.name) != nil }
+            return BatchSubmission(storeSinks: first..<runs.storeSinkCount + 1)
+        }
+        guard let recorder = self.options.streaming.batches, !batch.isFromHandler else { return batch }
+        let key = recorder.nextKey([definition.name] + (definition.inputs + definition.sinks).flatMap(\.names))
+        batch.key = key
+        guard let entry = recorder.ledger[key], entry.isFinished, !self.hasLostOutput(definition, entry, recorder)
+        else { return batch }
+        batch.finished = entry
+        if definition.sinks.allSatisfy({ $0.outputDirectory.map { JobOutput(directory: $0).isMissing } == true }) {
+            self.batchRuns.withLock { $0.missing.append((definition, key)) }
+        }
+        return batch
+    }
+
+    private func hasLostOutput(
+        _ definition: ProgramDefinition,
+        _ entry: BatchLedger.Entry,
+        _ recorder: BatchRecorder
+    ) -> Bool {
+        guard recorder.hasStreams else {
+            // The results of a program that ends must be on the node that manages its last run.
+            return definition.sinks.contains { $0.name == "stdout" }
+                || definition.outputDirectories.contains {
+                    !$0.contains("://") && !JobOutput(directory: $0).isOf(entry.tickets)
+                }
+        }
+        // A savepoint does not include the store.
+        return self.options.streaming.beginning != nil
+            && definition.sinks.allSatisfy { call in
+                guard call.name == StoreConnector.map.rawValue else { return false }
+                return SinkTarget(.map, call.settings(overwriting: false), in: self.jobStore).hasEntries == false
+            }
+    }
+
+    /// Repeats the skipped jobs whose missing directories are about to be read.
+    func rebuildOutputs(
+        readBy inputs: [JobFootprint.Input],
+        at range: SourceRange
+    ) throws(EvaluationError) -> [RunningJob] {
+        var started: [RunningJob] = []
+        while let (definition, key) = self.takeMissing(readBy: inputs) {
+            self.warning(ofJob: definition.name)("it runs again, because its output is needed and no longer exists")
+            started.append(try self.start(definition, as: BatchSubmission(key: key), at: range))
+        }
+        return started
+    }
+
+    private func takeMissing(readBy inputs: [JobFootprint.Input]) -> (definition: ProgramDefinition, key: String)? {
+        self.batchRuns.withLock { runs in
+            let index = runs.missing.firstIndex {
+                $0.definition.footprint(stopsWhenIdle: false).output(readBy: inputs) != nil
+            }
+            return index.map { runs.missing.remove(at: $0) }
+        }
+    }
+
+    /// Creates the driver of a job whose prerequisites have ended, which does nothing if the job has already finished.
+    func makeRecorded(
+        _ definition: ProgramDefinition,
+        as batch: BatchSubmission,
+        id: JobID,
+        after earlier: [RunningJob],
+        _ create: () throws(EvaluationError) -> any JobDriver
+    ) throws(EvaluationError) -> any JobDriver {
+        let (recorder, warn) = (self.options.streaming.batches, self.warning(ofJob: definition.name))
+        // A job that follows a stream with new input has new input itself.
+        if let entry = batch.finished, let recorder,
+            !earlier.contains(where: { !$0.isBatch && $0.hasEnded && $0.wait().inputRecords > 0 })
+        {
+            self.observer.log(.info, "job \(definition.name) finished in an earlier run; rename it to run it again")
+            let output =
+                definition.outputDirectories.first ?? definition.footprint(stopsWhenIdle: false).outputs.first?.summary
+            return SkippedJob(summary: recorder.skip(entry, id: id, name: definition.name, output: output ?? ""))
+        }
+        let isNewWork = batch.isFromHandler || batch.finished != nil
+        let proposed = isNewWork ? nil : self.options.cluster?.outputID.map { "\($0)-\(earlier.count)" }
+        let attempt = isNewWork ? nil : batch.key.flatMap { recorder?.attempt([$0], outputID: proposed, warn: warn) }
+        let caller = ConnectorCaller(
+            outputID: attempt?.entry.outputID ?? proposed,
+            warn: warn,
+            isCancelled: { [weak self] in self?.wasCancelled == true }
+        )
+        self.jobStore.reserveBatchSinks(batch.storeSinks, for: caller.outputID)
+        guard let attempt else { return try caller.run(create) }
+        return RecordedJob(
+            driver: try attempt.run { () throws(EvaluationError) in try caller.run(create) },
+            attempt: attempt
+        )
+    }
+}
+
+private struct SkippedJob: JobDriver {
+    let summary: JobSummary
+
+    var id: JobID { self.summary.id }
+    func run() -> JobSummary { self.summary }
+    func snapshot() -> JobSnapshot {
+        JobSnapshot(id: self.id, name: self.summary.name, state: .finished, elapsed: .zero)
+    }
+    func cancel() {}
+}
+
+private struct RecordedJob: JobDriver {
+    let driver: any JobDriver
+    let attempt: BatchAttempt
+
+    var id: JobID { self.driver.id }
+    func snapshot() -> JobSnapshot { self.driver.snapshot() }
+    func cancel() { self.driver.cancel() }
+
+    func run() -> JobSummary {
+        let summary = self.attempt.run { self.driver.run() }
+        self.attempt.end(summary)
+        return summary
+    }
+}

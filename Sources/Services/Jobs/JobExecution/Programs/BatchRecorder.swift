@@ -1,0 +1,203 @@
+package import ConnectorKit
+package import CoreTypes
+internal import Environment
+package import JobsCore
+internal import Platform
+internal import Storage
+internal import Synchronization
+
+/// The access of a running program to its own entry in a cluster's job catalog.
+package struct OwnJob: Sendable {
+    let read: @Sendable () throws(ConnectorError) -> JobCatalog.Job
+    let record: @Sendable (_ output: String) throws(ConnectorError) -> Void
+
+    package init(
+        read: @escaping @Sendable () throws(ConnectorError) -> JobCatalog.Job,
+        record: @escaping @Sendable (String) throws(ConnectorError) -> Void
+    ) {
+        (self.read, self.record) = (read, record)
+    }
+}
+
+/// The durable ``BatchLedger`` of a program, which is stored in the job catalog or in the state directory.
+///
+/// Isolation: any thread.
+package final class BatchRecorder: Sendable {
+    private struct State {
+        var ledger = BatchLedger()
+        var outputPrefix = "run-" + String(SystemEntropy().next(), radix: 36)
+        var occurrences: [UInt64: Int] = [:]
+        var skippedTickets: Set<String> = []
+    }
+
+    private static let fileName = "batch-jobs"
+
+    private let options: StreamingOptions
+    private let streams: [String]
+    private let state = Mutex(State())
+
+    /// The lock that orders writes, which is separate so that a checkpoint never waits for one.
+    private let writing = Mutex(())
+
+    /// Creates the recorder of a program with the given streams, or returns nil if the program cannot resume.
+    package init?(streams: [String], _ options: StreamingOptions) {
+        self.streams = streams.filter { !$0.contains("/") && !["", ".", ".."].contains($0) }
+        self.options = options
+        let hasState = options.stateDirectory != nil || options.beginning != nil
+        guard options.ownJob != nil || (hasState && !self.streams.isEmpty) else { return nil }
+    }
+
+    package var hasStreams: Bool { !self.streams.isEmpty }
+
+    package var ledger: BatchLedger { self.state.withLock { $0.ledger } }
+
+    private var directories: [String] {
+        self.options.stateDirectory.map { root in self.streams.map { "\(root)/\($0)" } } ?? []
+    }
+
+    /// Loads the ledger of earlier runs, and of the savepoint from which the program starts.
+    package func open() throws(ConnectorError) {
+        let hasCheckpoints = self.options.ownJob == nil ? try self.readFiles() : try self.readCatalog()
+        guard !hasCheckpoints else { return }
+        for manifest in try self.options.savepointManifests(of: self.streams) {
+            for line in manifest.stageWatermarks.keys.filter(BatchLedger.isLine).sorted() { try self.record(line) }
+        }
+    }
+
+    /// Merges the lines in the job catalog, and returns whether the job has checkpoints.
+    @discardableResult package func readCatalog() throws(ConnectorError) -> Bool {
+        guard let job = try self.options.ownJob?.read() else { return false }
+        self.merge(job.outputs)
+        self.state.withLock { $0.outputPrefix = "job-\(job.id)-\(job.program.submittedAt ?? 0)" }
+        return !job.checkpoints.isEmpty
+    }
+
+    private func readFiles() throws(ConnectorError) -> Bool {
+        let stores = self.directories.map { DiskCheckpointStore(disk: LocalDisk(), directory: $0) }
+        let newest = stores.map { (try? $0.list())?.numbers.last }
+        let hasCheckpoints = newest.contains { $0 != nil }
+        for (store, number) in zip(stores, newest) {
+            let path = "\(store.directory)/\(Self.fileName)"
+            guard self.options.resumes || hasCheckpoints else {
+                try? LocalDisk().remove(path)
+                continue
+            }
+            do {
+                if let bytes = try WholeFile.read(path, byteLimit: CheckpointManifest.byteLimit) {
+                    self.merge(String(decoding: bytes, as: UTF8.self).split(separator: "\n").map { String($0) })
+                } else if let number, let manifest = try? store.manifest(number) {
+                    self.merge(manifest.stageWatermarks.keys.sorted())
+                }
+            } catch {
+                throw ConnectorError(.external, retry: .never, "\(error)")
+            }
+        }
+        return hasCheckpoints
+    }
+
+    private func merge(_ lines: [String]) { self.state.withLock { for line in lines { $0.ledger.add(line) } } }
+
+    fileprivate func record(_ line: String) throws(ConnectorError) {
+        try self.writing.withLock { _ throws(ConnectorError) in
+            let lines = self.ledger.lines
+            guard !lines.contains(line) else { return }
+            if let job = self.options.ownJob { try job.record(line) } else { try self.writeFiles(lines + [line]) }
+            self.merge([line])
+        }
+    }
+
+    private func writeFiles(_ lines: [String]) throws(ConnectorError) {
+        do {
+            for directory in self.directories {
+                try LocalDisk().createDirectory(directory)
+                try WholeFile.write(Array(lines.joined(separator: "\n").utf8), to: "\(directory)/\(Self.fileName)")
+            }
+            if let root = self.options.stateDirectory { try LocalDisk().synchronizeDirectory(root) }
+        } catch {
+            throw ConnectorError(.external, retry: .never, "\(error)")
+        }
+    }
+
+    // MARK: Jobs
+
+    /// Returns the key of the next job with the given identity, which is the same in every run.
+    package func nextKey(_ identity: [String]) -> String {
+        let hash = CheckpointManifest.hash(identity.joined(separator: "\0").utf8)
+        return self.state.withLock { state in
+            state.occurrences[hash, default: 0] += 1
+            return "\(String(hash, radix: 36))-\(state.occurrences[hash, default: 0])"
+        }
+    }
+
+    /// Notes that a finished job is not repeated, and returns its summary.
+    package func skip(_ entry: BatchLedger.Entry, id: JobID, name: String, output: String) -> JobSummary {
+        self.state.withLock { $0.skippedTickets.formUnion(entry.tickets) }
+        let counts = (entry.counts ?? []) + [0, 0, 0]
+        return JobSummary(
+            id: id,
+            name: name,
+            state: .finished,
+            failure: "",
+            input: "",
+            output: output,
+            inputRecords: counts[0],
+            outputRecords: counts[1],
+            outputBytes: counts[2],
+            elapsed: .zero
+        )
+    }
+
+    /// The tickets of skipped jobs, whose output no other job may treat as a leftover.
+    package var skippedTickets: Set<String> { self.state.withLock { $0.skippedTickets } }
+
+    /// Prepares to record a job, or returns nil if the ledger is full.
+    package func attempt(
+        _ keys: [String],
+        outputID: String?,
+        warn: @escaping @Sendable (String) -> Void
+    ) -> BatchAttempt? {
+        let (ledger, prefix) = self.state.withLock { ($0.ledger, $0.outputPrefix) }
+        guard let key = keys.first else { return nil }
+        guard !ledger.isFull || ledger[key] != nil else {
+            if self.hasStreams { warn("the program has too many batch jobs to record, so a restart repeats this one") }
+            return nil
+        }
+        var entry = BatchLedger.Entry(outputID: ledger.outputID(of: key, proposing: outputID ?? "\(prefix)-\(key)"))
+        entry.keys = Set(keys)
+        return BatchAttempt(entry: entry, earlier: ledger[key], recorder: self, warn: warn)
+    }
+}
+
+/// One run of a batch job, whose commit is recorded before it starts and after it has succeeded.
+package struct BatchAttempt: Sendable {
+    private static let bound = TaskLocal<BatchAttempt?>(wrappedValue: nil)
+
+    /// The attempt whose job this thread is creating or running.
+    package static var current: BatchAttempt? { self.bound.get() }
+
+    package var entry: BatchLedger.Entry
+
+    /// The record of the earlier runs, if one of them has started to commit.
+    package let earlier: BatchLedger.Entry?
+    fileprivate let recorder: BatchRecorder
+    fileprivate let warn: @Sendable (String) -> Void
+
+    /// Runs `body` with this attempt as the current one.
+    package func run<Value, Failure: Error>(_ body: () throws(Failure) -> Value) throws(Failure) -> Value {
+        try Self.bound.withValue(self) { Result<Value, Failure>(catching: body) }.get()
+    }
+
+    func willCommit(tickets: [String]) throws(ConnectorError) {
+        var entry = self.entry
+        entry.tickets = Set(tickets)
+        try self.recorder.record(entry.line)
+    }
+
+    package func end(_ summary: JobSummary) {
+        guard summary.state == .finished else { return }
+        Failpoint.batchCommitted.reach()
+        var entry = BatchLedger.Entry(outputID: self.entry.outputID)
+        entry.counts = [summary.inputRecords, summary.outputRecords, summary.outputBytes]
+        do { try self.recorder.record(entry.line) } catch { self.warn("the job's end was not recorded: \(error)") }
+    }
+}

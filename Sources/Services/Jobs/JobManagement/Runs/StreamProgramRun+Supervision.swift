@@ -1,0 +1,39 @@
+internal import ConnectorKit
+internal import JobExecution
+internal import JobsCore
+internal import Platform
+
+extension StreamProgramRun {
+    /// The environment variable that overrides the minimum time that a stream stays on a node before it may be moved.
+    private static let stayVariable = "WEIR_STREAM_STAY_SECONDS"
+
+    static func supervision(_ policy: RestartPolicy) -> StreamSupervisor.Configuration {
+        var configuration = StreamSupervisor.Configuration(policy)
+        if let seconds = ProcessEnvironment.value(self.stayVariable).flatMap({ Int32($0) }), seconds > 0 {
+            configuration.stayInterval = 1_000 * Int64(seconds)
+        }
+        return configuration
+    }
+
+}
+
+extension ProgramRunner {
+    /// Returns the input files of a job's streams, and reports the external systems for which their planning waits.
+    func inputs(
+        of job: JobCatalog.Job,
+        isWanted: @escaping @Sendable () -> Bool,
+        waiting: @escaping @Sendable (String) -> Void
+    ) -> [FilePatterns] {
+        let board = RetryBoard()
+        let isCancelled: @Sendable () -> Bool = {
+            if let problem = board.problem { waiting(problem) }
+            return !isWanted()
+        }
+        let find: () -> [FilePatterns] = {
+            board.run { self.files(of: job.program, isWanted: { !isCancelled() }).inputs }
+        }
+        // Connectors wait longer if they have a caller, which would delay the error about a wrong address.
+        guard !job.checkpoints.isEmpty, job.handover == nil else { return find() }
+        return ConnectorCaller(warn: waiting, isCancelled: isCancelled).run(find)
+    }
+}

@@ -1,0 +1,89 @@
+/// The batch jobs of a program that have started to commit or have finished, in any of its runs.
+///
+/// The ledger is a set of lines that only grows, so copies can be merged in any order. See
+/// `docs/decisions/0166-a-program-records-its-finished-batch-jobs.md`.
+package struct BatchLedger: Sendable {
+    /// The recorded facts about one job.
+    package struct Entry: Hashable, Sendable {
+        /// The name by which sinks recognise the job's commit.
+        package let outputID: String
+
+        /// The key of the job, or of each of its SQL statements.
+        package var keys: Set<String> = []
+
+        /// The sink tickets of all attempts to commit.
+        package var tickets: Set<String> = []
+
+        /// The local files that the job writes for later statements.
+        package var intermediates: Set<String> = []
+
+        /// The numbers of input records, output records and output bytes, or nil if the job has not finished.
+        package var counts: [Int64]?
+
+        package init(outputID: String) { self.outputID = outputID }
+
+        package var isFinished: Bool { self.counts != nil }
+
+        /// The entry as fields that are separated by tabs, each of which starts with a letter for its kind.
+        package var line: String {
+            var fields = self.keys.map { "k" + $0 }
+            fields += self.tickets.map { "t" + $0 }
+            fields += self.intermediates.map { "i" + $0 }
+            if let counts { fields.append("f" + counts.map { String($0) }.joined(separator: " ")) }
+            fields.removeAll { field in field.utf8.contains { $0 < 0x20 } }
+            return ([BatchLedger.prefix + self.outputID] + fields.sorted()).joined(separator: "\t")
+        }
+    }
+
+    /// The size at which no further jobs are recorded, which is half of what the job catalog stores for outputs.
+    package static let bytesLimit = JobSubmission.parameterBytesLimit / 2
+    private static let prefix = "(batch)"
+
+    package private(set) var lines: [String] = []
+    private var entries: [Entry] = []
+
+    package init() {}
+
+    package static func isLine(_ text: String) -> Bool { text.hasPrefix(self.prefix) }
+
+    package var isFull: Bool { self.lines.reduce(0) { $0 + $1.utf8.count + 1 } >= Self.bytesLimit }
+
+    /// Merges a line, and ignores any other text.
+    package mutating func add(_ line: String) {
+        guard Self.isLine(line), !self.lines.contains(line) else { return }
+        self.lines.append(line)
+        let fields = line.split(separator: "\t")
+        let id = String(fields[0].dropFirst(Self.prefix.count))
+        let index = self.entries.firstIndex { $0.outputID == id } ?? self.entries.count
+        if index == self.entries.count { self.entries.append(Entry(outputID: id)) }
+        for field in fields.dropFirst() {
+            let value = String(field.dropFirst())
+            switch field.first {
+            case "k": self.entries[index].keys.insert(value)
+            case "t": self.entries[index].tickets.insert(value)
+            case "i": self.entries[index].intermediates.insert(value)
+            case "f": self.entries[index].counts = value.split(separator: " ").compactMap { Int64($0) }
+            default: break
+            }
+        }
+    }
+
+    package subscript(key: String) -> Entry? {
+        let found = self.entries.filter { $0.keys.contains(key) }
+        return found.first(where: \.isFinished) ?? found.first
+    }
+
+    /// Returns the output ID of a job, which is that of its earlier commit and never that of another job.
+    package func outputID(of key: String, proposing proposed: String) -> String {
+        self[key]?.outputID ?? (self.entries.contains { $0.outputID == proposed } ? "\(proposed)-\(key)" : proposed)
+    }
+
+    /// Returns the lines that a job lacks from the jobs that it continues, and from their failed replacements.
+    package static func inherited(by job: JobCatalog.Job, among jobs: [JobCatalog.Job]) -> [String] {
+        var ancestors: Set<UInt64> = [job.program.predecessor]
+        for other in jobs.reversed() where ancestors.contains(other.id) { ancestors.insert(other.program.predecessor) }
+        ancestors.remove(0)
+        let related = jobs.filter { ancestors.contains($0.id) || ancestors.contains($0.program.predecessor) }
+        return Set(related.flatMap(\.outputs)).subtracting(job.outputs).filter(self.isLine).sorted()
+    }
+}

@@ -1,0 +1,122 @@
+internal import Columns
+internal import ConnectorKit
+internal import CoreTypes
+internal import JobExecution
+internal import JobsCore
+internal import SQLBinder
+internal import SQLSyntax
+internal import TableFormats
+internal import TableKit
+
+/// The statements of this run that write, and that a later run must not repeat.
+struct RecordedStatements {
+    /// The key of each statement in the ``BatchLedger``, by its offset.
+    var keys: [Int: String] = [:]
+
+    /// The missing files that this run writes again.
+    var rebuilt: Set<String> = []
+
+    /// Whether a stream has read new input and ended, so that the later statements have new input too.
+    var followNewInput = false
+
+    /// The output IDs of the skipped jobs, each of which is reported once.
+    var reported: Set<String> = []
+}
+
+extension StatementRun {
+    private var recorder: BatchRecorder? { self.output == nil ? nil : self.session.options.streaming.batches }
+
+    private func keys(of draft: JobDraft?) -> [String] {
+        draft?.members.compactMap { self.batches.keys[$0.offset] } ?? []
+    }
+
+    private func entry(of draft: JobDraft?) -> BatchLedger.Entry? {
+        self.keys(of: draft).first.flatMap { self.recorder?.ledger[$0] }
+    }
+
+    /// Whether the deferred statements are those of an earlier commit, which must not be combined with others.
+    var isRecordedJobComplete: Bool {
+        self.deferred?.isStream == false
+            && self.entry(of: self.deferred)?.keys.isSubset(of: self.keys(of: self.deferred)) == true
+    }
+
+    /// Returns whether an earlier run has finished a statement, which is then not bound, because its input may be gone.
+    func skipIfFinished(_ statement: Statement, writes: Bool) throws(QueryError) -> Bool {
+        guard let recorder else { return false }
+        let (key, offset) = (recorder.nextKey(self.identity(of: statement)), statement.range.lowerBound)
+        self.batches.keys[offset] = key
+        guard writes else { return false }
+        let entry = recorder.ledger[key]
+        if self.deferred?.isEndless == false, self.entry(of: self.deferred)?.outputID != entry?.outputID {
+            try self.runDeferred()
+        }
+        return self.skip(entry, at: offset)
+    }
+
+    private func skip(_ entry: BatchLedger.Entry?, at offset: Int) -> Bool {
+        guard let recorder, let entry, entry.isFinished, !self.batches.followNewInput else { return false }
+        if entry.intermediates.contains(where: {
+            self.batches.rebuilt.contains($0) || JobOutput(directory: $0).isMissing
+        }) {
+            self.batches.rebuilt.formUnion(entry.intermediates)
+            return false
+        }
+        let (name, observer) = (self.text.jobName(at: offset), self.session.observer)
+        observer.log(.info, "the statement at \(name) finished in an earlier run; change its text to run it again")
+        if self.batches.reported.insert(entry.outputID).inserted {
+            observer.jobEnded(recorder.skip(entry, id: JobID(rawValue: name), name: name, output: ""))
+        }
+        return true
+    }
+
+    /// Returns the words of a statement, the values of its parameters, and the location of the table that it writes.
+    private func identity(of statement: Statement) -> [String] {
+        let text = String(decoding: statement.source[statement.range], as: UTF8.self)
+        var identity = text.split(whereSeparator: \.isWhitespace).map { String($0) }
+        identity += self.session.options.parameters.filter { text.contains("$" + $0.key) }.map {
+            "\($0.key)=\($0.value)"
+        }.sorted()
+        switch statement.kind {
+        case .insert(let name, _, _), .copyFrom(let name, _, _, _):
+            guard case .table(let table, _) = self.session.catalog[self.session.catalog.resolve(name).text],
+                let target = table.external
+            else { break }
+            let option = self.formats.connector(of: target).traits.argumentOption
+            identity += target.paths + [option.flatMap { target.options[$0]?.text } ?? ""]
+        default: break
+        }
+        return identity
+    }
+
+    /// Runs a job and records its commit, or returns nil if an earlier run has finished it.
+    func recording(_ draft: JobDraft, _ run: () throws(QueryError) -> FinishedJob?) throws(QueryError) -> FinishedJob? {
+        let (targets, offset) = (draft.targets.map(\.reference), draft.members[0].offset)
+        // A script that ends replaces its own files instead, which may be on the disk of a lost node.
+        let isExternal = targets.allSatisfy {
+            !$0.isOfFiles && self.formats.connector(of: $0).traits.resource != .console
+        }
+        guard let recorder, !targets.isEmpty, recorder.hasStreams || isExternal else { return try run() }
+        let earlier = self.entry(of: draft)
+        if self.skip(earlier, at: offset) { return nil }
+        let caller = self.caller(ofJobAt: offset)
+        guard earlier?.isFinished != true || !self.batches.followNewInput,
+            var attempt = recorder.attempt(self.keys(of: draft), outputID: caller.outputID, warn: { caller.warn?($0) })
+        else { return try run() }
+        let paths = targets.flatMap(\.paths)
+        if draft.hasDependants, targets.allSatisfy({ $0.isOfFiles && $0.updateOption == nil }),
+            !paths.contains(where: { $0.contains("://") || $0 == "-" })
+        {
+            attempt.entry.intermediates = Set(paths)
+        }
+        let job = try attempt.run(run)
+        if let job { attempt.end(job.summary) }
+        return job
+    }
+
+    /// Returns the caller that the connectors of one job see.
+    func caller(ofJobAt offset: Int) -> ConnectorCaller {
+        let outer = ConnectorCaller.current ?? self.caller
+        let id = BatchAttempt.current?.entry.outputID ?? outer.outputID.map { "\($0)-\(offset)" }
+        return ConnectorCaller(outputID: id, warn: outer.warn, isCancelled: outer.isCancelled)
+    }
+}

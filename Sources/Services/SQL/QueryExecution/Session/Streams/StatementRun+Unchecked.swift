@@ -1,0 +1,49 @@
+internal import Columns
+internal import SQLBinder
+internal import SQLSyntax
+internal import StreamFormats
+
+extension StatementRun {
+    /// The words after which a name refers to a table that is read.
+    private static let readingWords: Set<String> = ["from", "join", "table", "tumble", "hop", "cumulate", "session"]
+
+    /// Looks for a stream among the statements that a check did not reach, because their input does not exist.
+    ///
+    /// Such statements cannot be bound, so their text is searched for the names of unbounded tables.
+    func findUncheckedStream(in statements: [Statement]) {
+        guard self.findings.warning != nil || !self.isValidating else { return }
+        var (found, views) = (self.findings, Set<String>())
+        let (start, wasValidating) = (self.offset, self.isValidating)
+        defer { (self.findings, self.offset, self.isValidating) = (found, start, wasValidating) }
+        for statement in statements {
+            let isUnchecked = statement.range.lowerBound >= start
+            switch statement.kind {
+            case .createTable(_, let table) where table.query == nil:
+                if isUnchecked { try? self.execute([statement], combinesWrites: true) }
+            case .set:
+                if isUnchecked { try? self.execute([statement], combinesWrites: true) }
+            case .createView(let view, _, _):
+                if self.readsUnbounded(statement, views: views) { views.insert(view.name.text.lowercased()) }
+            case .insert, .copyTo, .query:
+                let mode = self.session.settings.mode
+                guard isUnchecked, mode != .batch else { continue }
+                if mode != .auto || self.readsUnbounded(statement, views: views) { found.mayHaveUncheckedStream = true }
+            default: break
+            }
+        }
+    }
+
+    private func readsUnbounded(_ statement: Statement, views: Set<String>) -> Bool {
+        let text = String(decoding: statement.source[statement.range], as: UTF8.self).lowercased()
+        let words: [String] = text.split { !$0.isLetter && !$0.isNumber && !"_'.".contains($0) }.map { String($0) }
+        for (before, name) in zip(words, words.dropFirst()) where Self.readingWords.contains(before) {
+            if views.contains(name) { return true }
+            if case .table(let table, _) = self.session.catalog[name], let reference = table.external,
+                !self.streamFormats.hasEnd(reference)
+            {
+                return true
+            }
+        }
+        return false
+    }
+}
