@@ -23,6 +23,8 @@ package enum CommandLineProgram {
             exit(CommandStatus.refused.code)
         }
         let status = self.run(Array(CommandLine.arguments.dropFirst()), console: console)
+        ProcessOutput.results.drain()
+        ProcessOutput.errors.drain()
         // A detached thread may be blocked in a call to an external system. Skip the exit handlers, which would destroy
         // state that the thread uses.
         if DetachedThread.areRunning || ConnectorCatalog.hasBackgroundThreads { _exit(status.code) }
@@ -50,6 +52,7 @@ package enum CommandLineProgram {
             var command = try self.command(arguments)
             for warning in RepeatedOptions.warnings(about: arguments, of: type(of: command)) { console.note(warning) }
             if command is NodeCommand {
+                ProcessOutput.startQueueing()
                 for note in NodeSettings.notes(on: ProcessInfo.processInfo.environment) { console.note(note) }
             }
             if let command = command as? any ToolCommand { return command.resolveAndPerform(console) }

@@ -5,6 +5,7 @@ internal import Engine
 internal import Environment
 internal import FluentSyntax
 internal import FoundationEssentials
+internal import HTTPCalls
 internal import JobExecution
 internal import PathCalls
 internal import Platform
@@ -155,13 +156,19 @@ struct ClusterBuiltins {
             arguments.count > 1 ? arguments[1] : .nil,
             at: range
         )
+        if let refusal = OutboundClient.writeRefusal {
+            throw EvaluationError(.host(message: "cannot join a cluster: \(refusal)"), at: range)
+        }
         guard let joining = self.context.options.joining else {
             try self.checkIsMember(of: joinParameters.clusterName, at: range)
             return .nil
         }
         do throws(ClusterError) {
             try self.context.membership.join { () throws(ClusterError) in
-                try joining.join(joinParameters, log: { [observer = self.context.observer] in observer.log(.info, $0) })
+                try joining.join(
+                    joinParameters,
+                    log: { [log = self.context.nodeLog] in log.add(Array("\($0)\n".utf8)) }
+                )
             }
         } catch {
             throw EvaluationError(.host(message: "\(error)"), at: range)

@@ -8,19 +8,40 @@ package struct StreamReports: Sendable {
     /// Whether the current worker has reported the status of any stream.
     package private(set) var hasReported = false
 
+    /// The cause of an outage, and whether the current worker would repeat it if it still applied.
+    private var cause: (text: String, isCurrent: Bool)?
+
     package init() {}
 
-    package mutating func note(_ texts: [String]) {
+    /// Applies a worker's report, and returns its notices.
+    @discardableResult
+    package mutating func note(_ report: [String]) -> [ProgramNotice] {
+        let notices = report.compactMap { ProgramNotice(parsing: $0) }
+        let texts = report.filter { ProgramNotice(parsing: $0) == nil }
         if self.hasReported || !texts.isEmpty { (self.texts, self.hasReported) = (texts, true) }
+        if !report.isEmpty || self.cause?.isCurrent == true { self.cause = nil }
+        for case .waiting(let cause) in notices { self.cause = (cause, true) }
+        for case .outage(let cause) in notices { (self.cause, self.hasReported) = ((cause, false), false) }
+        return notices
     }
+
+    package var hasOutage: Bool { self.cause != nil }
 
     /// Records a checkpoint of a view, whose worker reports again only after some seconds.
     package mutating func noteViewCheckpoint(_ number: Int64, at time: Int64) { self.commit = (number, time) }
 
-    package mutating func noteRestart() { self.hasReported = false }
+    package mutating func noteRestart(isFailure: Bool = false) {
+        self.hasReported = false
+        self.cause = isFailure ? nil : self.cause.map { ($0.text, false) }
+    }
 
-    /// Returns the ``StreamStatus`` of each stream, as text.
-    package func statuses(now: Int64) -> [String] {
+    /// Returns the ``StreamStatus`` of each stream, as text, or a placeholder if an outage has preceded all streams.
+    package func statuses(placeholder name: String = "", now: Int64) -> [String] {
+        if self.texts.isEmpty, self.hasOutage {
+            var status = StreamStatus()
+            status.job = name
+            return [self.restarting(after: status, now: now).text]
+        }
         guard !self.hasReported || self.commit != nil else { return self.texts }
         return self.texts.compactMap { text in
             guard var status = StreamStatus(parsing: text) else { return nil }
@@ -28,12 +49,12 @@ package struct StreamReports: Sendable {
                 (status.checkpoint, status.checkpointProblem) = (commit.number, nil)
                 status.checkpointAge = max(0, (status.writtenAt ?? now) - commit.time)
             }
-            return self.hasReported ? status.text : Self.restarting(after: status, now: now).text
+            return self.hasReported ? status.text : self.restarting(after: status, now: now).text
         }
     }
 
     /// Returns the part of a status that stays true after its worker has ended.
-    private static func restarting(after last: StreamStatus, now: Int64) -> StreamStatus {
+    private func restarting(after last: StreamStatus, now: Int64) -> StreamStatus {
         var status = StreamStatus()
         (status.job, status.state, status.writtenAt) = (last.job, JobState.restarting.rawValue, now)
         (status.input, status.output, status.freshness) = (last.input, last.output, last.freshness)
@@ -43,6 +64,7 @@ package struct StreamReports: Sendable {
         status.warnings = last.warnings.filter(\.isPermanent)
         status.restoredCheckpoint = last.checkpoint ?? last.restoredCheckpoint
         status.checkpointAge = last.checkpointAt.map { max(0, now - $0) }
+        if let cause { (status.state, status.warning) = (JobState.created.rawValue, cause.text) }
         return status
     }
 }

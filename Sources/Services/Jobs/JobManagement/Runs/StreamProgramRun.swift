@@ -108,12 +108,13 @@ final class StreamProgramRun: ManagedRun {
     func nodesChanged() { self.wakeup.signal() }
 
     var progress: JobProgressReport? {
+        let name = self.job.checkpoints.first?.stream ?? String(self.program.programName)
         let (situation, reports) = self.state.withLock { ($0.situation, $0.reports) }
         let isExpectingStreams = !reports.hasReported && self.delegated?.expectedNames?.isEmpty != true
         let now = SystemWallClock().millisecondsSince1970
-        let streams = reports.hasReported || isExpectingStreams ? reports.statuses(now: now) : []
+        let streams = reports.hasReported || isExpectingStreams ? reports.statuses(placeholder: name, now: now) : []
         let startup =
-            isExpectingStreams
+            isExpectingStreams && !reports.hasOutage
             ? JobStartup("no stream is running yet: the job \(situation)")
             : JobStartup(streams: streams.compactMap { StreamStatus(parsing: $0) })
         return JobProgressReport(situation: situation, streams: streams, startup: startup)
@@ -162,17 +163,6 @@ final class StreamProgramRun: ManagedRun {
         var sentToken: Int64 = 0
     }
 
-    /// The environment variable that overrides the minimum time that a stream stays on a node before it may be moved.
-    private static let stayVariable = "WEIR_STREAM_STAY_SECONDS"
-
-    private static func supervision(_ policy: RestartPolicy) -> StreamSupervisor.Configuration {
-        var configuration = StreamSupervisor.Configuration(policy)
-        if let seconds = ProcessEnvironment.value(self.stayVariable).flatMap({ Int32($0) }), seconds > 0 {
-            configuration.stayInterval = 1_000 * Int64(seconds)
-        }
-        return configuration
-    }
-
     func run() {
         let isWanted = { self.state.withLock { !$0.isAbandoned } }
         guard let epoch = self.catalog.begin(self.job, by: self.workers.id, whileWanted: isWanted) else { return }
@@ -186,6 +176,11 @@ final class StreamProgramRun: ManagedRun {
         self.state.withLock { $0.epoch = epoch }
         // Read the job's catalog entry only now, because earlier runs can no longer add checkpoints to it.
         guard let job = self.catalog.read() else { return }
+        let inputs = self.runner.inputs(of: job) {
+            self.state.withLock { !$0.isAbandoned && !$0.inputs.contains(.stopRequested) }
+        } waiting: { cause in
+            self.state.withLock { _ = $0.reports.note([ProgramNotice.waiting(cause).text]) }
+        }
         var runState = RunState(
             epoch: epoch,
             supervisor: StreamSupervisor(
@@ -194,7 +189,7 @@ final class StreamProgramRun: ManagedRun {
                 isNew: self.job.runCount == 0,
                 configuration: Self.supervision(self.program.restart)
             ),
-            inputs: self.runner.files(of: job.program) { self.state.withLock { !$0.isAbandoned } }.inputs,
+            inputs: inputs,
             spans: StreamRunSpans(self.traces.recorder.begin(run: job, epoch: epoch))
         )
         if job.handover != nil { runState.trial = ReplacementTrial() } else { self.endTrial(&runState) }
@@ -299,7 +294,7 @@ final class StreamProgramRun: ManagedRun {
 
     /// Records the reason for a restart in this node's log and in the job catalog.
     private func recordRestart(_ restart: StreamSupervisor.Restart, _ epoch: UInt64) {
-        self.state.withLock { $0.reports.noteRestart() }
+        self.state.withLock { $0.reports.noteRestart(isFailure: restart.isFailure) }
         let failure = restart.detail.flatMap { ProgramResult(json: $0)?.failure }.map { ": \($0)" } ?? ""
         let reason = restart.reason + failure
         self.node.note("job-\(self.id) is restarting from its checkpoints: \(reason)")
@@ -443,7 +438,9 @@ final class StreamProgramRun: ManagedRun {
             self.enqueue(.published(checkpoint, incarnation: incarnation))
         case .progress(let streams):
             self.state.withLock { state in
-                state.reports.note(streams)
+                let notices = state.reports.note(streams)
+                // A replacement must fail instead of waiting, so that its predecessor resumes.
+                if !state.isOnTrial { state.inputs += notices.map { .noticed($0, incarnation: incarnation) } }
                 state.unreadReport = streams
             }
         case .streamEnded(let number, let detail): self.delegated?.end(number, with: ProgramResult(json: detail))

@@ -1,0 +1,31 @@
+/// A fact that a worker lists among its stream statuses, where the managers of earlier releases ignore it.
+package enum ProgramNotice: Hashable, Sendable {
+    /// The program is failing, because an external system is unavailable.
+    case outage(String)
+    /// The program is waiting for an external system before it can start a stream.
+    case waiting(String)
+    /// The checkpoint that the stream publishes next has this sum of read positions.
+    case position(Int64, stream: String)
+
+    package var text: String {
+        switch self {
+        case .outage(let cause): "weir-outage \(cause.prefix { !$0.isNewline })"
+        case .waiting(let cause): "weir-waiting \(cause.prefix { !$0.isNewline })"
+        case .position(let sum, let stream): "weir-position \(sum) \(stream)"
+        }
+    }
+
+    package init?(parsing text: String) {
+        let kind = text.prefix { $0 != " " }
+        let rest = text[kind.endIndex...].dropFirst()
+        switch kind {
+        case "weir-outage": self = .outage(String(rest))
+        case "weir-waiting": self = .waiting(String(rest))
+        case "weir-position":
+            let fields = rest.split(separator: " ", maxSplits: 1)
+            guard fields.count == 2, let sum = Int64(fields[0]) else { return nil }
+            self = .position(sum, stream: String(fields[1]))
+        default: return nil
+        }
+    }
+}
