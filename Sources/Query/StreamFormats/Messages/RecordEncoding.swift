@@ -81,13 +81,16 @@ final class RecordEncoding {
         if let times = metadata?.times { self.check(times) }
         let written = self.form == .messages ? keys : nil
         let times = self.timeColumn.map { batch.rows.columns[$0] }
+        let isNumeric = self.timeColumn.map { self.layout.fields[$0].type.isInteger } ?? false
         func append(_ row: Int, _ value: Bytes?) throws(QueryError) {
             let (weight, key) = (weights?[row] ?? 1, written?[row])
             try ChangeEncoder.checkRepetitions(weight)
             for _ in 0..<weight.magnitude {
                 if metadata == nil { unsafe block.append(key: key?.buffer, value: value?.buffer, timestamp: nil) }
                 metadata?.append(row, key: key, value: value, to: block)
-                if let times, !times.isNull(row) { block.setEventTime(microseconds: times.int64s[row]) }
+                if let times, !times.isNull(row) {
+                    block.setEventTime(microseconds: isNumeric ? times.int64s[row].unixMicroseconds : times.int64s[row])
+                }
             }
         }
         switch self.values {
@@ -145,5 +148,14 @@ final class RecordEncoding {
         else { return }
         self.hasWarned = true
         self.layout.warn("a message timestamp is before 1970 or in the future, so the current time is written instead")
+    }
+}
+
+extension Int64 {
+    /// A Unix time in microseconds, whose original unit follows from its magnitude for any date after 1973.
+    fileprivate var unixMicroseconds: Int64 {
+        if self.magnitude < 100_000_000_000 { return self * 1_000_000 }
+        if self.magnitude < 100_000_000_000_000 { return self * 1_000 }
+        return self.magnitude < 100_000_000_000_000_000 ? self : self / 1_000
     }
 }

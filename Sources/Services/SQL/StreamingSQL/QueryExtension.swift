@@ -167,7 +167,9 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
             return nil
         }
         let output = self.outputs[side]
-        let time = self.lowered.query.resultTimes[side]?.column
+        let time =
+            self.lowered.query.resultTimes[side]?.column
+            ?? output.destination?.numericTimeColumn(from: self.lowered.tables)
         let encoder = try output.destination?.makeEncoder(mode: mode, form: form, timeColumn: time)
         return { changes throws(QueryError) in
             guard let encoder else { return ResultSink.append(changes, to: block) }
