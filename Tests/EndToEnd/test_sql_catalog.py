@@ -193,6 +193,10 @@ class Catalog(WithCatalog):
         self.refuses("2BP01", "DROP SECRET s")
         self.assertEqual(self.sql.query("SHOW SECRETS"), [("s",)])
 
+    def test_a_path_that_seems_to_have_credentials_is_accepted_with_a_warning(self):
+        self.sql.run(f"CREATE TABLE t (a TEXT) WITH (path = 'http://{self.nodes[0].http}/healthz?key=1', format = 'csv')")
+        self.assertIn("seems to contain credentials", " ".join(map(str, self.sql.notices)))
+
     def test_a_definition_cannot_have_credentials_in_a_header_or_a_url(self):
         table = f"CREATE TABLE t (a INT) WITH (connector = 'http', url = 'http://{self.nodes[0].http}/%s)"
         self.refuses("42P17", *(table % f"?a=1&{name}={PASSWORD}'" for name in ["api_key", "access_token", "key", "Auth"]),

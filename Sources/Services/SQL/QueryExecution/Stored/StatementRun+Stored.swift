@@ -23,6 +23,7 @@ extension StatementRun {
 
     @discardableResult func use(_ state: CatalogState, of server: ServerCatalog) -> StoredScope {
         let (scope, cancellation, observer) = (StoredScope(state), self.cancellation, self.session.observer)
+        scope.warn = { observer.log(.warning, $0) }
         scope.isAdmin = server.isAdmin
         scope.systemTable = { name throws(QueryError) in try server.views.systemTable(name, in: state) }
         let described = self.session.statements.snapshots

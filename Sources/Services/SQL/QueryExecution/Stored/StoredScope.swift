@@ -19,6 +19,7 @@ final class StoredScope: StoredObjects {
     var isAdmin = true
     var viewTable: ((StoredObject) throws(QueryError) -> any Table)?
     var systemTable: (String) throws(QueryError) -> (any Table)? = { _ in nil }
+    var warn: ((String) -> Void)?
     var expanding: [String] = []
 
     /// Whether the statement is a definition that will be stored.
@@ -142,6 +143,11 @@ final class StoredScope: StoredObjects {
         guard self.isInNewDefinition, !literal.isEmpty,
             Secret.isSecret(name, value: literal) || WebCredentials.areContained(in: literal, ofOption: name)
         else { return }
+        // A path cannot be a secret, so a refusal would leave no way to define its table.
+        guard name != "path" || Secret.isSecret(name, value: literal) else {
+            self.warn.take()?("the path seems to contain credentials, and every user can read a stored definition")
+            return
+        }
         let target =
             WebCredentials.isHeader(name) ? "its value as" : name == "path" ? "the credentials as" : name + " ="
         throw QueryError(
