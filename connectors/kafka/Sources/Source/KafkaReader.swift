@@ -139,7 +139,8 @@ final class KafkaReader: LogReader {
         guard self.missingSplits.insert(split).inserted else { return }
         self.configuration.warnings.report(
             "the topic \(self.splits[split].partition.topic) was deleted or is no longer accessible, so the stream "
-                + "continues without it and without any of its records that were not read yet"
+                + "continues without it and without any of its records that were not read yet",
+            isLoss: !self.splits[split].isAtEnd
         )
         if self.splits[split].doubt(), self.seek(split) { self.staleSplits.insert(split) }
     }

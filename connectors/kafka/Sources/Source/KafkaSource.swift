@@ -168,6 +168,6 @@ extension KafkaSource: LogSource, PacedSource {
     }
 
     package func logWarnings(to log: @escaping @Sendable (String) -> Void) {
-        self.configuration.warnings.send(to: ConnectorCaller.current?.warn ?? log)
+        self.configuration.warnings.send(losses: log, advice: ConnectorCaller.current?.warn)
     }
 }
