@@ -19,6 +19,7 @@ enum ConnectorDefaults {
     private static let prefixes = ["iceberg.", "kafka.", "s3.", "secret."]
     private static let names = [
         "postgres.password", "postgres.url", "postgres.user", "registry.password", "registry.user",
+        "files.assume-moved", "weir.keep-output-before", "weir.development-broker",
     ]
 
     /// Prints a warning for each name that is not a setting of a connector.

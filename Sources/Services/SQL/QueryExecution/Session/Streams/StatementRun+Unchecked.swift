@@ -35,7 +35,12 @@ extension StatementRun {
 
     private func readsUnbounded(_ statement: Statement, views: Set<String>) -> Bool {
         let text = String(decoding: statement.source[statement.range], as: UTF8.self).lowercased()
-        let words: [String] = text.split { !$0.isLetter && !$0.isNumber && !"_'.".contains($0) }.map { String($0) }
+        // After FROM, a comma may also join a table.
+        let tables = text[(text.firstRange(of: "from")?.lowerBound ?? text.startIndex)...].replacing(
+            ",",
+            with: " join "
+        )
+        let words: [String] = tables.split { !$0.isLetter && !$0.isNumber && !"_'.".contains($0) }.map { String($0) }
         for (before, name) in zip(words, words.dropFirst()) where Self.readingWords.contains(before) {
             if views.contains(name) { return true }
             if case .table(let table, _) = self.session.catalog[name], let reference = table.external,
