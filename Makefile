@@ -18,6 +18,7 @@ BUG    ?=
 JOB    ?= word-count
 KIND   ?= both
 KILLS  ?= 200
+LIVES  ?= 100
 SOAK_SECONDS ?= 3600
 # The folder of outside test suites, such as TPC-H. The checks that need it are skipped if it does not exist.
 SUITES ?= ../shared/suites
@@ -188,6 +189,10 @@ bench-postgres-changes: build test-broker ## Compare reading PostgreSQL's change
 chaos-postgres: build test-broker ## Kill nodes and PostgreSQL KILLS=200 times under a join of two tables and an Avro topic
 	scripts/chaos-postgres $(WEIR) --kills $(KILLS)
 
+.PHONY: chaos-life
+chaos-life: build test-broker ## Take LIVES=100 pipelines, from SEED, through restarts, outages, migrations and restores
+	scripts/chaos-life $(WEIR) --parallel 6 $$(seq $(SEED) $$(($(SEED) + $(LIVES) - 1)))
+
 .PHONY: chaos-views
 chaos-views: build test-broker ## Kill nodes and replace a materialized view KILLS=200 times while pandas and JDBC read it
 	@scripts/setup --sql-clients
@@ -247,6 +252,9 @@ verify-full:     ## Run all tests and all long checks on the release build
 verify-remainder: build test-broker
 	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k SQLProcess
 	@$(MAKE) --no-print-directory -o build chaos-views KILLS=9
+	WEIR_POSTGRES=18 scripts/test-end-to-end $(WEIR) -k test_postgres
+	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k test_finished_jobs -k test_restart_outages -k test_punctual_records \
+		-k LongHealth -k test_sql_crashes
 	scripts/test-replacement $(WEIR)
 	scripts/bench-postgres-changes $(WEIR) --filter memory
 
@@ -261,6 +269,7 @@ verify-binary: build test-broker sql-tools
 	scripts/test-jobs $(WEIR) --quick
 	scripts/test-end-to-end $(WEIR)
 	$(SQL_PYTHON) scripts/check-sql $(WEIR) --suites $(SUITES) --only 'generated|family-.*|tpch|tpcds' --seeds 6-7
+	scripts/chaos-life $(WEIR) 0 8
 	scripts/check-released $(WEIR)
 	scripts/check-offers $(WEIR)
 	$(if $(WEIR_RELEASED),scripts/upgrade-cluster $(WEIR_RELEASED) $(WEIR) --catalog)

@@ -6,7 +6,7 @@ from typing import Any
 
 from life_systems import System
 
-Rows = collections.Counter[tuple[int, ...]]
+Rows = collections.Counter[tuple[Any, ...]]
 FIELDS = ["id", "shop", "tick", "ms"]
 # This is the default delay of a FluentAI stream's watermark.
 DELAY_MILLISECONDS = 2000

@@ -1,6 +1,7 @@
 """The Prometheus alert rules that the package installs."""
 import pathlib
 import re
+import shutil
 import socket
 import subprocess
 
@@ -10,6 +11,7 @@ from harness import WEIR
 from postgres_server import Server
 
 RULES = pathlib.Path(__file__).parents[2] / "packaging/prometheus/alerts.yml"
+PROMTOOL = shutil.which(RULES.parents[2] / ".build/promtool/promtool") or "promtool"
 
 
 class AlertRules(test_views.WithViews):
@@ -20,7 +22,7 @@ class AlertRules(test_views.WithViews):
     def test_each_alert_fires_when_it_should(self):
         tests = RULES.with_name("alerts.test.yml")
 
-        done = subprocess.run(["promtool", "test", "rules", tests], capture_output=True, text=True)
+        done = subprocess.run([PROMTOOL, "test", "rules", tests], capture_output=True, text=True)
 
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         self.assertEqual(set(re.findall(r"alert: (\w+)", RULES.read_text())), set(re.findall(r"alertname: (\w+)", tests.read_text())))
