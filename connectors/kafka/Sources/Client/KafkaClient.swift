@@ -138,8 +138,9 @@ struct KafkaClient: ~Copyable {
             unsafe handle = rd_kafka_new(type, settings, buffer, count)
         }
         guard let handle = unsafe handle else {
-            // The library takes ownership of the settings only if it succeeds.
-            unsafe rd_kafka_conf_destroy(settings)
+            // The library takes ownership of the settings only if it succeeds. However, a failure also frees their list
+            // of interceptors, so those of a consumer are leaked instead of being freed twice.
+            if kind == .producer { unsafe rd_kafka_conf_destroy(settings) }
             let reason = configuration.redacted(message)
             throw ConnectorError(.user, retry: .never, "cannot use \(configuration): \(reason); check the properties")
         }
