@@ -1,5 +1,6 @@
 """Streams that restart while an external system is unavailable."""
 import os
+import signal
 import time
 
 import nodes
@@ -75,6 +76,21 @@ class RestartOutages(systems.WithSystems):
         self.outlast({"a.sql": self.writers("topic")["a.sql"], "b.sql": reader}, lambda: setattr(self.registry, "status", 503),
                      lambda: setattr(self.registry, "status", 0), "registry", 65)
         self.expect(lambda: self.rows("topic"), [0, 1, 2])
+
+    def test_a_broker_that_fails_during_a_delivery_is_named_until_it_returns(self):
+        self.start()
+        self.feed_next()
+        job = self.submit(self.write("job.fl", stream(self.calls["topic"])))
+        self.expect(lambda: self.rows("topic"), [1])
+
+        self.broker.process.send_signal(signal.SIGSTOP)
+        self.addCleanup(self.broker.process.send_signal, signal.SIGCONT)
+        self.feed_next()
+
+        eventually(lambda: "Kafka topic t is unreachable" in self.why(job), "the status names the broker", 120)
+        self.broker.process.send_signal(signal.SIGCONT)
+        self.expect(lambda: self.rows("topic"), [1, 2])
+        eventually(lambda: "unreachable" not in self.why(job), "the problem ends", 120)
 
     def test_a_first_submission_to_an_unreachable_system_fails(self):
         self.start()

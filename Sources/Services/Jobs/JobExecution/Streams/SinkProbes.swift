@@ -1,7 +1,7 @@
 internal import ConnectorKit
 internal import WorkerService
 
-/// The check that ends a stopping stream if it is waiting for a sink that cannot be reached.
+/// The check that finds the unreachable ones among the sinks for which a stream is waiting.
 ///
 /// A slow sink answers the probe, so the stream keeps waiting for it. The check does not depend on the writers, which
 /// may run in other processes.
@@ -12,11 +12,25 @@ struct SinkProbes {
 
     private var waits: [WrittenOutput.Sink: (since: Int64, probe: BackgroundCall<Void>?)] = [:]
 
-    /// Throws if a sink did not respond while the stream was waiting for it.
+    /// The sinks whose last probe has failed, for as long as the stream waits for them.
+    private var outages: [WrittenOutput.Sink: (summary: String, cause: String)] = [:]
+
+    var outage: (summary: String, cause: String)? { self.outages.values.min { $0.summary < $1.summary } }
+
+    /// Ends a stopping stream with an error if a sink did not respond while the stream was waiting for it.
     mutating func check(_ job: StreamJob, isAwaited: (WrittenOutput.Sink) -> Bool) throws(ConnectorError) {
+        self.poll(job, isAwaited: isAwaited)
+        guard let (summary, cause) = self.outage else { return }
+        let rest = job.options.store == nil ? "is lost" : "is written when the stream resumes"
+        let message = "the stream was stopped while \(summary) was unreachable, and its pending output \(rest): "
+        throw ConnectorError(.external, retry: .never, message + cause)
+    }
+
+    mutating func poll(_ job: StreamJob, isAwaited: (WrittenOutput.Sink) -> Bool) {
         for (name, sink) in job.endpoints.sinks {
-            guard let sink = sink.remote, isAwaited(name) else {
+            guard isAwaited(name), let sink = sink.remote else {
                 self.waits[name] = nil
+                self.outages[name] = nil
                 continue
             }
             var wait = self.waits[name] ?? (job.now, nil)
@@ -27,11 +41,11 @@ struct SinkProbes {
             }
             let result = wait.probe?.result
             self.waits[name] = result == nil ? wait : nil
-            guard case .failure(let error) = result, error.retry != .never else { continue }
-            let rest = job.options.store == nil ? "is lost" : "is written when the stream resumes"
-            let message =
-                "the stream was stopped while \(sink.summary) was unreachable, and its pending output \(rest): "
-            throw ConnectorError(.external, retry: .never, message + error.message)
+            if case .failure(let error) = result, error.retry != .never {
+                self.outages[name] = (sink.summary, error.message)
+            } else if result != nil {
+                self.outages[name] = nil
+            }
         }
     }
 }

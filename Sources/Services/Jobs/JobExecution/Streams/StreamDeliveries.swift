@@ -37,7 +37,10 @@ struct StreamDeliveries {
     private static let pollMilliseconds: Int64 = 100
     private static let minimumSortBytes = 4 << 20
     private var spans: [WrittenOutput.Sink: OpenSpan] = [:]
-    private var probes = SinkProbes()
+
+    /// The probes for the status, and those for a stop, which must not fail because of an earlier probe.
+    private var statusProbes = SinkProbes()
+    private var stopProbes = SinkProbes()
 
     /// Whether this run created the lineage, in which case no other run can have delivered under its identity.
     private var isFirstRun = false
@@ -261,7 +264,7 @@ struct StreamDeliveries {
         let delivery = self.deliveries.first { self.inProgress[$0.sink] != nil && $0.isBusy && $0.failure != nil }
         return delivery.flatMap { delivery in
             delivery.failure.map { "retrying delivery to \(delivery.sink.rawValue): \($0.message)" }
-        }
+        } ?? self.statusProbes.outage.map { "\($0.summary) is unreachable: \($0.cause)" }
     }
 
     /// Starts delivering a checkpoint's output, traced under `span`, and renews the markers of sinks that have been
@@ -287,6 +290,10 @@ struct StreamDeliveries {
 
     /// Records the deliveries that have finished, and throws an error if any delivery has failed.
     mutating func check() throws(ConnectorError) {
+        // A client library may retry for minutes before a delivery fails.
+        self.statusProbes.poll(self.job) { [deliveries = self.deliveries] name in
+            deliveries.contains { $0.sink == name && $0.isBusy && $0.failure == nil }
+        }
         for delivery in self.deliveries where !delivery.isBusy {
             if self.renewing.remove(delivery.sink) != nil { try self.noteRenewal(by: delivery) }
             guard let number = self.inProgress[delivery.sink] else { continue }
@@ -318,7 +325,7 @@ struct StreamDeliveries {
         // Output that is drained without checkpoints cannot be written later, so its writers use their full timeout.
         guard self.job.state.withLock({ $0.isStopping }), self.job.options.store != nil || !self.job.options.drains
         else { return }
-        try self.probes.check(self.job) { [deliveries = self.deliveries] name in
+        try self.stopProbes.check(self.job) { [deliveries = self.deliveries] name in
             deliveries.first { $0.sink == name }?.isBusy ?? mayBeWriting
         }
     }
