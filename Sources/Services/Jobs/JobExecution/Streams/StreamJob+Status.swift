@@ -110,7 +110,11 @@ extension StreamJob {
         (status.droppingOperator, status.missingFields) = (flow.droppingOperator, flow.missingFields)
         (status.eventTimeHint, status.nilKeys) = (self.unitText, self.keyProblems(flow))
         status.uptime = now
-        guard self.options.store != nil else { return status }
+        if self.options.store != nil { self.addCheckpoints(to: &status, state, now: now, wall: wall) }
+        return status
+    }
+
+    private func addCheckpoints(to status: inout StreamStatus, _ state: State, now: Int64, wall: Int64) {
         status.checkpointInterval = self.options.checkpoints.interval
         status.checkpoint = state.checkpoint?.number
         let checkpointAt = state.checkpoint?.endedAt ?? state.restored.map { min(0, now - (wall - $0.createdAt)) } ?? 0
@@ -126,7 +130,6 @@ extension StreamJob {
         status.checkpointMilliseconds = state.checkpoint?.milliseconds
         status.checkpointBytes = state.checkpoint?.bytes
         status.delivering = state.deliveringSince.map { now - $0 }
-        return status
     }
 
     /// The number of results, which for a view are the changes that its last operator has stored.
@@ -157,6 +160,10 @@ extension StreamJob {
         {
             let text = "no window closes until '\(split)' has a record or becomes idle (idle_after)"
             status.warnings.append(HealthWarning(.stale, .warning, text))
+        }
+        if state.isPostponing, state.phase == .running {
+            let text = "the next checkpoint waits until all splits have caught up, so that the output stays in order"
+            status.warnings.append(HealthWarning(.slow, .note, text))
         }
         let changes = status.warnings.filter(\.isAboutDefinitions).map(\.text)
         status.changedDefinitions = changes.isEmpty ? nil : changes.joined(separator: "; ")

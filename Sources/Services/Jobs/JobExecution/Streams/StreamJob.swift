@@ -62,6 +62,9 @@ package final class StreamJob: Sendable {
         /// The reason why a delivery is being retried, if any.
         var deliveryProblem: String?
 
+        /// Whether the next checkpoint is waiting for a backlog.
+        var isPostponing = false
+
         /// The time at which the current delivery of a checkpoint's output started.
         var deliveringSince: Int64?
 

@@ -1,6 +1,7 @@
 internal import Engine
 internal import JobPlan
 internal import JobsCore
+internal import Synchronization
 internal import WorkerService
 
 /// The order of exactly-once output across checkpoints.
@@ -20,6 +21,7 @@ extension StreamRunner {
                     + "may be out of order, and a job that reads it may drop records as late"
             )
         }
+        self.job.state.withLock { $0.isPostponing = decision == .postpone }
         return decision == .postpone
     }
 }
