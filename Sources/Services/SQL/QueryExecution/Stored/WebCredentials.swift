@@ -17,7 +17,7 @@ enum WebCredentials {
 
     static func areContained(in value: String, ofOption option: String) -> Bool {
         if self.isHeader(option), self.isCredential(option[...], value[...]) { return true }
-        guard value.lowercased().hasPrefix("http") else { return false }
+        guard ["http://", "https://"].contains(where: value.lowercased().hasPrefix) else { return false }
         return value.drop { $0 != "?" }.dropFirst().split(separator: "&").contains { field in
             let parts = field.split(separator: "=", maxSplits: 1)
             // An unescaped ? in a password moves the rest of the password and the host into the query.
