@@ -77,7 +77,8 @@ class Pipeline:
         path = sink.directory / "words.txt"
         if self.language == "sql":
             return f"""CREATE TABLE words (word TEXT, n BIGINT) WITH ({sink.options('words', True)});
-                INSERT INTO words SELECT word, count(*) FROM read_csv('{path}', header => false) AS lines (word) GROUP BY word;\n"""
+                COPY (SELECT word, count(*) FROM read_csv('{path}', header => false) AS lines (word) GROUP BY word) TO '{path}.parquet';
+                INSERT INTO words FROM '{path}.parquet';\n"""
         return f"""(define-mapreduce words :input (distributed-files "{path}") :output {sink.call('words', True)}
               :map (lambda (word) (emit word 1))
               :reduce (lambda (word ones) (emit word {{:word word :n (sum ones)}})))

@@ -19,7 +19,7 @@ import s3server
 Record = dict[str, Any]
 CASTAGNOLI = 0x82F63B78
 CRC_TABLE = [functools.reduce(lambda value, _: value >> 1 ^ CASTAGNOLI * (value & 1), range(8), byte) for byte in range(256)]
-DELETE_RECORDS, CREATE_PARTITIONS = 21, 37
+DELETE_RECORDS = 21
 
 
 def varint(number: int) -> bytes:
@@ -127,8 +127,7 @@ class Kafka(System):
 
     def add_split(self) -> None:
         super().add_split()
-        body = struct.pack(">i", 1) + broker.text("events") + struct.pack(">iii?", self.splits, -1, 10_000, False)
-        broker.ask(self.broker.address, "adding a partition", CREATE_PARTITIONS, 0, body)
+        broker.grow_topic(self.broker.address, "events", self.splits)
 
     def expire(self) -> None:
         for split, end in self.ends.items():

@@ -133,8 +133,11 @@ class SharedFolders(WithPlaces):
                     place.remove(*parts(place, folder))
 
     def test_a_missing_directory_stops_a_stream_until_it_is_created(self):
-        self.feed(1)
+        self.feed()
         self.weir(*(run := ["run", self.script("out"), "--state", "state", "--resume", *IDLE]))
+        # A resumed run takes no checkpoint at its start, so its last checkpoint has this row's file.
+        self.feed(1)
+        self.weir(*run)
         (self.directory / "out").rename(self.directory / "moved")
         self.assertIn("create the directory", self.weir(*run, status=1).stderr)
         (self.directory / "out").mkdir()
