@@ -197,15 +197,26 @@ class Catalog(WithCatalog):
         self.sql.run(f"CREATE TABLE t (a TEXT) WITH (path = 'http://{self.nodes[0].http}/healthz?key=1', format = 'csv')")
         self.assertIn("seems to contain credentials", " ".join(map(str, self.sql.notices)))
 
-    def test_a_definition_cannot_have_credentials_in_a_header_or_a_url(self):
-        table = f"CREATE TABLE t (a INT) WITH (connector = 'http', url = 'http://{self.nodes[0].http}/%s)"
-        self.refuses("42P17", *(table % f"?a=1&{name}={PASSWORD}'" for name in ["api_key", "access_token", "key", "Auth"]),
-                     *(table % f"', headers = {{'{name}': '{PASSWORD}'}}" for name in ["Cookie", "X-Auth-Key", "X-Session-Id"]),
-                     table % f"', 'headers.x-user' = 'Bearer {PASSWORD}'",
-                     *(f"""CREATE TABLE t (a INT) WITH (connector = 'postgres', table_name = 't',
-                           url = 'postgresql://127.0.0.1:{self.nodes[0].sql_port}{mark}{PASSWORD}@{self.nodes[0].http}/d')"""
-                       for mark in "?/"), saying="contains credentials")
+    def test_credentials_in_a_header_or_a_url_cause_a_warning_and_are_hidden_from_readers(self):
+        table = f"CREATE OR REPLACE TABLE t (a INT) WITH (connector = 'http', url = 'http://{self.nodes[0].http}/%s)"
+        reader = self.connect("read")
+        for options in (*(f"?a=1&{name}={PASSWORD}'" for name in ["api_key", "access_token", "key", "Auth"]),
+                        *(f"', headers = {{'Accept': 'a', '{name}': '{PASSWORD}'}}" for name in ["Cookie", "X-Session-Id"]),
+                        f"', 'headers.x-user' = 'Bearer ' || '{PASSWORD}'"):
+            self.sql.notices.clear()
+
+            self.sql.run(table % options)
+
+            self.assertIn("seems to contain credentials", str(self.sql.notices), options)
+            self.assertIn(PASSWORD, str(self.sql.query("SHOW CREATE TABLE t")))
+            self.assertNotIn(PASSWORD, str(reader.query("SHOW CREATE TABLE t")))
         self.sql.run(table % "?author=a@b&code=DE', headers = {'Accept': 'text/csv', 'X-Partition-Key': 'a'}")
+        self.assertEqual(reader.query("SHOW CREATE TABLE t"), self.sql.query("SHOW CREATE TABLE t"))
+
+    def test_a_password_with_the_delimiters_of_a_url_is_refused(self):
+        self.refuses("42P17", *(f"""CREATE TABLE t (a INT) WITH (connector = 'postgres', table_name = 't',
+                                url = 'postgresql://127.0.0.1:{self.nodes[0].sql_port}{mark}{PASSWORD}@{self.nodes[0].http}/d')"""
+                                for mark in "?/"), saying="contains credentials")
 
     def test_any_header_can_be_a_secret(self):
         received = []

@@ -53,6 +53,8 @@ package final class SQLParser {
         }
     }
 
+    package static func tokens(of bytes: [UInt8]) throws(QueryError) -> [Token] { try Lexer.tokens(of: bytes) }
+
     /// Parses text that consists of one expression.
     package static func expression(_ text: String) throws(QueryError) -> ExpressionSyntax {
         let parser = try SQLParser(Array(text.utf8))

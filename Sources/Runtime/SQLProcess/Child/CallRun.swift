@@ -190,7 +190,8 @@ final class CallRun: Sendable {
             let objects = stored.map { object in
                 JSONValue([
                     "name": .string(object.name), "kind": .string(object.kind.rawValue),
-                    "columns": Self.columns(object.definition.fields), "definition": .string(object.definition.text),
+                    "columns": Self.columns(object.definition.fields),
+                    "definition": .string(session.queries.definition(of: object)),
                     "dependencies": .array(
                         object.definition.dependencies.compactMap { names[$0.key].map { .string($0) } }
                     ),

@@ -70,6 +70,9 @@ extension QuerySession {
 
     package func storedObjects() throws(QueryError) -> [StoredObject] { try self.server?.store.cached().objects ?? [] }
 
+    /// Returns the definition of a stored object as this session may see it.
+    package func definition(of object: StoredObject) -> String { self.server?.text(of: object) ?? "" }
+
     /// Returns a number that changes whenever a cached plan may have become outdated by stored DDL.
     func catalogVersion() throws(QueryError) -> UInt64 { try self.server?.store.cached().version ?? 0 }
 
@@ -118,6 +121,12 @@ extension QuerySession {
 }
 
 extension ServerCatalog {
+    /// Returns the definition of an object as this session may see it.
+    func text(of object: StoredObject) -> String {
+        self.isAdmin || object.kind == .function
+            ? object.definition.text : WebCredentials.masking(object.definition.text)
+    }
+
     /// Returns the objects for the system catalogs.
     func listing(of state: CatalogState) -> StoredListing {
         let kinds: [StoredObject.Kind: ListedRelation.Kind] = [
@@ -134,7 +143,7 @@ extension ServerCatalog {
                     name: object.bareName,
                     kind: kind,
                     fields: object.definition.fields,
-                    definition: kind == .table ? nil : Self.query(in: Array(object.definition.text.utf8))
+                    definition: kind == .table ? nil : Self.query(in: Array(self.text(of: object).utf8))
                 )
             }
         }

@@ -114,7 +114,7 @@ extension StatementRun {
         case .stored(.show(let listing)): return try self.names(listing, in: server.store.latest()).map { [$0] }
         case .stored(.showCreate(let name, let isFunction)):
             let object = try self.object(name, isFunction ? .function : .table, in: server.store.latest())
-            return [[object.name, object.definition.text]]
+            return [[object.name, server.text(of: object)]]
         case .stored(.refresh(let name)):
             guard server.isAdmin else { throw .needsAdmin(to: "refresh a view") }
             let view = try self.view(name, in: server.store.latest())

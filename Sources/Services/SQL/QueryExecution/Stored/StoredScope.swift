@@ -143,18 +143,19 @@ final class StoredScope: StoredObjects {
         guard self.isInNewDefinition, !literal.isEmpty,
             Secret.isSecret(name, value: literal) || WebCredentials.areContained(in: literal, ofOption: name)
         else { return }
-        // A path cannot be a secret, so a refusal would leave no way to define its table.
-        guard name != "path" || Secret.isSecret(name, value: literal) else {
-            self.warn.take()?("the path seems to contain credentials, and every user can read a stored definition")
-            return
-        }
         let target =
             WebCredentials.isHeader(name) ? "its value as" : name == "path" ? "the credentials as" : name + " ="
-        throw QueryError(
-            "invalid-definition",
-            "the option \(name) contains credentials, but every user can read a stored definition",
-            help: "run CREATE SECRET name AS '…', and write \(target) SECRET name"
-        )
+        let help = "run CREATE SECRET name AS '…', and write \(target) SECRET name"
+        // Earlier releases accepted the credentials that only their names suggest, and a path cannot be a secret.
+        guard Secret.isSecret(name, value: literal) else {
+            let warning =
+                "the option \(name) seems to contain credentials, which only administrators see in the definition, but "
+                + "which plans, errors and backups can show"
+            self.warn.take()?(name == "path" ? warning : "\(warning); \(help)")
+            return
+        }
+        let message = "the option \(name) contains credentials, but every user can read a stored definition"
+        throw QueryError("invalid-definition", message, help: help)
     }
 
     func checkTemporary(_ name: String) throws(QueryError) {

@@ -1,4 +1,5 @@
 internal import FluentSyntax
+internal import SQLSyntax
 
 /// A detector for credentials in HTTP headers and in the query of a URL, whose names each service chooses freely.
 enum WebCredentials {
@@ -23,6 +24,32 @@ enum WebCredentials {
             // An unescaped ? in a password moves the rest of the password and the host into the query.
             return parts.first?.contains("@") == true || parts.count == 2 && self.isCredential(parts[0], parts[1])
         }
+    }
+
+    /// Returns a definition in which the strings with credentials are masked, together with the rest of their options.
+    static func masking(_ definition: String) -> String {
+        var bytes = Array(definition.utf8)
+        guard let tokens = try? SQLParser.tokens(of: bytes) else { return definition }
+        var (option, isInHeaders, isMasking, masked) = ("", false, false, [Range<Int>]())
+        for (token, next) in zip(tokens, tokens.dropFirst()) {
+            if [",", "(", "}"].contains(where: token.matches) { (option, isMasking) = ("", false) }
+            if token.matches("}") { isInHeaders = false }
+            if token.kind != .symbol, token.text.lowercased() == "headers" {
+                isInHeaders = true
+                continue
+            }
+            if option.isEmpty, [":", "=", ":="].contains(where: next.matches) {
+                option = (isInHeaders ? "headers." : "") + token.text.lowercased()
+                continue
+            }
+            guard token.kind == .string else { continue }
+            isMasking =
+                isMasking || self.areContained(in: token.text, ofOption: option)
+                || Secret.isSecret("", value: token.text)
+            if isMasking { masked.append(token.range) }
+        }
+        for range in masked.reversed() { bytes.replaceSubrange(range, with: "'\(Secret.mask)'".utf8) }
+        return String(decoding: bytes, as: UTF8.self)
     }
 
     private static func isCredential(_ name: Substring, _ value: Substring) -> Bool {
