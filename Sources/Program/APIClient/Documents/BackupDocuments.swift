@@ -32,6 +32,9 @@ package struct BackupManifest: Codable, Sendable {
         /// The streams whose savepoints are in the folder named after the job.
         package var streams: [String] = []
 
+        /// Whether the program had started to commit a batch job, or nil in the backups of earlier releases.
+        package var hasCommittedBatch: Bool?
+
         package init(id: String, submission: SubmissionDocument) { (self.id, self.submission) = (id, submission) }
     }
 

@@ -86,6 +86,12 @@ struct RestoreBackupCommand: ToolCommand {
                     "warning: \(job.id) adds to its earlier output, so input that it reads again appears twice"
                 )
             }
+            for job in jobs where job.hasCommittedBatch == true && job.submission.from == nil {
+                console.note(
+                    "warning: \(job.id) starts without a savepoint, so its finished batch jobs run again, and those that "
+                        + "append repeat their rows"
+                )
+            }
             if backup.manifest.spaceCount > 0, jobs.contains(where: { !QueryFile.isSQL($0.submission.name ?? "") }) {
                 console.note(
                     "warning: the programs evaluate their top-level forms again, including any writes and messages"

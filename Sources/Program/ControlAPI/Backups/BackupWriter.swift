@@ -166,6 +166,7 @@ struct BackupWriter {
         var entry = BackupManifest.Job(id: JobName.text(of: job.id), submission: document.submission)
         (entry.secrets, entry.isMasked) = (document.secrets, isMasked)
         entry.isRunning = !job.state.isTerminal && !job.isCancelRequested
+        entry.hasCommittedBatch = job.outputs.contains(where: BatchLedger.isLine)
         entry.submission.restarts = program.restart.limit
         entry.submission.restartDelay = program.restart.delays.map { UInt32(clamping: $0.lowerBound) }
         entry.submission.longestRestartDelay = program.restart.delays.map { UInt32(clamping: $0.upperBound) }
