@@ -473,7 +473,7 @@ let programs: [Target] = [
             "SchemaRegistry", "ObjectStorage", "RemoteStorage",
             "ConnectorKit", "FilesConnector", "StdoutConnector", "GeneratorConnector", "KafkaConnector",
             "PostgresConnector", "IcebergConnector",
-            "HTTPConnector", "HTTPCalls", "HTTPCore", "StreamFormats", "TableFormats", "TableKit",
+            "HTTPConnector", "HTTPCalls", "HTTPCore", "Platform", "StreamFormats", "TableFormats", "TableKit",
         ],
         isCold: true
     ),
@@ -537,7 +537,7 @@ let connectors: [Target] =
         "kafka",
         "KafkaConnector",
         ["CKafkaTimers", "Columns", "CRdkafka", "PathCalls", "RegularExpressions", "TableKit"],
-        testKit: ["KafkaTestKit"]
+        testKit: ["KafkaTestKit", "SeedKit"]
     )
 
 let testTargets: [Target] = [

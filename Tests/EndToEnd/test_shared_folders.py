@@ -197,6 +197,15 @@ class SharedFolders(WithPlaces):
         table = "CREATE TABLE t (id INT, k TEXT) WITH (path = 'disk/json', follow = true, hive_partitioning = false);"
         self.assertEqual(self.rows(table + "FROM t", *IDLE), ["0,", "1,", "2,", "3,"])
 
+    def test_a_fluentai_append_with_other_columns_warns(self):
+        self.feed(1)
+        program = """(define-stream-processor job :source (distributed-files "input.jsonl" :format 'json) :time :id
+          :sink (distributed-path "typed" :format 'parquet :append true :columns [[:id 'integer] [:%s 'string]]) (filter :id))"""
+        for column, warning in ("price", ""), ("price", ""), ("cost", "'price' will be NULL in the new rows"):
+            errors = self.weir("run", self.write("job.fl", program % column)).stderr
+            self.assertIn(warning, errors)
+            self.assertEqual(errors.count("other columns"), bool(warning))
+
     def test_an_append_with_other_columns_warns(self):
         self.feed(1)
         for place, mode in zip(self.places.values(), ["stream", "batch"], strict=True):
@@ -268,7 +277,7 @@ class RestoredOutput(WithPlaces):
 
         self.assertIn("with --overwrite", self.weir(*restore, status=1).stderr)
         self.assertEqual(stored(self.bucket, "batch"), [1])
-        self.weir(*restore, "--overwrite")
+        self.assertIn("its finished batch jobs run again", self.weir(*restore, "--overwrite").stderr)
 
         self.expect(lambda: [stored(self.bucket, "batch"), stored(self.bucket)], [[2], [1, 2]])
 

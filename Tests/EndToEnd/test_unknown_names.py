@@ -53,6 +53,7 @@ WARNINGS = [
     (["sql", "CREATE TABLE t (a TEXT); COPY t FROM 'in.csv' (overwrite)"], "overwrite has no effect"),
     (["sql", "CREATE TABLE t WITH (path = 'in.csv'); FROM t /*+ OPTION('skip' = 1) */"], "OPTION has no effect"),
     (["sql", "CREATE TABLE t WITH (path = 'in.csv'); FROM t x /*+ OPTIONS('skip' = 1) */"], "in this position"),
+    (["sql", "CREATE TABLE t WITH (path = 'in.csv', key_format = 'raw'); FROM t"], "key_format has no effect"),
     (["sql", "COPY (SELECT 1 AS a) TO 'out.csv' (types {'a': 'TEXT'})"], "types have no effect"),
     *((["sql", f"FROM read_csv('in.csv', {name} => 0)"], f"{name} has no effect") for name in ["auto_detect", "new_line"]),
     *((["sql", "--mode", mode, f"CREATE TABLE t (a TEXT) WITH (path = '{mode}', dateformat = '%d'); INSERT INTO t FROM 'in.csv'"],

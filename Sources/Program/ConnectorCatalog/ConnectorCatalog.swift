@@ -5,6 +5,7 @@ internal import HTTPConnector
 internal import IcebergConnector
 internal import KafkaConnector
 internal import ObjectStorage
+internal import Platform
 internal import PostgresConnector
 internal import RemoteStorage
 internal import SchemaRegistry
@@ -115,6 +116,9 @@ package struct ConnectorCatalog: ListingResolver {
     package func makeStreamSink(_ call: ConnectorSettings) throws(ConnectorError) -> any StreamSink {
         for factory in try self.factories(of: call, as: "sink") {
             if let sink = try TypedRecords.streamSink(call, of: factory) {
+                let log: @Sendable (String) -> Void = { ProcessOutput.writeErrors(Array("warning: \($0)\n".utf8)) }
+                let warn = ConnectorCaller.current?.warn ?? log
+                FormatCatalog(connectors: self, warn: warn).warnOfOtherColumns(appendedBy: call)
                 return try MessageRecords(call, self).adapted(stream: sink)
             }
         }

@@ -17,7 +17,11 @@ package struct StreamFormats: Sendable {
     }
 
     func options(of reference: TableReference) throws(QueryError) -> StreamOptions {
-        try StreamOptions(reference, among: self.connectors.listed)
+        let options = try StreamOptions(reference, among: self.connectors.listed)
+        if options.messages.keyFormat != nil, ![.messages, .entries].contains(options.traits.resource) {
+            self.formats.warn("the option key_format has no effect, because only messages and entries have keys")
+        }
+        return options
     }
 
     /// Returns whether a table can be read only as a stream, because it is unbounded or consists of messages.

@@ -1,8 +1,18 @@
 package import Columns
-internal import ConnectorKit
+package import ConnectorKit
 package import SQLBinder
 
 extension FormatCatalog {
+    /// Warns if a FluentAI stream adds typed files to a directory whose last file has other columns.
+    package func warnOfOtherColumns(appendedBy call: ConnectorSettings) {
+        guard call.boolean("append") == true, let format = call.text("format"),
+            case .string(let path)? = call.arguments.first,
+            let fields = try? TypedRecords.storedFields(of: call)
+        else { return }
+        let reference = TableReference(paths: [path], options: ["append": TableOption(.text("true"))])
+        self.warnOfOtherColumns(fields, in: reference, format: format)
+    }
+
     /// Warns if typed files are added to a directory whose last file has other columns.
     ///
     /// Readers match columns by name, so a renamed column would read as NULL in one part of the files.

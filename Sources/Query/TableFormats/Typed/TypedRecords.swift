@@ -71,6 +71,12 @@ package enum TypedRecords {
         return files.encoding(with: parts)
     }
 
+    /// Returns the columns that the files of a typed sink store, or nil if its format has no types.
+    static func storedFields(of call: ConnectorSettings) throws(ConnectorError) -> [Field]? {
+        let partitions = call.texts("partition-by") ?? []
+        return try Self.parts(of: call, summary: call.name)?.fields.filter { !partitions.contains($0.name) }
+    }
+
     private static func transcoding(_ sink: any RowStreamSink, fields: [Field]) -> TranscodingSink {
         TranscodingSink(sink, taking: .lines) { () throws(ConnectorError) -> TranscodingSink.Transcoder in
             let rows = RecordRows(fields, summary: sink.summary)
