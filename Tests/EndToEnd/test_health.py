@@ -83,6 +83,17 @@ class Health(WithHealth):
         self.assertNotIn("zero", self.notices("REFRESH MATERIALIZED VIEW total; TABLE total"))
         self.assertEqual(self.status("total"), "running")
 
+    def test_a_failed_refresh_appears_in_the_reports_of_the_job(self):
+        path = self.write("prices.csv", "v\n2\n")
+        self.sql.run(f"CREATE MATERIALIZED VIEW prices AS SELECT 10 / v AS p FROM '{path}'")
+        path.write_text("v\n0\n")
+
+        self.assertIn("by zero", self.notices("REFRESH MATERIALIZED VIEW prices"))
+
+        self.assertIn("by zero", str(self.warnings(self.status("prices", "job"), "failed")))
+        for command in ["why", "prices"], ["job", "prices"]:
+            self.assertIn("by zero", " ".join(self.weir(*command, check=False).stdout.split()))
+
     def test_create_waits_for_the_windows_that_a_silent_split_holds_back(self):
         self.lines("visits-1", *events(0))
         self.lines("visits-2", *events(1, 2, 3))

@@ -1,6 +1,6 @@
 package import ClusterService
-package import DataService
-package import EventualService
+import DataService
+import EventualService
 import HTTPTypes
 import Hummingbird
 import HummingbirdCore
@@ -8,8 +8,9 @@ internal import JobManagement
 import JobsCore
 import Logging
 import NIOCore
+package import NodeRuntime
 package import ProgramRuntime
-package import SQLProcess
+import SQLProcess
 package import Telemetry
 
 /// The HTTP API of a node.
@@ -35,6 +36,7 @@ package struct ControlServer: Sendable {
     private let data: ClusterDataLog
     private let eventual: EventualNodeService
     private let sql: SQLNodeService
+    private let services: HostedServices
     private let runtime: RuntimeConfiguration
     private let address: NodeAddress
     private let access: ControlAccess
@@ -45,10 +47,7 @@ package struct ControlServer: Sendable {
     static let name = "weir"
 
     package init(
-        node: ClusterNode,
-        data: ClusterDataLog,
-        eventual: EventualNodeService,
-        sql: SQLNodeService,
+        services: HostedServices,
         runtime: RuntimeConfiguration,
         address: NodeAddress,
         access: ControlAccess = ControlAccess(),
@@ -56,10 +55,11 @@ package struct ControlServer: Sendable {
     ) {
         self.traces = traces
         self.access = access
-        self.node = node
-        self.data = data
-        self.eventual = eventual
-        self.sql = sql
+        self.services = services
+        self.node = services.node
+        self.data = services.data
+        self.eventual = services.eventual
+        self.sql = services.sql
         self.runtime = runtime
         self.address = address
     }
@@ -108,7 +108,7 @@ package struct ControlServer: Sendable {
         KeyValueRoutes(node: self.node, maps: maps).add(to: router)
         let data = DataAccess(node: self.node, log: self.data, groups: maps)
         self.addRoutes(of: data, to: router)
-        JobRoutes(node: self.node, data: self.data, runtime: self.runtime, recorder: self.traces.recorder).add(
+        JobRoutes(self.services, runtime: self.runtime, recorder: self.traces.recorder).add(
             to: router
         )
         MetricRoutes(node: self.node, runtime: self.runtime).add(to: router)

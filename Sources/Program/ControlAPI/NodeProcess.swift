@@ -59,10 +59,7 @@ package final class NodeProcess: Sendable {
         self.services = services
         if let tokens = access.tokens { services.sql.setTokens(tokens.firstContents) }
         self.server = ControlServer(
-            node: node,
-            data: services.data,
-            eventual: services.eventual,
-            sql: services.sql,
+            services: services,
             runtime: runtime,
             address: http,
             access: access,

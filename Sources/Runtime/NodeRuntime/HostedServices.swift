@@ -8,7 +8,7 @@ internal import Engine
 internal import Environment
 package import EventualService
 internal import JobManagement
-internal import JobsCore
+package import JobsCore
 package import ProgramRuntime
 internal import RaftKV
 package import SQLProcess
@@ -126,6 +126,11 @@ package final class HostedServices: Sendable {
 
     private func service<Service: NodeService>(_ type: Service.Type) -> Service? {
         self.running.withLock { $0.compactMap { $0 as? Service }.first }
+    }
+
+    /// Returns the warnings about views that belong to the health of their jobs, and may block on other nodes.
+    package func viewWarnings(of jobs: [JobCatalog.Job]) -> [UInt64: [HealthWarning]] {
+        self.service(ViewNodeService.self)?.warnings(of: jobs) ?? [:]
     }
 
     /// The node service that hosts the services defined by programs, or nil until it has started.

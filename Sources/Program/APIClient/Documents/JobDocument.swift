@@ -203,8 +203,13 @@ package struct JobDocument: Codable, Sendable {
     /// Creates the document for a job.
     ///
     /// For a running job, `progress` is the report from the node that manages it. A list of jobs has only
-    /// the `health` from that report.
-    package init(_ job: JobCatalog.Job, _ progress: JobProgressReport?, health: JobHealth? = nil) {
+    /// the `health` from that report. `warnings` concern the view that the job maintains.
+    package init(
+        _ job: JobCatalog.Job,
+        _ progress: JobProgressReport?,
+        health: JobHealth? = nil,
+        ofView warnings: [HealthWarning] = []
+    ) {
         let now = SystemWallClock().millisecondsSince1970
         self.id = JobName.text(of: job.id)
         self.program = job.program.name
@@ -220,8 +225,8 @@ package struct JobDocument: Codable, Sendable {
         }
         self.checkpoints = checkpoints.isEmpty ? nil : checkpoints
         let health = progress.map { job.health($0, now: now) } ?? job.health(reported: health, now: now)
-        self.progress = progress.map { Progress($0, health, now: now) }
-        self.health = job.hasHealth ? health : nil
+        self.progress = progress.map { Progress($0, health, ofView: warnings, now: now) }
+        self.health = job.hasHealth || !warnings.isEmpty ? health.adding(warnings) : nil
         let restarts = Restarts(job, now: now)
         self.restarts = restarts.count == 0 ? nil : restarts
         self.trace = job.program.trace?.trace.text
@@ -232,8 +237,9 @@ package struct JobDocument: Codable, Sendable {
 }
 
 extension JobDocument.Progress {
-    fileprivate init(_ report: JobProgressReport, _ health: JobHealth, now: Int64) {
+    fileprivate init(_ report: JobProgressReport, _ health: JobHealth, ofView warnings: [HealthWarning], now: Int64) {
         var streams = report.streams.compactMap { StreamStatus(parsing: $0) }
+        for index in streams.indices { streams[index].warnings += warnings }
         // A failure concerns all streams of the program.
         if let failure = health.warnings.first, [.failed, .restarting, .restarted].contains(failure.kind) {
             for index in streams.indices {

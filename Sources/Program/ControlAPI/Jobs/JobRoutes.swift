@@ -12,6 +12,7 @@ internal import JobManagement
 import JobsCore
 import NIOCore
 import NIOPosix
+import NodeRuntime
 import Platform
 import ProgramRuntime
 import Telemetry
@@ -41,12 +42,14 @@ struct JobRoutes {
     let node: ClusterNode
     let jobs: JobsClient
     let reviews: ProgramReviews
+    private let services: HostedServices
     private let recorder: SpanRecorder
 
-    init(node: ClusterNode, data: any DataLog, runtime: RuntimeConfiguration, recorder: SpanRecorder) {
-        self.node = node
-        self.jobs = JobsClient(node)
-        self.reviews = ProgramReviews(runtime, data: data)
+    init(_ services: HostedServices, runtime: RuntimeConfiguration, recorder: SpanRecorder) {
+        self.services = services
+        self.node = services.node
+        self.jobs = JobsClient(services.node)
+        self.reviews = ProgramReviews(runtime, data: services.data)
         self.recorder = recorder
     }
 
@@ -72,7 +75,8 @@ struct JobRoutes {
         router.get("/v1/jobs/:id") { request, context in
             let job = try await self.job(try Self.id(context), waiting: Self.wait(request))
             let progress = !job.state.isTerminal ? await self.jobs.progress(of: job) : nil
-            return Self.response(try Self.text(job, progress, starting: progress?.startup))
+            let ofView = try await self.viewWarnings(of: [job])[job.id] ?? []
+            return Self.response(try Self.text(job, progress, starting: progress?.startup, ofView: ofView))
         }
         router.post("/v1/jobs/:id/rescale") { request, context in
             try await self.recorder.traced(request, "POST /v1/jobs/:id/rescale") {
@@ -124,11 +128,20 @@ struct JobRoutes {
         let client = self.jobs
         async let reported = client.health(of: jobs)
         let (startups, health) = await (client.startups(of: jobs), reported)
+        let ofViews = try await self.viewWarnings(of: jobs)
         // Encoding many jobs takes long enough to delay other requests.
         return try await NIOThreadPool.singleton.runIfActive {
-            let texts = try jobs.map { try Self.text($0, starting: startups[$0.id], health: health[$0.id]) }
+            let texts = try jobs.map {
+                try Self.text($0, starting: startups[$0.id], health: health[$0.id], ofView: ofViews[$0.id] ?? [])
+            }
             return Self.response("[" + texts.joined(separator: ",") + "]")
         }
+    }
+
+    private func viewWarnings(of jobs: [JobCatalog.Job]) async throws -> [UInt64: [HealthWarning]] {
+        guard jobs.contains(where: \.program.isView) else { return [:] }
+        let services = self.services
+        return try await NIOThreadPool.singleton.runIfActive { services.viewWarnings(of: jobs) }
     }
 
     private func submit(_ request: Request, _ context: ControlContext, _ span: OpenSpan) async throws -> Response {
@@ -408,11 +421,12 @@ struct JobRoutes {
         _ progress: JobProgressReport? = nil,
         starting: JobStartup? = nil,
         health: JobHealth? = nil,
+        ofView warnings: [HealthWarning] = [],
         remarks: [String] = []
     ) throws -> String {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-        var document = JobDocument(job, progress, health: health)
+        var document = JobDocument(job, progress, health: health, ofView: warnings)
         document.starting = starting
         document.remarks = remarks.isEmpty ? nil : remarks
         let text = String(decoding: try encoder.encode(document), as: UTF8.self)

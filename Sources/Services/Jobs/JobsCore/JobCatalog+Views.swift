@@ -107,19 +107,7 @@ extension JobCatalog {
     /// The query whose response ``generationJobs(from:)`` decodes.
     package static let generationsQuery: [UInt8] = [1]
 
-    package var generationJobs: [GenerationJob] {
-        self.jobs.compactMap { job in
-            guard job.program.isView, let key = job.program.key else { return nil }
-            return GenerationJob(
-                id: job.id,
-                generation: String(decoding: key.bytes, as: UTF8.self),
-                epoch: job.epoch,
-                state: job.isRetrying ? .failed : job.state,
-                isRetired: job.isCancelRequested,
-                checkpoint: job.checkpoints.first
-            )
-        }
-    }
+    package var generationJobs: [GenerationJob] { self.jobs.compactMap(GenerationJob.init) }
 
     var generationsReply: [UInt8] {
         var writer = ByteWriter()
@@ -200,4 +188,19 @@ extension StreamSupervisor.CopyCommand {
 extension SlotQueue {
     /// The number of running views that share one slot, because most views are idle most of the time.
     package static let viewsPerSlot = 8
+}
+
+extension GenerationJob {
+    /// Describes a job, or returns nil if it does not belong to a view.
+    package init?(_ job: JobCatalog.Job) {
+        guard job.program.isView, let key = job.program.key else { return nil }
+        self.init(
+            id: job.id,
+            generation: String(decoding: key.bytes, as: UTF8.self),
+            epoch: job.epoch,
+            state: job.isRetrying ? .failed : job.state,
+            isRetired: job.isCancelRequested,
+            checkpoint: job.checkpoints.first
+        )
+    }
 }

@@ -32,7 +32,7 @@ struct ViewSample: Sendable {
         // An idle view takes no checkpoints, and instead confirms that its last one is still complete.
         self.checkpointAt = [self.checkpointAt, reported.checkpointAt].compactMap(\.self).max()
         var warnings =
-            reported.warnings + self.health.warnings.filter { $0.kind != .missedChange || !reported.has(.missedChange) }
+            self.health.warnings.filter { $0.kind != .missedChange || !reported.has(.missedChange) } + reported.warnings
         if reported.checkpointAt == nil, self.state != .building, let checkpointAt, let freshness,
             reported.has(.starting)
         {
@@ -90,11 +90,17 @@ final class ViewManifests: Sendable {
         self.cached.withLock { $0 = $0.filter { kept.contains($0.key) } }
     }
 
-    /// Returns the warnings that the catalog and the checkpoint record, which are known even if no job is running.
-    private static func warnings(of view: StoredObject, _ checkpoint: ViewCheckpoint?) -> [HealthWarning] {
+    /// Returns the warnings about a view that its job does not know.
+    static func warnings(
+        of view: StoredObject,
+        in catalog: CatalogState?,
+        _ checkpoint: ViewCheckpoint?
+    ) -> [HealthWarning] {
         guard let generation = view.current ?? view.pending else { return [] }
-        var warnings = checkpoint?.manifest.warnings ?? []
-        if warnings.isEmpty, let doubt = checkpoint?.doubt { warnings.append(.init(.missedChange, .problem, doubt)) }
+        var warnings: [HealthWarning] = []
+        if let secret = catalog?.missingSecrets(of: generation).first {
+            warnings.append(HealthWarning(.starting, .problem, "the secret '\(secret)' does not exist"))
+        }
         if let failure = generation.creationFailure?.message ?? generation.refreshFailure {
             warnings.append(HealthWarning(.failed, .problem, failure))
         }
@@ -107,7 +113,12 @@ final class ViewManifests: Sendable {
     }
 
     /// Describes a view, from the cache alone if `present` is empty.
-    func sample(of view: StoredObject, _ jobs: [String: GenerationJob], _ present: [ReplicaID]) -> ViewSample {
+    func sample(
+        of view: StoredObject,
+        in catalog: CatalogState? = nil,
+        _ jobs: [String: GenerationJob],
+        _ present: [ReplicaID]
+    ) -> ViewSample {
         let job = (view.current ?? view.pending).flatMap { jobs[$0.id] }
         var sample = ViewSample(name: view.name, job: job?.id)
         // A busy view may have replaced the checkpoint already.
@@ -119,7 +130,10 @@ final class ViewManifests: Sendable {
         sample.checkpointAt = found?.manifest.createdAt
         sample.lateRecords = found?.manifest.lateRecords
         sample.hasLostRecords = sample.lateRecords ?? 0 > 0 || found?.manifest.warnings.isEmpty == false
-        sample.health = JobHealth(Self.warnings(of: view, found))
+        // The warnings of the checkpoint are known even if no job is running.
+        var stored = found?.manifest.warnings ?? []
+        if stored.isEmpty, let doubt = found?.doubt { stored.append(.init(.missedChange, .problem, doubt)) }
+        sample.health = JobHealth(Self.warnings(of: view, in: catalog, found) + stored)
         if job?.state == .failed || view.pending?.creationFailure != nil {
             sample.state = .failed
         } else if let current = view.current, job?.checkpoint != nil, found?.isReady != false {

@@ -159,7 +159,7 @@ final class ViewDriver {
         let reports = Dictionary(managers.intersection(present).map { ($0, self.link.health(ofJobsOn: $0)) }) { $1 }
         let now = SystemWallClock().millisecondsSince1970
         return views.map { view in
-            var sample = self.manifests.sample(of: view, jobs, present)
+            var sample = self.manifests.sample(of: view, in: self.known?.catalog, jobs, present)
             let health = sample.job.flatMap { ledger[$0] }.map { job in
                 job.health(reported: job.manager.flatMap { reports[$0]?[job.id] }, now: now)
             }

@@ -5,7 +5,7 @@ package import DataCore
 package import DataService
 internal import Environment
 package import JobManagement
-internal import JobsCore
+package import JobsCore
 internal import Platform
 internal import Synchronization
 
@@ -44,6 +44,8 @@ package final class ViewNodeService: NodeService, DataFollower {
 
     private let node: ClusterNode
     private let data: any DataLog
+    private let catalog: any CatalogStore
+    private let manifests = Mutex<ViewManifests?>(nil)
     private let state = Mutex(State())
     private let wakeup = Wakeup()
     private let thread = Mutex<PinnedThreads?>(nil)
@@ -55,8 +57,9 @@ package final class ViewNodeService: NodeService, DataFollower {
         jobs: JobManager,
         connectors: @escaping @Sendable (_ parameters: [String: String]) -> any ConnectorResolver
     ) throws {
-        (self.node, self.data) = (node, data)
+        (self.node, self.data, self.catalog) = (node, data, catalog)
         let link = JobsLink(node) { [weak self] in self?.state.withLock { !$0.isStopped } ?? false }
+        self.manifests.withLock { $0 = ViewManifests(link) }
         try self.thread.withLock { thread in
             thread = try PinnedThreads(count: 1, name: "weir-views", isPinned: false) { _ in
                 self.run(ViewDriver(link, store: catalog, manager: jobs, connectors: connectors, log: node.note))
@@ -83,6 +86,23 @@ package final class ViewNodeService: NodeService, DataFollower {
         self.data.remove(self)
         self.wakeup.signal()
         self.thread.withLock { $0 = nil }
+    }
+
+    /// Returns the warnings about views that belong to the health of their jobs, and may block on other nodes.
+    package func warnings(of jobs: [JobCatalog.Job]) -> [UInt64: [HealthWarning]] {
+        guard let catalog = try? self.catalog.cached(), let manifests = self.manifests.withLock({ $0 }) else {
+            return [:]
+        }
+        let generations = Dictionary(jobs.compactMap(GenerationJob.init).map { ($0.generation, $0) }) { $1 }
+        let present = self.state.withLock { $0.members }.workers.map(\.id)
+        var found: [UInt64: [HealthWarning]] = [:]
+        for view in catalog.materializedViews {
+            guard let generation = view.current ?? view.pending, let job = generations[generation.id] else { continue }
+            let checkpoint = generation.isStreaming ? job.checkpoint.flatMap { try? manifests.read($0, present) } : nil
+            found[job.id] = ViewManifests.warnings(of: view, in: catalog, checkpoint)
+        }
+        manifests.keepOnly(generations.values)
+        return found
     }
 
     // MARK: Changes

@@ -45,14 +45,14 @@ extension ViewReaders {
             state.views[view.oid]?.health = (warnings, now + interval)
             if let followed = state.views[view.oid] { state.store(followed, view.oid) }
         }
-        let (known, generations) = self.follower.state.withLock { state in
+        let (known, generations, catalog) = self.follower.state.withLock { state in
             let known = state.views[view.oid]?.health ?? (warnings: [], checkAt: now)
             if known.checkAt <= now { record(known.warnings, for: Self.retryInterval, in: &state) }
-            return (known, state.generations)
+            return (known, state.generations, state.catalog)
         }
         guard known.checkAt <= now, view.freshness != nil else { return known.warnings }
         let deadline = now + Self.healthCheck.timeout
-        var sample = self.follower.manifests.sample(of: view, generations.jobs, [])
+        var sample = self.follower.manifests.sample(of: view, in: catalog, generations.jobs, [])
         let link = self.follower.link.waiting { clock.now < deadline }
         do { _ = try self.addHealth(to: &sample, of: view, generations.present, link) } catch { return known.warnings }
         guard clock.now < deadline else { return known.warnings }
@@ -93,12 +93,9 @@ extension ViewReaders {
         _ catalog: CatalogState,
         _ known: JobsLink.Generations
     ) throws(QueryError) -> [Scalar] {
-        var sample = self.follower.manifests.sample(of: view, known.jobs, known.present)
+        var sample = self.follower.manifests.sample(of: view, in: catalog, known.jobs, known.present)
         let generation = view.current ?? view.pending
         let lag = try self.cluster { try self.addHealth(to: &sample, of: view, known.present, $0) }
-        if let secret = generation.flatMap({ catalog.missingSecrets(of: $0).first }) {
-            sample.health = sample.health.adding([.init(.starting, .problem, "the secret '\(secret)' does not exist")])
-        }
         let errors = sample.health.warnings.filter { $0.consequence != nil }.map(\.text)
         let warnings = sample.health.warnings.filter { $0.severity != .note }.map { "\($0.kind.rawValue): \($0.text)" }
         let now = SystemWallClock().millisecondsSince1970
