@@ -2,11 +2,14 @@
 
 import ctypes
 import json
-from ctypes import c_char_p, c_size_t, c_void_p
+from ctypes import c_char_p, c_int64, c_size_t, c_void_p
 
 LIBRARY = ctypes.CDLL("librdkafka.so.1")
 COPY_PAYLOAD = 2
 TIMEOUT_MILLISECONDS = 60_000
+
+# The tags of the arguments of rd_kafka_producev.
+TOPIC, PARTITION, VALUE, FLAGS, TIMESTAMP = 1, 3, 4, 7, 8
 
 
 def call(name, *arguments, returns=ctypes.c_int):
@@ -26,6 +29,12 @@ class Producer:
     def send(self, topic, partition, record):
         value, handle = json.dumps(record), call("topic_new", self.handle, topic, None, returns=c_void_p)
         assert call("produce", handle, partition, COPY_PAYLOAD, value, c_size_t(len(value)), None, c_size_t(0), None) == 0
+
+    def send_at(self, topic, partition, record, timestamp):
+        """Sends a record with a timestamp, as a producer would have done at that time."""
+        value = json.dumps(record)
+        fields = [TOPIC, topic, PARTITION, partition, FLAGS, COPY_PAYLOAD, VALUE, value, c_size_t(len(value))]
+        assert call("producev", self.handle, *fields, TIMESTAMP, c_int64(timestamp), 0) == 0
 
     def flush(self):
         assert call("flush", self.handle, TIMEOUT_MILLISECONDS) == 0

@@ -1,5 +1,6 @@
 """Records that are produced in time order do not become late. WEIR_CONTRACT=full adds the slow scenarios."""
 
+import json
 import os
 import time
 import unittest
@@ -42,6 +43,56 @@ class OrderedOutput(topic_streams.WithTopics):
     def test_sql_orders_a_backlog_by_the_integer_of_a_computed_time(self):
         columns = "n INT, ts BIGINT, sent AS to_timestamp_ltz(ts, 3), WATERMARK FOR sent AS sent"
         self.check_backlog(table("raw", columns) + table("clean", "n INT, ts BIGINT") + "INSERT INTO clean SELECT n, ts FROM raw")
+
+    def test_sql_orders_a_backlog_by_the_text_of_a_computed_time(self):
+        self.create(raw=4, clean=1)
+        self.send("raw", events(3_000, lambda number: f"2024-01-01 00:{number // 60:02}:{number % 60:02}"), 4)
+        tables = table("raw", "n INT, ts TEXT, sent AS to_timestamp(ts), WATERMARK FOR sent AS sent") + table("clean", "n INT, ts TEXT")
+        self.finish("copy", tables + "INSERT INTO clean SELECT n, ts FROM raw", "--parallelism", "2")
+        self.assertTrue([record["n"] for record in self.read("clean")] == list(range(3_000)))
+
+    def send_backlog(self, count=4_000):
+        """Sends what a live producer would have sent to four partitions at intervals of a second."""
+        self.create(raw=4, clean=1)
+        for record in events(count, lambda number: 1_700_000_000_000 + 1_000 * number):
+            self.producer.send_at("raw", record["n"] % 4, record, record["ts"])
+        self.producer.flush()
+
+    def test_a_key_that_occurs_in_all_partitions_is_copied_in_order(self):
+        self.send_backlog()
+        tables = table("raw", f"g INT, n INT, {TIMED}") + table("clean", "g INT, n INT, ts TIMESTAMPTZ", "topic = 'clean', key_fields = 'g'")
+        log = self.finish("copy", tables + "INSERT INTO clean FROM raw", "--parallelism", "2")
+        self.assertTrue([record["n"] for record in self.read("clean")] == list(range(4_000)))
+        self.assertNotIn("out of order", log)
+
+    def test_each_file_of_a_backlog_is_in_order(self):
+        self.send_backlog()
+        self.finish("copy", COPY.format('(distributed-path "out")'), "--parallelism", "2")
+        parts = [[json.loads(line)["n"] for line in path.read_text().splitlines()] for path in self.folder.glob("out/part*")]
+        self.assertTrue(all(part == sorted(part) for part in parts))
+        self.assertEqual(sum(map(len, parts)), 4_000)
+
+    def test_at_least_once_output_warns_of_its_disorder_which_one_subtask_avoids(self):
+        self.send_backlog()
+        self.create(parallel=1)
+        log = self.finish("two", COPY.format('(kafka-topic "parallel" :exactly-once false)'), "--parallelism", "2")
+        self.assertIn("unless the parallelism is 1", log)
+
+        log = self.finish("one", COPY.format('(kafka-topic "clean" :exactly-once false)'), "--parallelism", "1")
+
+        self.assertTrue([record["n"] for record in self.read("clean")] == list(range(4_000)))
+        self.assertNotIn("out of order", log)
+
+    def test_output_without_times_keeps_the_order_of_its_arrival(self):
+        self.create(raw=2, clean=1)
+        text = table("raw", "n INT") + table("clean", "n INT") + "INSERT INTO clean FROM raw"
+        job = self.start("copy", text, "--state", "copy", "--parallelism", "2", "--checkpoint-interval", "1h")
+        for number in range(4):
+            self.producer.send("raw", number % 2, {"n": number})
+            self.wait_for_input("copy", number + 1)
+        job.terminate()
+        self.ended(job)
+        self.assertEqual([record["n"] for record in self.read("clean")], [0, 1, 2, 3])
 
     def test_a_checkpoint_waits_for_a_partition_with_older_unread_records(self):
         self.create(raw=2, clean=1)
@@ -108,6 +159,16 @@ class PunctualRecords(topic_streams.WithTopics):
         self.feed(3, in_a=3, in_b=1)
         self.feed_until_counted(in_a=3, in_b=1)
         self.check_counts()
+
+    def test_a_new_partition_causes_a_warning_if_the_watermark_has_no_delay(self):
+        self.create(raw=1, clean=1)
+        tables = table("raw", "ts TIMESTAMPTZ, WATERMARK FOR ts AS ts") + table("clean", "n BIGINT")
+        query = "INSERT INTO clean SELECT count(*) FROM tumble(raw, ts, INTERVAL '1 s') GROUP BY window_start, window_end"
+        job = self.start("count", tables + query, "--state", "count")
+        self.send("raw", events(1))
+        self.wait_for_input("count", 1)
+        broker.grow_topic(self.address, "raw", 2)
+        serving.eventually(lambda: "the new partition raw/1" in job.log.read_text(), "the job warns", 60)
 
     def test_windows_close_after_a_topic_of_a_pattern_is_deleted(self):
         self.create(in_a=1, in_b=1)

@@ -12,18 +12,25 @@ package struct ConnectorCaller: Sendable {
     /// The function that shows a warning to the user, or nil if warnings go to standard error.
     package let warn: (@Sendable (String) -> Void)?
 
+    /// The function that reports that a sink may lack committed output, which degrades the health of a stream.
+    private let warnOfLoss: (@Sendable (String) -> Void)?
+
     /// A name of the output that is being committed, which stays the same if another node runs the job again.
     package let outputID: String?
 
     package init(
         outputID: String? = nil,
         warn: (@Sendable (String) -> Void)? = nil,
+        warnOfLoss: (@Sendable (String) -> Void)? = nil,
         isCancelled: @escaping @Sendable () -> Bool
     ) {
         self.outputID = outputID
         self.warn = warn
+        self.warnOfLoss = warnOfLoss ?? Self.current?.warnOfLoss
         self.isCancelled = isCancelled
     }
+
+    package func reportLoss(_ text: String) { (self.warnOfLoss ?? self.warn)?(text) }
 
     /// Runs `body` with this caller as the current one.
     package func run<Value, Failure: Error>(_ body: () throws(Failure) -> Value) throws(Failure) -> Value {

@@ -207,6 +207,12 @@ public final class OutputBlock {
         self.storage.entries[last].timestamp = Self.hiddenTimeBase + microseconds / 1_000
     }
 
+    /// Orders the records from `first`, none of which has a time, by the given one.
+    package func setEventTimes(milliseconds: Int64, from first: Int) {
+        let time = Self.hiddenTimeBase + milliseconds
+        for index in first..<self.count { self.storage.entries[index].timestamp = time }
+    }
+
     /// Returns the time in milliseconds by which a record is ordered, or `Int64.min` if it has none.
     package func eventTime(_ index: Int) -> Int64 {
         let time = self.storedTime(index)

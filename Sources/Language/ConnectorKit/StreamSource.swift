@@ -186,9 +186,13 @@ package protocol RemoteStreamReader: StreamReader {
     ///
     /// Only streams call it. From the first call, the reader expects splits to be added and removed.
     func checkForNewSplits() -> Bool
+
+    /// Asks the reader to interleave a backlog of several splits by time, before any split is added.
+    func mergeByTime()
 }
 
 extension RemoteStreamReader {
+    package func mergeByTime() {}
     package func checkForNewSplits() -> Bool { false }
 }
 

@@ -46,3 +46,11 @@ package protocol TransactionalReader: RemoteStreamReader {
     /// Allows the external system to discard the log before the position in the oldest retained checkpoint.
     func release(before position: Int64)
 }
+
+/// The advice for a failure that only a new snapshot can end.
+///
+/// Nodes store failures as text, so a view recognises such a failure by this wording, which must not change.
+package enum SnapshotAdvice {
+    package static let ending = "take a new snapshot"
+    package static let text = "start the job without its checkpoints and with empty sinks, to " + Self.ending
+}

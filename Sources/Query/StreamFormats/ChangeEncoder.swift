@@ -31,9 +31,9 @@ package final class ChangeEncoder {
         guard mode == .append, form == .messages else { return }
         // A copy needs no watermark, but its readers can declare one on its only timestamp.
         let times = layout.fields.indices.filter { [.timestamp, .timestamptz].contains(layout.fields[$0].type) }
-        self.records.timeColumn =
-            times.first { $0 == timeColumn || times.count == 1 }
-            ?? timeColumn.flatMap { layout.fields.dropFirst($0).first?.type.isInteger == true ? $0 : nil }
+        let type = timeColumn.flatMap { layout.fields.dropFirst($0).first?.type }
+        let isEncoded = type?.isInteger == true || type == .text
+        self.records.timeColumn = isEncoded ? timeColumn : times.first { $0 == timeColumn || times.count == 1 }
     }
 
     /// Appends the records of a batch to a block.

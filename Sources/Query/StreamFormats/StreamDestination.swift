@@ -63,10 +63,10 @@ package struct StreamDestination: Sendable {
         return files.encoding(with: parts)
     }
 
-    /// Returns the integer column that has the name of a field from which a source computes its event time.
-    package func numericTimeColumn(from sources: [StreamInputTable]) -> Int? {
+    /// Returns the integer or text column that has the name of a field from which a source computes its event time.
+    package func sourceTimeColumn(from sources: [StreamInputTable]) -> Int? {
         let names = sources.compactMap { table in table.streaming.watermark.map { table.fields[$0.field].name } }
-        return self.layout.fields.firstIndex { $0.type.isInteger && names.contains($0.name) }
+        return self.layout.fields.firstIndex { ($0.type.isInteger || $0.type == .text) && names.contains($0.name) }
     }
 
     /// Creates the encoder of one subtask, for a sink that takes records in the given form.

@@ -23,6 +23,12 @@ package protocol StreamExtension: Sendable {
     /// Returns whether a stage emits its results when the watermark passes their windows.
     func isWindow(stageNamed name: String) -> Bool
 
+    /// Returns whether a side output receives each record once, instead of the changes of an updating result.
+    func appendsRows(toSide side: Int) -> Bool
+
+    /// Returns whether the time by which a side output is ordered is the event time of its records.
+    func hasEventTime(atSide side: Int) -> Bool
+
     /// Returns the record framing that is used to read the given source's files.
     func framing(of source: Int) -> Framing
     /// Returns the kind of content that a side output receives, or nil if no external edge leads to it.
@@ -36,6 +42,8 @@ package protocol StreamExtension: Sendable {
 
 extension StreamExtension {
     package func isWindow(stageNamed name: String) -> Bool { false }
+    package func appendsRows(toSide side: Int) -> Bool { true }
+    package func hasEventTime(atSide side: Int) -> Bool { true }
 }
 
 /// A batch of rows on an external edge, which is passed by reference within a process.

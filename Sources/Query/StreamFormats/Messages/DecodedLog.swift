@@ -96,6 +96,8 @@ struct DecodedLog: LogSource, ConvertingSource, PacedSource {
             for index in 0..<held.count { block.append(held[index]) }
         }
 
+        func mergeByTime() { self.base.mergeByTime() }
+
         var warning: String? { self.delay?.isEmpty == false ? self.delay : self.base.warning }
 
         // The other reader's progress includes the waiting block, so it must not be reported yet.

@@ -80,7 +80,7 @@ final class RecordEncoding {
         var metadata = self.layout.metadata.isEmpty ? nil : WrittenMetadata(batch.rows, self.layout)
         if let times = metadata?.times { self.check(times) }
         let written = self.form == .messages ? keys : nil
-        let times = self.timeColumn.map { batch.rows.columns[$0] }
+        let times = try self.eventTimes(of: batch)
         let isNumeric = self.timeColumn.map { self.layout.fields[$0].type.isInteger } ?? false
         func append(_ row: Int, _ value: Bytes?) throws(QueryError) {
             let (weight, key) = (weights?[row] ?? 1, written?[row])
@@ -123,6 +123,12 @@ final class RecordEncoding {
             guard rows.count > 0 else { return try appendAll(EncodedMessages(.empty, lengths: [])) }
             try encoder.encode(ChangeBatch(rows), appendAll)
         }
+    }
+
+    private func eventTimes(of batch: ChangeBatch) throws(QueryError) -> Column? {
+        guard let column = self.timeColumn else { return nil }
+        guard self.layout.fields[column].type == .text else { return batch.rows.columns[column] }
+        return try TextConversion.parse(batch.rows.columns[column], as: .timestamptz, isLenient: true)
     }
 
     /// Returns the old and the new row of each change, where a retraction and an insert of one key are an update.

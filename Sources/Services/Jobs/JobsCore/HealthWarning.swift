@@ -18,6 +18,8 @@ package struct HealthWarning: Hashable, Sendable, Codable {
         case changedDefinitions = "changed-definitions"
         /// The existing rows or constraints of a sink conflict with the output.
         case output
+        /// A sink may no longer have rows that the stream has committed, which the sink itself records.
+        case lostOutput = "lost-output"
         case watermark, slow
         /// The warning comes from the job's log, or has a kind that this version does not know.
         case other
@@ -55,7 +57,8 @@ package struct HealthWarning: Hashable, Sendable, Codable {
         guard self.severity == .warning || self.severity == .problem else { return nil }
         return switch self.kind {
         case .failed, .restarting, .starting, .source, .sink, .retrying, .checkpoint, .stalled, .stale: .stale
-        case .lateRecords, .rejectedRecords, .mismatch, .input, .missedChange, .changedDefinitions, .output: .wrong
+        case .lateRecords, .rejectedRecords, .mismatch, .input, .missedChange, .changedDefinitions: .wrong
+        case .output, .lostOutput: .wrong
         case .restarted, .watermark, .slow, .other: nil
         }
     }

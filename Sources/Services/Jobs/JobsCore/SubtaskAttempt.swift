@@ -67,7 +67,7 @@ package struct JobFailure: Error, Hashable, Sendable {
     /// The array is empty for other failures.
     package let places: [WorkPlace]
 
-    /// Whether an external system is unavailable, which is known only in the process that called it.
+    /// Whether an external system is unavailable, which the encoding of a failure omits.
     package var isOutage = false
 
     package init(_ cause: Cause, message: String, places: [WorkPlace] = []) {

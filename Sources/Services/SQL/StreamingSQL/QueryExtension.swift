@@ -66,6 +66,26 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
         self.lowered.query.windowColumns.values.contains { $0.stage == name }
     }
 
+    func appendsRows(toSide side: Int) -> Bool {
+        self.view == nil
+            && self.lowered.query.stages.allSatisfy { stage in
+                if case .sink(side, let mode) = stage.operation, self.outputs.indices.contains(side) {
+                    mode == .append
+                } else {
+                    true
+                }
+            }
+    }
+
+    func hasEventTime(atSide side: Int) -> Bool {
+        self.outputs.isEmpty || self.appendsRows(toSide: side) && self.timeColumn(ofSide: side) != nil
+    }
+
+    private func timeColumn(ofSide side: Int) -> Int? {
+        self.lowered.query.resultTimes[side]?.column
+            ?? self.outputs[side].destination?.sourceTimeColumn(from: self.lowered.tables)
+    }
+
     func expectedFields(of source: Int) -> [String] {
         self.lowered.tables[source].expectedNames(of: self.lowered.query.sources[source].fields)
     }
@@ -166,11 +186,8 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
         else {
             return nil
         }
-        let output = self.outputs[side]
-        let time =
-            self.lowered.query.resultTimes[side]?.column
-            ?? output.destination?.numericTimeColumn(from: self.lowered.tables)
-        let encoder = try output.destination?.makeEncoder(mode: mode, form: form, timeColumn: time)
+        let time = self.timeColumn(ofSide: side)
+        let encoder = try self.outputs[side].destination?.makeEncoder(mode: mode, form: form, timeColumn: time)
         return { changes throws(QueryError) in
             guard let encoder else { return ResultSink.append(changes, to: block) }
             try encoder.encode(changes, to: block)

@@ -131,7 +131,7 @@ struct TopicProducer: ~Copyable {
     /// Enqueues the records of a block starting at `index`, and advances `index` to the first record that was not
     /// accepted.
     mutating func accept(_ records: OutputBlock, from index: inout Int) -> Acceptance {
-        let now = Self.now
+        let now = WallTime.now
         while index < records.count {
             let headers = unsafe records.withHeaders(index) { unsafe $0.count == 0 ? nil : NativeHeaders.make($0) }
             let acceptance = unsafe records.withRecord(index) { key, value, timestamp in
@@ -141,13 +141,6 @@ struct TopicProducer: ~Copyable {
             index += 1
         }
         return .accepted
-    }
-
-    /// The current time in milliseconds since 1970.
-    private static var now: Int64 {
-        var time = timespec()
-        _ = unsafe clock_gettime(CLOCK_REALTIME, &time)
-        return Int64(time.tv_sec) * 1_000 + Int64(time.tv_nsec) / 1_000_000
     }
 
     private static func fill(_ argument: inout rd_kafka_vu_t, _ bytes: UnsafeRawBufferPointer?) {

@@ -17,7 +17,7 @@ final class KafkaReader: LogReader {
 
     /// The maximum number of batches that one poll fetches.
     ///
-    /// More than one is needed only if a batch contains non-message events.
+    /// More than one is needed only if a batch contains non-message events, or if the merge holds its messages.
     private static let roundLimit = 8
 
     /// The timeout of a seek, and the maximum number of attempts.
@@ -58,6 +58,10 @@ final class KafkaReader: LogReader {
     private var messages: UnsafeMutableBufferPointer<UnsafeMutablePointer<rd_kafka_message_t>?>
     private var messageCount = 0
 
+    /// The received messages that wait for other partitions, which belong to the merge until it releases them.
+    private var merge: PartitionMerge?
+    private let wake: @Sendable () -> Void
+
     init(
         _ configuration: KafkaConfiguration,
         landmarks: LogLandmarks,
@@ -67,6 +71,7 @@ final class KafkaReader: LogReader {
         self.configuration = configuration
         self.landmarks = landmarks
         self.monitor = monitor
+        self.wake = wake
         let properties = configuration.properties(
             preset: ConsumerProperties.preset(freshness: monitor.freshness),
             required: ConsumerProperties.reader(group: configuration.group)
@@ -79,9 +84,11 @@ final class KafkaReader: LogReader {
 
     deinit {
         self.monitor.unwatch(ObjectIdentifier(self))
-        self.releaseMessages()
+        self.releaseAllMessages()
         unsafe self.messages.deallocate()
     }
+
+    func mergeByTime() { self.merge = PartitionMerge() }
 
     var warning: String? {
         let outage = self.report.outage.map { "event time waits for the leaders of the partitions, because \($0)" }
@@ -119,6 +126,7 @@ final class KafkaReader: LogReader {
         for split in added {
             self.numbers[split.partition] = self.splits.count
             self.splits.append(split)
+            self.merge?.addPartition()
         }
         self.monitor.watch(self.splits.map(\.partition), for: ObjectIdentifier(self), isStream: self.isStream)
     }
@@ -173,8 +181,15 @@ final class KafkaReader: LogReader {
         block.reader = self
         self.releaseMessages()
         guard let queue = unsafe self.client?.queue else { return }
-        var rounds = 0
-        while !block.isFull, rounds < Self.roundLimit {
+        var isEmptied = false
+        for round in 0...Self.roundLimit {
+            self.takeMerged(into: block)
+            guard !block.isFull, !isEmptied else { break }
+            // The library wakes the subtask only after its queue has been emptied.
+            guard round < Self.roundLimit else {
+                self.wake()
+                break
+            }
             let wanted = block.capacity - block.count
             self.reserve(self.messageCount + wanted)
             let free = unsafe self.messages.baseAddress?.advanced(by: self.messageCount)
@@ -186,14 +201,13 @@ final class KafkaReader: LogReader {
             self.messageCount += received
             self.staleSplits = self.doubtLogs()
             try self.take(first..<self.messageCount, into: block)
-            if received < wanted { break }
-            rounds += 1
+            isEmptied = received < wanted
         }
         if let failure = self.notices.failure {
             throw failure.error("read from \(self.configuration)", self.configuration)
         }
         try self.checkShortness()
-        self.isDrained = self.isDrained || !block.isFull
+        self.isDrained = self.isDrained || isEmptied
         guard block.count > 0 else { return }
         self.notices.clearWarning()
         self.notices.throttle.noteRecords()
@@ -234,9 +248,10 @@ final class KafkaReader: LogReader {
         (self.splits[split].partition.topic, Int(self.splits[split].partition.partition))
     }
 
-    func gap(of split: Int) -> Int64 { self.splits[split].gap }
+    func gap(of split: Int) -> Int64 { self.merge?.holdsMessages(of: split) == true ? 0 : self.splits[split].gap }
 
     func advance(of split: Int) -> SplitAdvance {
+        if self.merge?.holdsMessages(of: split) == true { return .reading }
         let advance = self.isDeleted(split) ? .caughtUp : self.splits[split].advance
         return advance == .caughtUp && self.report.outage != nil ? .reading : advance
     }
@@ -257,7 +272,7 @@ final class KafkaReader: LogReader {
 
     func close() {
         self.monitor.unwatch(ObjectIdentifier(self))
-        self.releaseMessages()
+        self.releaseAllMessages()
         self.client?.leave(self.splits.map(\.partition))
         self.client = nil
     }
@@ -326,6 +341,9 @@ final class KafkaReader: LogReader {
     // MARK: - Messages
 
     private func take(_ received: Range<Int>, into block: MessageBlock) throws(ConnectorError) {
+        var merge = self.splits.count > 1 ? self.merge.take() : nil
+        defer { if let merge = merge.take() { self.merge = merge } }
+        let now = merge == nil ? 0 : WallTime.now
         for index in received {
             guard let message = unsafe self.messages[index] else { continue }
             let number = unsafe self.number(of: message)
@@ -337,16 +355,32 @@ final class KafkaReader: LogReader {
             guard let number else { continue }
             let taken = unsafe Self.message(message, position: message.pointee.offset, split: number)
             let outcome = self.splits[number].take(position: taken.position, time: taken.timestamp)
-            guard outcome != .take else {
-                block.append(taken)
+            guard outcome == .take || outcome == .takeFirst else {
+                try self.follow(outcome, number)
                 continue
             }
-            if outcome == .takeFirst {
-                block.append(taken)
-                self.landmarks.note(self.splits[number].partition, taken)
-            }
-            try self.follow(outcome, number)
+            if outcome == .takeFirst { self.landmarks.note(self.splits[number].partition, taken) }
+            if merge?.add(taken, now: now) == nil { block.append(taken) } else { unsafe self.messages[index] = nil }
         }
+    }
+
+    private func takeMerged(into block: MessageBlock) {
+        let first = block.count
+        guard var merge = self.merge.take() else { return }
+        merge.release(into: block, now: WallTime.now) { split in
+            !self.pausedSplits.contains(split) && self.unreadCount(of: split) != 0
+        }
+        self.merge = merge
+        self.reserve(self.messageCount + block.count - first)
+        for index in first..<block.count { self.own(block[index]) }
+    }
+
+    /// Adds a message of the merge to those that are freed by the next poll, for which space must be reserved.
+    private func own(_ message: StreamMessage) {
+        unsafe self.messages[self.messageCount] = unsafe message.handle?.assumingMemoryBound(
+            to: rd_kafka_message_t.self
+        )
+        self.messageCount += 1
     }
 
     private func follow(_ outcome: PartitionProgress.Outcome, _ number: Int) throws(ConnectorError) {
@@ -355,45 +389,6 @@ final class KafkaReader: LogReader {
         case .restart: try self.restart(number)
         case .foreign: throw self.splits[number].foreignLog
         }
-    }
-
-    private static func message(
-        _ message: UnsafeMutablePointer<rd_kafka_message_t>,
-        position: Int64,
-        split: Int
-    ) -> StreamMessage {
-        let (value, key) = unsafe (message.pointee.payload, message.pointee.key)
-        return unsafe StreamMessage(
-            value: value.map { unsafe UnsafeRawBufferPointer(start: $0, count: message.pointee.len) },
-            key: key.map { unsafe UnsafeRawBufferPointer(start: $0, count: message.pointee.key_len) },
-            timestamp: Self.time(of: message),
-            position: position,
-            split: split,
-            handle: UnsafeMutableRawPointer(message)
-        )
-    }
-
-    static func time(of message: UnsafePointer<rd_kafka_message_t>) -> Int64? {
-        var type = RD_KAFKA_TIMESTAMP_NOT_AVAILABLE
-        let time = unsafe rd_kafka_message_timestamp(message, &type)
-        // Records in old Kafka message formats have a timestamp type but no timestamp.
-        return type == RD_KAFKA_TIMESTAMP_NOT_AVAILABLE || time < 0 ? nil : time
-    }
-
-    func header(_ name: UnsafeRawBufferPointer, of message: StreamMessage) -> UnsafeRawBufferPointer? {
-        guard let message = unsafe message.handle?.assumingMemoryBound(to: rd_kafka_message_t.self) else { return nil }
-        var headers: OpaquePointer?
-        guard unsafe rd_kafka_message_headers(message, &headers) == RD_KAFKA_RESP_ERR_NO_ERROR else { return nil }
-        var value: UnsafeRawPointer?
-        var count = 0
-        // The library needs a NUL-terminated name.
-        let code = unsafe withUnsafeTemporaryAllocation(of: CChar.self, capacity: name.count + 1) { text in
-            for index in 0..<name.count { unsafe text[index] = CChar(bitPattern: name[index]) }
-            unsafe text[name.count] = 0
-            return unsafe rd_kafka_header_get_last(headers, text.baseAddress, &value, &count)
-        }
-        guard code == RD_KAFKA_RESP_ERR_NO_ERROR, let start = unsafe value else { return nil }
-        return unsafe UnsafeRawBufferPointer(start: start, count: count)
     }
 
     /// Handles an event that arrived instead of a message: the end of a partition, or an error.
@@ -455,6 +450,13 @@ final class KafkaReader: LogReader {
         for index in 0..<self.messageCount { unsafe larger[index] = unsafe self.messages[index] }
         unsafe self.messages.deallocate()
         unsafe self.messages = larger
+    }
+
+    private func releaseAllMessages() {
+        let held = self.merge?.removeAll() ?? []
+        self.reserve(self.messageCount + held.count)
+        for message in held { self.own(message) }
+        self.releaseMessages()
     }
 
     private func releaseMessages() {

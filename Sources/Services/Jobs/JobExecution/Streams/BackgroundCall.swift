@@ -42,7 +42,7 @@ extension StreamJob {
         _ body: @escaping @Sendable () throws(ConnectorError) -> Value
     ) throws(ConnectorError) -> Value {
         self.state.withLock { $0.startWait = "is waiting for \(place)" }
-        let caller = ConnectorCaller(warn: self.options.warn) { self.state.withLock { $0.failure != nil } }
+        let caller = self.caller { self.state.withLock { $0.failure != nil } }
         let call = BackgroundCall("weir-start", wakeup: self.wakeup) { () throws(ConnectorError) in
             try self.retrying(place) { () throws(ConnectorError) in try caller.run(body) }
         }

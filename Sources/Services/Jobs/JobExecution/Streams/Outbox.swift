@@ -73,6 +73,8 @@ final class OutboxWriter: StreamWriter {
     private let order: OutputOrder?
     private var file: RecordFileWriter?
     private var draftCount = 0
+    private var hasTimes = false
+    private var writtenAt: Int64 = 0
 
     init(disk: any Disk, directory: String, subtask: Int, sink: (any ValidatingSink)? = nil, order: OutputOrder? = nil)
     {
@@ -87,14 +89,24 @@ final class OutboxWriter: StreamWriter {
 
     func write(_ records: OutputBlock, from first: Int) throws(ConnectorError) -> Int {
         try self.sink?.validate(records, from: first)
+        self.noteTimes(of: records, from: first)
         do throws(CheckpointError) {
             let file = try self.openFile()
             try file.append(records, from: first)
         } catch {
             throw Self.failure(error)
         }
-        self.order?.noteWritten(records, from: first)
         return records.count - first
+    }
+
+    /// Orders output without any times by the time at which it is written, as at-least-once output is.
+    private func noteTimes(of records: OutputBlock, from first: Int) {
+        guard let order = self.order else { return }
+        order.noteWritten(records, from: first)
+        self.hasTimes = self.hasTimes || (first..<records.count).contains { records.eventTime($0) != .min }
+        guard !self.hasTimes else { return }
+        self.writtenAt = max(self.writtenAt, SystemWallClock().millisecondsSince1970)
+        records.setEventTimes(milliseconds: self.writtenAt, from: first)
     }
 
     private func openFile() throws(CheckpointError) -> RecordFileWriter {
@@ -265,6 +277,8 @@ final class OutboxDelivery: Sendable {
         let sorter = self.resumesByCount ? nil : self.order?.makeSorter()
         defer { sorter?.removeScratchFiles() }
         var merge: RecordMerge?
+        // A failed attempt delivers nothing, so its records must not count as the newest ones.
+        var disorder = self.order?.disorder?.measured
         let outcome = try self.route.delivery.deliver(checkpoint: checkpoint, recorded: recorded) {
             () throws(ConnectorError) -> OutputBlock? in
             // The sink has already begun its transaction by the time it requests records.
@@ -272,6 +286,7 @@ final class OutboxDelivery: Sendable {
             do throws(CheckpointError) {
                 if merge == nil, let sorter { merge = try self.order?.merge(tokens, with: sorter) }
                 if merge == nil { try reader.read(into: block) } else { try merge?.read(into: block) }
+                disorder?.add(block, 0..<block.count, now: SystemWallClock().millisecondsSince1970)
                 if block.count > 0 { return block }
                 Failpoint.recordsWritten.reach()
                 return nil
@@ -281,6 +296,7 @@ final class OutboxDelivery: Sendable {
         }
         try Self.check(outcome, checkpoint: checkpoint)
         Failpoint.transactionCommitted.reach()
+        if let disorder { self.order?.disorder?.update { $0 = disorder } }
         for token in tokens { try? self.disk.remove("\(self.directory)/\(token)") }
     }
 

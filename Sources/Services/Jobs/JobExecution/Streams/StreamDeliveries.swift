@@ -17,6 +17,7 @@ struct StreamDeliveries {
     private(set) var problem: ConnectorError?
     private let job: StreamJob
     private var deliveries: [OutboxDelivery] = []
+    private var watches: [DisorderWatch] = []
 
     /// The disk that holds undelivered output.
     private let disk: RetryingDisk
@@ -35,7 +36,6 @@ struct StreamDeliveries {
     /// The next run may fence off any delivery that is still blocked after that.
     private static let abandonTimeout: Int64 = 15_000
     private static let pollMilliseconds: Int64 = 100
-    private static let minimumSortBytes = 4 << 20
     private var spans: [WrittenOutput.Sink: OpenSpan] = [:]
 
     /// The probes for the status, and those for a stop, which must not fail because of an earlier probe.
@@ -91,9 +91,13 @@ struct StreamDeliveries {
             transcoding.base = try self.outbox(before: transcoding.base, name)
             return transcoding
         }
-        guard let base = sink as? any ExactlyOnceSink, base.wantsExactlyOnce != false else { return sink }
+        guard let base = sink as? any ExactlyOnceSink else { return sink }
+        let watch = base.wantsTimeOrder ? self.job.makeDisorderWatch(of: name, base.summary) : nil
+        if let watch { self.watches.append(watch) }
+        let direct = watch.map { WatchedSink(base: sink, watch: $0) } ?? sink
+        guard base.wantsExactlyOnce != false else { return direct }
         guard let store = self.job.options.store, let directory = self.job.options.stateDirectory else {
-            guard base.wantsExactlyOnce == true else { return sink }
+            guard base.wantsExactlyOnce == true else { return direct }
             let message =
                 "\(base.summary) cannot be written exactly once without checkpoints: set a checkpoint directory with "
                 + "--state DIR"
@@ -112,7 +116,7 @@ struct StreamDeliveries {
         let outbox = "\(directory)/outbox-\(name.rawValue)"
         let delivery = try base.makeDelivery(DeliveryIdentity(transactionalID: id, markerGroup: id))
         let job = self.job
-        let order = base.wantsTimeOrder ? self.makeOrder(of: name, in: outbox, delivery) : nil
+        let order = base.wantsTimeOrder ? job.makeOrder(of: name, in: outbox, delivery, watch) : nil
         self.deliveries.append(
             OutboxDelivery(sink: name, delivery: delivery, disk: LocalDisk(), directory: outbox, order: order) {
                 job.state.withLock { $0.isStopping }
@@ -121,25 +125,13 @@ struct StreamDeliveries {
         return OutboxSink(base, disk: self.disk, directory: outbox, order: order)
     }
 
-    private func makeOrder(
-        of sink: WrittenOutput.Sink,
-        in directory: String,
-        _ delivery: any StreamDelivery
-    ) -> OutputOrder {
-        // The items of a queue have no keys, so a sort could exchange two results that a stage emitted for one key.
-        let losesKeys = delivery is any PartialDelivery && !self.job.stream.operatorShapes.isEmpty
-        let sides = self.job.endpoints.sides.map(\.name)
-        // The sinks share an eighth of the stream's memory. A stream of SQL has only side outputs.
-        let share = Int(self.job.stream.tableBytesLimit) / 2 / max(sides.count, 1)
-        return OutputOrder(
-            directory: directory,
-            memoryBytes: max(share, Self.minimumSortBytes),
-            onlyMerges: losesKeys || self.job.stream.followsWatermark(sink, sides: sides),
-            warn: self.job.options.warn
-        )
-    }
-
     var orders: [OutputOrder] { self.deliveries.compactMap(\.order) }
+
+    /// Records the number of the stream's splits, because the disorder of a single split is that of the input.
+    func noteSplits(count: Int) {
+        for order in self.orders { order.noteSplits(count: count) }
+        for watch in self.watches { watch.noteSplits(count: count) }
+    }
 
     /// Prepares the output of a checkpoint that is about to be stored.
     func prepare(_ outputs: [WrittenOutput], checkpoint: Int64) throws(ConnectorError) {
@@ -282,7 +274,7 @@ struct StreamDeliveries {
             self.inProgress[delivery.sink] = checkpoint
             self.spans[delivery.sink] = span?.begin("deliver \(delivery.sink.rawValue)")
             let recorded = self.job.options.allowsDuplicates ? nil : try? self.recorded(delivery.sink)
-            ConnectorCaller(warn: job.options.warn, isCancelled: { false }).run {
+            job.caller(isCancelled: { false }).run {
                 delivery.start(tokens, checkpoint: checkpoint, recorded: recorded ?? nil) { job.wakeup.signal() }
             }
         }

@@ -27,6 +27,7 @@ package final class StreamJob: Sendable {
         var hasReportedNilKeys = false
         var hasReportedMissingFields = false
         var hasReportedLateRecords = false
+        var hasReportedNewPartition = false
 
         /// The checkpoint from which this run resumed.
         var restored: (number: Int64, counts: StreamTotals.Table, createdAt: Int64, isReady: Bool)?
@@ -122,6 +123,12 @@ package final class StreamJob: Sendable {
 
     /// The time in milliseconds since the stream started.
     var now: Int64 { (SystemMonotonicClock().now - self.started).milliseconds }
+
+    /// Returns the caller under which connectors add their warnings to the stream's health.
+    func caller(isCancelled: @escaping @Sendable () -> Bool) -> ConnectorCaller {
+        let warnOfLoss: @Sendable (String) -> Void = { [warnings] in warnings.report(.init(.lostOutput, .warning, $0)) }
+        return ConnectorCaller(warn: self.options.warn, warnOfLoss: warnOfLoss, isCancelled: isCancelled)
+    }
 
     /// Runs the stream until its input ends, it fails, or it is stopped.
     package func run() -> JobSummary {

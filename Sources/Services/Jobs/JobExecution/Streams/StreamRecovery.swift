@@ -219,7 +219,7 @@ struct StreamRecovery {
         return ConnectorError(.user, retry: .never, message)
     }
 
-    static let snapshotAdvice = "start the job without its checkpoints and with empty sinks, to take a new snapshot"
+    static let snapshotAdvice = SnapshotAdvice.text
 
     /// Returns an error if an operator would start empty after the snapshot of a database, which is read only once.
     private static func snapshotMismatch(_ manifest: CheckpointManifest, _ job: StreamJob) -> ConnectorError? {

@@ -36,7 +36,7 @@ extension StreamRunner {
     ) throws(ConnectorError) {
         guard sink.remote != nil, !sink.showsAtOnce else { return try body() }
         let (job, done) = (self.job, Wakeup())
-        let caller = ConnectorCaller(warn: job.options.warn) { job.state.withLock { $0.failure != nil } }
+        let caller = job.caller { job.state.withLock { $0.failure != nil } }
         let call = BackgroundCall("weir-commit", wakeup: done) { () throws(ConnectorError) in try caller.run(body) }
         let (start, subtaskCount) = (job.now, (1 + job.stream.stageCount) * job.stream.parallelism)
         var (probes, statusAt) = (SinkProbes(), start)

@@ -109,7 +109,7 @@ struct StreamRunner {
             isPrepared = true
             try self.warnOfConstraints()
             Failpoint.sinksResumed.reach()
-            for order in self.deliveries.orders { order.noteSplits(count: splits.count) }
+            self.deliveries.noteSplits(count: splits.count)
             let newest = try self.deliveries.open(from: self.recovery.manifest)
             self.coordinator.skipNumbers(through: newest)
             self.prepareView(splits)
@@ -232,6 +232,7 @@ struct StreamRunner {
             let group = self.transactionalGroups.firstIndex { $0.contains(split.part) }
             shares[(group ?? ordered ?? self.splitCount) % parallelism].append(split)
             self.splitCount += 1
+            if self.hasAssigned { self.job.warnOfShortDelay(afterAdding: split) }
         }
         // The stream of a view never ends, because its last checkpoint would have no state.
         let isBounded = self.job.endpoints.sources.areBounded && self.view == nil
@@ -242,7 +243,7 @@ struct StreamRunner {
             if isBounded { self.worker.post(.noMoreSplits, to: subtask) }
         }
         self.hasAssigned = true
-        for order in self.deliveries.orders { order.noteSplits(count: self.splitCount) }
+        self.deliveries.noteSplits(count: self.splitCount)
     }
 
     // MARK: Running

@@ -43,10 +43,12 @@ final class StreamWarnings: Sendable {
             if similar.count >= Self.kindLimit { state.kept.remove(at: similar[0]) }
             state.kept.append((warning, now))
             if !isKnown, warning.isPermanent { state.changeCount += 1 }
-            // Each process that reads a source may notice the same change.
-            return !isKnown || warning.kind != .input || state.restored.remove(warning) != nil
+            // Each process that reads a source may notice the same change, and a sink notices its loss at each commit.
+            return !isKnown || ![.input, .lostOutput].contains(warning.kind) || state.restored.remove(warning) != nil
         }
-        if isLogged { (warning.kind == .missedChange ? self.logWrongResults : self.log)(warning.text) }
+        if isLogged {
+            ([.missedChange, .lostOutput].contains(warning.kind) ? self.logWrongResults : self.log)(warning.text)
+        }
     }
 
     /// Reports a change to the input that the stream could not follow.

@@ -251,7 +251,13 @@ package final class WorkerSession: Sendable {
 
     private func makeMember(_ prepared: PreparedStream) throws(WorkerRefusal) -> StreamMember {
         do {
-            return try StreamMember(prepared, token: self.token, transport: self.transport) { self.send(.stream($0)) }
+            return try StreamMember(
+                prepared,
+                token: self.token,
+                transport: self.transport,
+                note: { self.send(.note($0)) },
+                send: { self.send(.stream($0)) }
+            )
         } catch {
             throw WorkerRefusal(reason: "\(error)")
         }

@@ -50,12 +50,13 @@ final class MessageStreamInput: StreamInput {
     private static let blockCapacity = 4_096
 
     /// Creates an input that uses `title` to obtain the display name of a split.
-    init(reader: any StreamReader, title: @escaping (String) -> String = { $0 }) {
+    init(reader: any StreamReader, mergesByTime: Bool = false, title: @escaping (String) -> String = { $0 }) {
         self.reader = reader
         self.fileReader = reader as? any FileStreamReader
         self.remoteReader = reader as? any RemoteStreamReader
         self.transactionalReader = reader as? any TransactionalReader
         self.title = title
+        if mergesByTime { self.remoteReader?.mergeByTime() }
     }
 
     func add(_ assigned: [AssignedSplit], to stage: any SourceStage) throws(EngineError) {

@@ -75,6 +75,7 @@ final class StreamSourceSubtask: StreamSubtask {
     /// recent.
     private var openTicks = 0
     private static let openTicksLimit = 5
+    private var scans = ScanBudget()
     private var isComplete = false
 
     /// Whether the subtask has been assigned its splits.
@@ -161,19 +162,13 @@ final class StreamSourceSubtask: StreamSubtask {
 
     private func readMail() throws(EngineError) {
         if self.coverage != nil { self.mailReadAt = SystemMonotonicClock().milliseconds }
+        var tick: Int64?
         for message in self.mailbox.take() {
             switch message {
             case .tick(let now):
-                for (source, feed) in self.feeds.enumerated() {
-                    feed.tick(now)
-                    feed.settleFutureTimes(on: self.board, source: source, subtask: self.id.index)
-                }
-                self.shareProgress()
+                tick = now
                 self.openTicks += 1
-                self.isCoverageDue = true
                 self.findEarly(now)
-                try self.align()
-                self.publish()
             case .add(let splits):
                 for feed in self.feeds { try feed.add(splits) }
                 self.isAssigned = true
@@ -190,6 +185,23 @@ final class StreamSourceSubtask: StreamSubtask {
             case .stop(let fires): self.stop = (true, fires)
             }
         }
+        if let tick { try self.scanSplits(tick) }
+    }
+
+    /// Updates the idleness and the metrics of all splits, unless the scans have used their share of the time.
+    private func scanSplits(_ now: Int64) throws(EngineError) {
+        let clock = SystemMonotonicClock()
+        let start = clock.milliseconds
+        guard self.scans.allowsScan(now: start) else { return }
+        for (source, feed) in self.feeds.enumerated() {
+            feed.tick(now)
+            feed.settleFutureTimes(on: self.board, source: source, subtask: self.id.index)
+        }
+        self.shareProgress()
+        self.isCoverageDue = true
+        try self.align()
+        self.publish()
+        self.scans.noteScan(from: start, to: clock.milliseconds)
     }
 
     /// Publishes the event time from which the subtask has unread records.
@@ -446,39 +458,4 @@ final class StreamSourceSubtask: StreamSubtask {
         }
         self.outlets.close()
     }
-}
-
-/// The shared objects and settings that every subtask of a stream uses.
-struct StreamWiring {
-    let wakeup: Wakeup
-    let report: any StreamReport
-    let counters: StreamCounters
-
-    /// The interval in milliseconds between early firings of windows, or nil if windows do not fire early.
-    let earlyMilliseconds: Int64?
-
-    /// The object through which source subtasks exchange their event times.
-    let board: SourceBoard
-    let unaligned: UnalignedBarrier
-
-    /// The gate that holds back output until all input has been read, or nil if output is not delayed.
-    let hold: OutputHold?
-    /// Whether stages align processing-time ticks across channels, in the same way as barriers.
-    var alignsTicks = false
-    /// Whether channels carry fences (``ChannelGate``).
-    var isSequenced = false
-}
-
-/// A shared, thread-safe reference to the number of the latest unaligned checkpoint.
-///
-/// That checkpoint may overtake elements in flight between subtasks.
-final class UnalignedBarrier: Sendable {
-    private let number = Atomic<Int64>(.min)
-
-    func set(_ checkpoint: Int64) { self.number.store(checkpoint, ordering: .releasing) }
-
-    /// The most recent unaligned checkpoint.
-    ///
-    /// It is still pending for a subtask whose last checkpoint has a lower number.
-    var checkpoint: Int64 { self.number.load(ordering: .acquiring) }
 }

@@ -148,7 +148,8 @@ extension StreamWorker {
     ) throws(ConnectorError) -> any StreamInput {
         if let connector = connector as? any StreamSource {
             let reader = if let shared { shared } else { try connector.makeStreamReader { wakeup.signal() } }
-            return MessageStreamInput(reader: reader, title: connector.title(ofSplit:))
+            let keepsOrder = self.stream.passesOnRecords
+            return MessageStreamInput(reader: reader, mergesByTime: keepsOrder, title: connector.title(ofSplit:))
         }
         return FileStreamInput(
             source: self.stream.recordSource(connector, of: source),

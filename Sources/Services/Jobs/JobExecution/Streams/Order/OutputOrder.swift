@@ -23,7 +23,17 @@ final class OutputOrder: Sendable {
     /// Whether each writer's order is always kept, so that waiting for a backlog would not improve the order.
     private let onlyMerges: Bool
 
-    init(directory: String, memoryBytes: Int, onlyMerges: Bool, warn: @escaping @Sendable (String) -> Void) {
+    /// The check of the delivered records, or nil if their times need not be in order.
+    let disorder: DisorderWatch?
+
+    init(
+        directory: String,
+        memoryBytes: Int,
+        onlyMerges: Bool,
+        disorder: DisorderWatch? = nil,
+        warn: @escaping @Sendable (String) -> Void
+    ) {
+        self.disorder = disorder
         self.directory = directory
         self.memoryBytes = memoryBytes
         self.onlyMerges = onlyMerges
@@ -33,7 +43,6 @@ final class OutputOrder: Sendable {
     /// The output since the start of the last checkpoint, if it can be ahead of unread input.
     var pending: CheckpointPostponement.Output? { self.state.withLock { $0.hasSeveralSplits ? $0.pending : nil } }
 
-    /// Records the number of the stream's splits, because the disorder of a single split is not corrected.
     func noteSplits(count: Int) { self.state.withLock { $0.hasSeveralSplits = count > 1 } }
 
     func noteCheckpoint() { self.state.withLock { $0.pending = CheckpointPostponement.Output() } }

@@ -25,27 +25,3 @@ extension StreamRunner {
         return decision == .postpone
     }
 }
-
-extension CompiledStream {
-    /// Returns whether all records of a sink derive from windows, which fire when the watermark passes them.
-    func followsWatermark(_ sink: WrittenOutput.Sink, sides: [String]) -> Bool {
-        let side = sides.firstIndex { sink == .side($0) }
-        guard side != nil || sink == .output else { return false }
-        var windowed: Set<Int> = []
-        func areWindowed(_ edges: [Int]) -> Bool {
-            !edges.isEmpty
-                && edges.allSatisfy { edge in
-                    if case .stage(let stage) = self.graph.edges[edge].producer {
-                        windowed.contains(stage)
-                    } else {
-                        false
-                    }
-                }
-        }
-        for (index, stage) in self.graph.stages.enumerated() {
-            let isWindow = stage.window != nil || self.external?.isWindow(stageNamed: stage.name) == true
-            if isWindow || areWindowed(self.graph.inputs(of: .stage(index))) { windowed.insert(index) }
-        }
-        return areWindowed(self.graph.inputs(of: .sink(side: side)))
-    }
-}

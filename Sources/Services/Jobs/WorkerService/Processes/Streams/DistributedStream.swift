@@ -81,6 +81,9 @@ package final class DistributedStream: StreamExecution {
 
         /// Whether the process has been lost.
         var isLost = false
+
+        /// Whether the process has announced that its next failure is an outage.
+        var hasOutage = false
         let server: MemberServer
     }
 
@@ -333,7 +336,10 @@ package final class DistributedStream: StreamExecution {
         case .note(let text) where RetryBoard.process.accept(note: text): break
         case .note(let text):
             if let warning = HealthWarning(note: text) { return self.events.warn(warning) }
-            self.events.note("worker \(worker.place): \(text)")
+            guard case .outage? = ProgramNotice(parsing: text) else {
+                return self.events.note("worker \(worker.place): \(text)")
+            }
+            self.state.withLock { $0.members[worker.place]?.hasOutage = true }
         case .stream(let event): self.receive(event, from: worker.place)
         case .join, .opened, .report, .stored, .lost, .reading, .output, .piece, .metrics:
             self.lose(worker.place, "sent an unexpected message")
@@ -355,7 +361,8 @@ package final class DistributedStream: StreamExecution {
             self.report.snapshot(snapshot, of: sent.subtask, checkpoint: sent.checkpoint)
         case .finished(let subtask, let sent):
             if self.end(subtask, at: place) { self.report.finished(subtask, sent.remainder) }
-        case .failed(let subtask, let failure):
+        case .failed(let subtask, var failure):
+            failure.isOutage = self.state.withLock { $0.members[place]?.hasOutage == true }
             self.events.fail(failure)
             if self.end(subtask, at: place) { self.report.cancelled(subtask) }
         case .cancelled(let subtask):

@@ -53,6 +53,7 @@ final class StreamMember: Sendable {
     private let token: JobToken
     private let transport: Transport
     private let send: @Sendable (StreamWorkerEvent) -> Void
+    private let note: @Sendable (String) -> Void
     private let counters: StreamCounters
     private let requests: ManagerRequests
     private let relay: SinkRelay
@@ -66,8 +67,10 @@ final class StreamMember: Sendable {
         _ prepared: PreparedStream,
         token: JobToken,
         transport: Transport,
+        note: @escaping @Sendable (String) -> Void,
         send: @escaping @Sendable (StreamWorkerEvent) -> Void
     ) throws(EnvironmentError) {
+        self.note = note
         self.prepared = prepared
         self.token = token
         self.transport = transport
@@ -223,7 +226,10 @@ extension StreamMember: StreamReport {
     }
 
     func failed(_ subtask: StreamSubtaskID, _ error: EngineError) {
-        self.send(.failed(subtask, self.prepared.failure(error)))
+        let failure = self.prepared.failure(error)
+        // The encoding of a failure has no field for this, and the managers of earlier releases only log the note.
+        if failure.isOutage { self.note(ProgramNotice.outage(failure.message).text) }
+        self.send(.failed(subtask, failure))
     }
 
     func cancelled(_ subtask: StreamSubtaskID) { self.send(.cancelled(subtask)) }

@@ -1,0 +1,120 @@
+internal import ConnectorKit
+internal import JobsCore
+internal import Platform
+internal import Synchronization
+
+/// The greatest distance in event time by which a record of a sink has followed a newer one, in milliseconds.
+struct OutputDisorder {
+    private var newest = Int64.min
+    private(set) var greatest: Int64 = 0
+
+    mutating func add(_ records: OutputBlock, _ range: Range<Int>, now: Int64) {
+        for index in range {
+            // A time in the future does not advance the watermark of a reader.
+            guard case let time = records.eventTime(index), (0...now).contains(time) else { continue }
+            self.newest = max(self.newest, time)
+            self.greatest = max(self.greatest, self.newest - time)
+        }
+    }
+}
+
+/// A check that warns if the interleaving of several splits has put a sink's records out of order.
+///
+/// Isolation: any thread.
+final class DisorderWatch: Sendable {
+    private struct State {
+        var disorder = OutputDisorder()
+        var hasSeveralSplits = false
+        var reported: Int64 = 0
+    }
+
+    /// The default watermark delay of a reader.
+    private static let readerDelay: Int64 = 2_000
+
+    private let inputDelay: Int64
+    private let warn: @Sendable (_ seconds: Int64) -> Void
+    private let state = Mutex(State())
+
+    /// Creates a check for a stream whose input is declared to be out of order by `inputDelay` milliseconds.
+    init(inputDelay: Int64, warn: @escaping @Sendable (_ seconds: Int64) -> Void) {
+        self.inputDelay = inputDelay
+        self.warn = warn
+    }
+
+    var measured: OutputDisorder { self.state.withLock { $0.disorder } }
+
+    func noteSplits(count: Int) { self.state.withLock { $0.hasSeveralSplits = count > 1 } }
+
+    /// Updates the disorder, and warns again only if it has doubled.
+    func update(_ body: (inout OutputDisorder) -> Void) {
+        let disorder = self.state.withLock { state -> Int64? in
+            body(&state.disorder)
+            let limit = max(
+                Self.readerDelay,
+                self.inputDelay + CheckpointPostponement.disorderLimit,
+                2 * state.reported
+            )
+            guard state.hasSeveralSplits, state.disorder.greatest > limit else { return nil }
+            state.reported = state.disorder.greatest
+            return state.reported
+        }
+        if let disorder { self.warn((disorder + 999) / 1_000) }
+    }
+}
+
+/// An at-least-once sink whose records pass a ``DisorderWatch``.
+struct WatchedSink: StreamSink {
+    let base: any StreamSink
+    let watch: DisorderWatch
+
+    var summary: String { self.base.summary }
+    var recordForm: OutputForm { self.base.recordForm }
+    var showsAtOnce: Bool { self.base.showsAtOnce }
+
+    func prepareStream() throws(ConnectorError) { try self.base.prepareStream() }
+
+    func resumeStream(keeping tokens: [String]) throws(ConnectorError) { try self.base.resumeStream(keeping: tokens) }
+
+    func newestEpoch(besides tokens: [String]) throws(ConnectorError) -> Int64? {
+        try self.base.newestEpoch(besides: tokens)
+    }
+
+    func commitEpoch(_ tokens: [String]) throws(ConnectorError) { try self.base.commitEpoch(tokens) }
+
+    func endStream() throws(ConnectorError) { try self.base.endStream() }
+
+    func abortStream() { self.base.abortStream() }
+
+    func makeStreamWriter(
+        subtask: Int,
+        content: SinkContent,
+        wake: @escaping @Sendable () -> Void
+    ) throws(ConnectorError) -> any StreamWriter {
+        WatchedWriter(try self.base.makeStreamWriter(subtask: subtask, content: content, wake: wake), self.watch)
+    }
+}
+
+private final class WatchedWriter: StreamWriter {
+    private let base: any StreamWriter
+    private let watch: DisorderWatch
+
+    init(_ base: any StreamWriter, _ watch: DisorderWatch) {
+        self.base = base
+        self.watch = watch
+    }
+
+    func write(_ records: OutputBlock, from first: Int) throws(ConnectorError) -> Int {
+        let count = try self.base.write(records, from: first)
+        let now = SystemWallClock().millisecondsSince1970
+        self.watch.update { $0.add(records, first..<first + count, now: now) }
+        return count
+    }
+
+    func flush() throws(ConnectorError) -> Bool { try self.base.flush() }
+
+    func endEpoch(_ checkpoint: Int64) throws(ConnectorError) -> [String] { try self.base.endEpoch(checkpoint) }
+
+    var warning: String? { self.base.warning }
+
+    func close() { self.base.close() }
+}

@@ -1,0 +1,73 @@
+internal import ConnectorKit
+internal import Engine
+internal import JobPlan
+internal import JobsCore
+internal import Synchronization
+internal import TableKit
+internal import WorkerService
+
+/// The ordering of a stream's output, and the warnings about punctual records that may become late.
+extension StreamJob {
+    private static let minimumSortBytes = 4 << 20
+
+    /// The watermark delay that covers the time in which a log's new partitions are noticed.
+    private static let discoveryDelay: Int64 = 1_000
+
+    func makeOrder(
+        of sink: WrittenOutput.Sink,
+        in directory: String,
+        _ delivery: any StreamDelivery,
+        _ watch: DisorderWatch?
+    ) -> OutputOrder {
+        // The items of a queue have no keys, so a sort could exchange two results that a stage emitted for one key.
+        let losesKeys = delivery is any PartialDelivery && !self.stream.operatorShapes.isEmpty
+        let side = self.side(of: sink)
+        // The sinks share an eighth of the stream's memory. A stream of SQL has only side outputs.
+        let share = Int(self.stream.tableBytesLimit) / 2 / max(self.endpoints.sides.count, 1)
+        return OutputOrder(
+            directory: directory,
+            memoryBytes: max(share, Self.minimumSortBytes),
+            onlyMerges: losesKeys || (side != nil || sink == .output) && self.stream.followsWatermark(side: side),
+            disorder: watch,
+            warn: self.options.warn
+        )
+    }
+
+    /// Returns the check for a sink whose records have event times, and are not the results of windows.
+    func makeDisorderWatch(of sink: WrittenOutput.Sink, _ summary: String) -> DisorderWatch? {
+        let side = self.side(of: sink)
+        guard side != nil || sink == .output, !self.stream.followsWatermark(side: side),
+            side.map({ self.stream.external?.hasEventTime(atSide: $0) ?? true }) ?? true,
+            !self.endpoints.sources.areBounded
+        else { return nil }
+        let delay = self.stream.graph.sources.indices.compactMap(self.watermarkDelay).max() ?? 0
+        return DisorderWatch(inputDelay: delay) { [warn = self.options.warn] seconds in
+            warn(
+                "the output to \(summary) is up to \(seconds) s out of order, so a job that reads it with a shorter "
+                    + "watermark delay drops records as late; the splits of a backlog are read in parallel unless the "
+                    + "parallelism is 1"
+            )
+        }
+    }
+
+    /// Warns once if a partition was added to a source whose watermark may already have passed its first records.
+    func warnOfShortDelay(afterAdding split: AssignedSplit) {
+        guard self.options.usesEventTime, self.endpoints.sources.parts[split.part].source is any LogSource,
+            let source = self.stream.graph.sources.firstIndex(where: { $0.parts.contains(split.part) }),
+            self.watermarkDelay(of: source) ?? .max < Self.discoveryDelay,
+            !self.state.withLock({ exchange(&$0.hasReportedNewPartition, with: true) })
+        else { return }
+        self.options.warn(
+            "the first records of the new partition \(split.localName) may be late, because it takes up to a second to "
+                + "notice a partition; use a watermark delay of at least 1 s"
+        )
+    }
+
+    private func watermarkDelay(of source: Int) -> Int64? {
+        if case .bounded(let delay) = self.stream.order(of: source) { delay } else { nil }
+    }
+
+    private func side(of sink: WrittenOutput.Sink) -> Int? {
+        self.endpoints.sides.firstIndex { sink == .side($0.name) }
+    }
+}
