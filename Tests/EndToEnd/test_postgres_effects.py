@@ -78,6 +78,37 @@ class PostgresEffects(Base):
 
         self.assertNotIn("unlogged", self.run_job(*job))
 
+    def test_a_truncated_or_replaced_sink_table_is_reported_until_that_is_accepted(self):
+        pg.sql("CREATE TABLE t (k int, v int)")
+
+        def resume():
+            self.add({"k": 1, "v": 1})
+            return " ".join(self.run_job(FOLLOWED + table("t") + "INSERT INTO t FROM f", *STATE, "--resume", "--until-idle", "200ms").split())
+
+        resume()
+        pg.sql("VACUUM FULL t; DELETE FROM t")
+        self.assertNotIn("not written again", resume())
+        for change, words in (("TRUNCATE t", "was truncated"), ("DROP TABLE t; CREATE TABLE t (k int, v int)", "was replaced")):
+            pg.sql(change)
+
+            self.assertIn(words, resume())
+            log = resume()
+
+            self.assertIn(words, log)
+            self.assertIn("degraded", log)
+            pg.sql(log.split("to accept that, run ")[1].split(" and restart")[0])
+            self.assertNotIn("not written again", resume())
+
+    def test_declared_columns_and_arrays_of_other_types_cause_a_warning(self):
+        pg.sql("""CREATE TYPE size AS ENUM ('small', 'large'); CREATE TABLE s (n inet, e size, a inet[]);
+            INSERT INTO s VALUES ('10.0.0.1', 'small', '{10.0.0.1}')""")
+        declared = table("s", "n TEXT, e TEXT")
+        self.assertIn("has its own rules", self.run_job(declared + "SELECT count(DISTINCT n) FROM s"))
+        self.assertIn("is ordered as text", self.run_job(declared + "FROM s ORDER BY e"))
+        self.assertIn("cast the array", self.run_job(table("s") + "SELECT a[1] = '10.0.0.1/32' FROM s"))
+        cast = table("q", "", "query = 'SELECT a::text[] AS a FROM s'")
+        self.assertNotIn("warning", self.run_job(declared + cast + "FROM s; SELECT a[1] FROM q"))
+
     def test_an_upsert_keeps_an_identity_and_refuses_to_change_it(self):
         pg.sql("CREATE TABLE t (k int PRIMARY KEY, n int GENERATED ALWAYS AS IDENTITY, v int); INSERT INTO t (k) VALUES (1)")
 
@@ -161,6 +192,16 @@ class PostgresPublications(capture.WithDatabase):
             self.fails("has disabled its publication")
             self.sql("UPDATE t SET v = 2; DELETE FROM t")
             self.stop()
+
+    def test_a_named_publication_that_blocks_updates_is_left_alone_and_reported(self):
+        self.sql(capture.ITEMS + "CREATE PUBLICATION shared FOR TABLE t")
+        self.start(capture.source(options=", publication = 'shared'") + capture.maintaining("FROM t"))
+        self.agrees()
+
+        self.sql("ALTER TABLE t DROP CONSTRAINT t_pkey")
+
+        self.fails('ALTER PUBLICATION "shared" DROP TABLE t')
+        self.sql("ALTER PUBLICATION shared DROP TABLE t; UPDATE t SET v = 2")
 
     def test_a_job_never_becomes_a_synchronous_standby(self):
         self.begin()

@@ -222,6 +222,12 @@ private struct ModelJob {
         #expect(refusals == [differs, differs], "seed \(seed)")
     }
 
+    @Test func `the stored form of a mark does not change`() {
+        let mark = CommitMark(position: 0x1_2345_6780, microseconds: 123_456_789)
+
+        #expect(mark.stored(before: 0x1_2345_6800) == -9218247941288112757)
+    }
+
     @Test func `a stored mark keeps large positions, and forgets a transaction that is terabytes old`() {
         let mark = CommitMark(position: 1 << 50 - 8, microseconds: 123_456_789)
 

@@ -23,7 +23,8 @@ enum TypeModifier: Hashable, Sendable {
 
     /// Creates the modifier that a connector or a materialized view has recorded in a field.
     init?(markedIn field: Field) {
-        switch field.type.isNested ? nil : field.narrow.first {
+        let isOfText = field.narrow == [.label] || field.narrow == [.opaque]
+        switch field.type.isNested && !isOfText ? nil : field.narrow.first {
         case .uuid: self = .providedUUID
         case .padded: self = .length(.max, isPadded: true)
         case .label: self = .label

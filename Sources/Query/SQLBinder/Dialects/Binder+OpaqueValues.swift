@@ -15,7 +15,10 @@ extension Binder {
         let message =
             "'\(name)' is compared, processed and ordered as text, although its type in PostgreSQL has its own rules, "
             + "so the result may differ"
-        let help = "write x || '' to use the text of a value x, or lower(x || '') to ignore case as citext does"
+        let help =
+            use.type.isNested
+            ? "cast the array to text[] in the table's option query, to use the text of its elements"
+            : "write x || '' to use the text of a value x, or lower(x || '') to ignore case as citext does"
         self.warn(QueryError("text-semantics", message, help: help, at: use.range))
     }
 }

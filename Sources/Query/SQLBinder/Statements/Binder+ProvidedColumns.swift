@@ -40,6 +40,11 @@ extension Binder {
             return table
         }
         var table = table
+        // A declaration as text does not give a value of a database the rules of text.
+        for field in schema.fields where columns == nil && schema.hasDefaults && table.modifiers[field.name] == nil {
+            guard let modifier = TypeModifier(markedIn: field), [.label, .opaque].contains(modifier) else { continue }
+            table.modifiers[field.name] = modifier
+        }
         if table.fields.isEmpty { table.fields = schema.fields } else { schema.fields = table.fields }
         let isOfDatabase = schema.hasDefaults
         if let columns, !columns.isEmpty, isOfDatabase {

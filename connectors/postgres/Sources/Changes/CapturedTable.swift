@@ -139,7 +139,9 @@ struct CapturedTable {
 
     /// Returns the columns and the key of a SQL table.
     func schema(declared: RowSchema?) throws(PostgresError) -> RowSchema {
-        let fields = declared?.fields ?? self.columns.map(\.field)
+        let fields = try (declared?.fields ?? self.columns.map(\.field)).map { field throws(PostgresError) in
+            try self.column(for: field).marking(field)
+        }
         let names = try fields.map { field throws(PostgresError) in try self.column(for: field).name }
         let wanted = Set(declared?.primaryKey.map { names[$0] } ?? [])
         guard let key = self.keys.first(where: { wanted.isEmpty ? $0.allSatisfy(names.contains) : Set($0) == wanted })

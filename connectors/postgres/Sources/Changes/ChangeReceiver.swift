@@ -71,9 +71,18 @@ final class ChangeReceiver {
 
     /// Stops publishing if a migration has made the publication block the application, and returns the error to report.
     private func protectingWrites(after error: PostgresError) -> PostgresError {
-        guard !self.channel.isClosed, self.capture.namedPublication == nil,
-            let table = try? self.connect().disableIfBlocking(publication: self.capture.ownPublication)
-        else { return error }
+        guard !self.channel.isClosed else { return error }
+        if let name = self.capture.namedPublication {
+            // A named publication may have other subscribers, so only its owner can decide to change it.
+            guard let table = try? self.connect().blockedTable(inPublication: name) else { return error }
+            return PostgresError(
+                "\(error); the server refuses the application's updates of \(table) while the publication \(name) has it",
+                help: "give the table a key again, or run ALTER PUBLICATION \(Quoted.name(name)) DROP TABLE \(table)"
+            )
+        }
+        guard let table = try? self.connect().disableIfBlocking(publication: self.capture.ownPublication) else {
+            return error
+        }
         return PostgresError(
             "\(error); Weir has disabled its publication, so that the application can still write to \(table)",
             help: error.help.contains(SlotState.restartAdvice) ? "" : SlotState.restartAdvice

@@ -139,11 +139,19 @@ extension PostgresConnection {
 
     /// Disables a publication of Weir because of which the server refuses the updates of a table, and returns that table.
     func disableIfBlocking(publication name: String) throws(PostgresError) -> String? {
-        guard try self.ownsPublication(name) else { return nil }
-        let members = "SELECT prrelid FROM pg_publication_rel JOIN pg_publication p ON p.oid = prpubid"
-        let tables = try self.rows("\(members) WHERE pubname = \(Quoted.literal(name))", width: 1).compactMap {
-            UInt32($0[0])
-        }
+        guard try self.ownsPublication(name), let table = try self.blockedTable(inPublication: name) else { return nil }
+        // Unlike the removal of the table, this does not wait for the locks of the migration's next step.
+        try self.execute("ALTER PUBLICATION \(Quoted.name(name)) SET (publish = '')")
+        return table
+    }
+
+    /// Returns a published table without a usable replica identity, whose updates the server therefore refuses.
+    func blockedTable(inPublication name: String) throws(PostgresError) -> String? {
+        let members = """
+            SELECT t.relid FROM pg_publication p, pg_get_publication_tables(p.pubname::text) t
+            WHERE pubname = \(Quoted.literal(name)) AND (pubupdate OR pubdelete)
+            """
+        let tables = try self.rows(members, width: 1).compactMap { UInt32($0[0]) }
         let query = """
             SELECT c.oid::regclass FROM pg_class c
             WHERE c.oid IN (\(CapturedTable.tree(of: tables))) AND (relispartition OR c.oid = ANY (ARRAY\(tables)::oid[]))
@@ -151,10 +159,7 @@ extension PostgresConnection {
                 ELSE NOT EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisvalid AND indimmediate
                   AND (relreplident = 'd' AND indisprimary OR relreplident = 'i' AND indisreplident)) END
             """
-        guard let table = try self.value(query) else { return nil }
-        // Unlike the removal of the table, this does not wait for the locks of the migration's next step.
-        try self.execute("ALTER PUBLICATION \(Quoted.name(name)) SET (publish = '')")
-        return table
+        return try self.value(query)
     }
 
     /// Checks that the named publication suits the tables, or else that the role can create one.

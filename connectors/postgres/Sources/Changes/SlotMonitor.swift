@@ -79,6 +79,13 @@ final class SlotMonitor: Sendable {
         self.databases.withLock { $0 = found.sorted { $0.slot.number < $1.slot.number } }
         self.refresh()
         if let gap = self.databases.withLock({ $0.flatMap(\.tables).compactMap(\.gap).first }) { throw gap }
+        for database in found where unread.contains(database.slot) && !database.slot.isTemporary {
+            guard database.publication == TableBookmark.Slot.publication(of: database.slot.name) else { continue }
+            let warning =
+                "while the job is stopped, its publication \(database.publication) makes the server refuse updates of a "
+                + "table that loses its key; before such a migration, run weir postgres slots --drop \(database.slot.name)"
+            for log in self.log.withLock({ $0 }) { log(warning) }
+        }
     }
 
     /// Queries the databases.

@@ -56,6 +56,8 @@ struct Outage: Sendable {
                 if reported.insert(error.code).inserted {
                     Self.warn("waiting for PostgreSQL at \(self.server): \(error.message)")
                 }
+                RetryBoard.current.report("waiting for PostgreSQL at \(self.server): \(error.message)", adding: 1)
+                defer { RetryBoard.current.report(nil, adding: -1) }
                 let next = ContinuousClock.now + pause
                 while .now < next, !caller.isCancelled() {
                     usleep(Self.pollMicroseconds)  // tidy:allow a caller has no signal for its cancellation

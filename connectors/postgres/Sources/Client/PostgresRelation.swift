@@ -21,15 +21,17 @@ struct PostgresColumn: Hashable, Sendable {
     var field: Field {
         var field = Field(self.name, self.type.sqlType)
         field.narrow = self.type.isWideNumeric ? [.float] : self.type.builtin == .uuid ? [.uuid] : []
-        guard self.type.dimensions == 0 else { return field }
-        switch self.type.builtin {
-        case _ where self.isNondeterministic: field.narrow = [.opaque]
-        case .character: field.narrow = [.padded]
-        case .jsonb: field.narrow = [.jsonb]
-        case nil where !["name", "\"char\""].contains(self.type.name):
-            field.narrow = [self.type.isEnum ? .label : .opaque]
-        default: break
-        }
+        if self.type.dimensions == 0, self.type.builtin == .character { field.narrow = [.padded] }
+        if self.type.dimensions == 0, self.type.builtin == .jsonb { field.narrow = [.jsonb] }
+        return self.marking(field)
+    }
+
+    /// Marks a field of text that holds this column, if the column's values have other rules than their text.
+    func marking(_ field: Field) -> Field {
+        let isOtherType = self.type.builtin == nil && !["name", "\"char\""].contains(self.type.name)
+        guard self.isNondeterministic || isOtherType, field.type.leaves == [.text] else { return field }
+        var field = field
+        field.narrow = [self.type.isEnum ? .label : .opaque]
         return field
     }
 

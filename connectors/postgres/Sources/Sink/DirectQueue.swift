@@ -26,12 +26,15 @@ final class DirectQueue: Sendable {
 
     fileprivate let state = Mutex(State())
     private let target: SinkTarget
+
+    /// The stream that has prepared the sink.
+    private let owner = ConnectorCaller.current
     private let session: Mutex<MarkedSession>
     private let thread = DispatchQueue(label: "weir-postgres")
 
     init(_ target: SinkTarget) {
         self.target = target
-        self.session = Mutex(MarkedSession(target, id: nil))
+        self.session = Mutex(MarkedSession(target, id: nil, isOfStream: true))
     }
 
     /// Queues records, and returns the number of their transaction, or nil if the queue is full.
@@ -67,8 +70,10 @@ final class DirectQueue: Sendable {
             self.update { $0.warning = text }
         }
         do {
-            try ConnectorCaller(warn: warn) { self.state.withLock { $0.wakes.isEmpty } }.run {
-                () throws(PostgresError) in
+            let caller = ConnectorCaller(warn: warn, warnOfLoss: { (self.owner?.reportLoss ?? Outage.log)($0) }) {
+                self.state.withLock { $0.wakes.isEmpty }
+            }
+            try caller.run { () throws(PostgresError) in
                 try self.target.address.outage.waiting { () throws(PostgresError) in try self.attempt(number, output) }
             }
             self.update { ($0.committed, $0.warning) = (number, nil) }

@@ -25,10 +25,15 @@ final class MarkedSession {
     /// The highest marker that this writer has read or committed.
     private var committed: Int64 = 0
 
+    /// The check of the table between the transactions of a stream.
+    private var witness: TableWitness?
+
     /// Creates a session, with an identity of its own if `id` is nil.
-    init(_ target: SinkTarget, id: String?) {
+    init(_ target: SinkTarget, id: String?, isOfStream: Bool) {
+        let id = id ?? "weir-run-" + String(UInt128.random(in: 0 ... .max), radix: 36)
         self.target = target
-        self.id = Quoted.literal(id ?? "weir-run-" + String(UInt128.random(in: 0 ... .max), radix: 36))
+        self.id = Quoted.literal(id)
+        self.witness = isOfStream ? TableWitness(beside: id) : nil
     }
 
     func close() { self.connection = nil }
@@ -83,15 +88,24 @@ final class MarkedSession {
                 """
             let row = try connection.rows(statement, width: 2).first
             self.fence = row.flatMap { Int64($0[0]) }
+            try self.checkTable(in: markers, connection)
             return row.flatMap { Int64($0[1]) }
         }
+    }
+
+    private func checkTable(in markers: String, _ connection: PostgresConnection) throws(PostgresError) {
+        guard self.witness != nil else { return }
+        try connection.execute("BEGIN; \(Self.settings)")
+        try self.witness?.check(self.target.address, in: markers, writes: false, connection)
+        try connection.execute("COMMIT")
     }
 
     /// Throws if another writer has raised the fence, or if the database has lost a commit.
     func checkFence() throws(PostgresError) {
         guard self.fence != nil else { return }
         _ = try self.connected { connection, markers throws(PostgresError) in
-            try self.marker(in: markers, "", connection)
+            try self.checkTable(in: markers, connection)
+            return try self.marker(in: markers, "", connection)
         }
     }
 
@@ -144,6 +158,7 @@ final class MarkedSession {
                 return marker == number ? .wasDelivered : .markerAbove(marker)
             }
             var loader = try TableLoader(self.target.address, connection)
+            try self.witness?.check(self.target.address, in: markers, writes: true, connection)
             try loader.load(next)
             try connection.execute("UPDATE \(markers) SET checkpoint = \(number) WHERE id = \(self.id); COMMIT")
             self.committed = number
@@ -165,7 +180,8 @@ final class MarkedSession {
     func forget() {
         guard self.connection != nil else { return }
         _ = try? self.connected { connection, markers throws(PostgresError) in
-            try connection.execute("\(Self.settings); DELETE FROM \(markers) WHERE id = \(self.id)")
+            let ids = [self.id, self.witness?.id].compactMap(\.self).joined(separator: ", ")
+            try connection.execute("\(Self.settings); DELETE FROM \(markers) WHERE id IN (\(ids))")
         }
         self.close()
     }

@@ -73,7 +73,7 @@ final class PostgresBatchSink: RowSink {
         let spool = self.spool.withLock { $0 }
         guard !spool.isCommitted else { return }
         let id = ConnectorCaller.current?.outputID.map { "weir-\($0)-\(self.target.address.name)" }
-        let session = MarkedSession(self.target, id: id)
+        let session = MarkedSession(self.target, id: id, isOfStream: false)
         do throws(PostgresError) {
             var pieces: [Range<Int>] = []
             for part in parts.sorted(by: { $0.partition < $1.partition }) {

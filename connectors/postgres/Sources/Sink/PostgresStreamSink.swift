@@ -103,7 +103,7 @@ private final class PostgresDelivery: PeekingDelivery {
 
     init(_ target: SinkTarget, id: String) {
         self.target = target
-        self.session = MarkedSession(target, id: id)
+        self.session = MarkedSession(target, id: id, isOfStream: true)
     }
 
     private func call<Value>(waits: Bool, _ body: () throws(PostgresError) -> Value) throws(ConnectorError) -> Value {

@@ -42,6 +42,7 @@ struct TableDescription: Sendable {
         let names = columns.map(\.name)
         if let relation { try connection.require(["SELECT"], on: relation, columns: names) }
         self.schema = declared ?? RowSchema(fields: fields)
+        self.schema.fields = zip(columns, fields).map { $0.marking($1) }
         if self.schema.primaryKey.isEmpty { self.schema.primaryKey = columns.positions(of: relation?.primaryKey ?? []) }
         (self.columns, self.oid) = (columns, relation?.oid ?? 0)
         self.isUTF8 = try connection.value("SHOW server_encoding") == "UTF8"

@@ -12,8 +12,8 @@ package final class ProgramReport: RunObserver {
         var topLevelFailure: String?
         var outage: String?
 
-        /// The latest warning that a connector is waiting, unless a job has started or ended since.
-        var wait: String?
+        /// The latest warnings in the log.
+        var warnings: [String] = []
         var isEvaluated = false
         var isDeployed = false
         var running: [(name: String, snapshot: @Sendable () -> JobSnapshot)] = []
@@ -32,22 +32,21 @@ package final class ProgramReport: RunObserver {
     private static let linesLimit = 200
     private static let lineBytesLimit = 200
 
+    /// The number of logged warnings that the health of a program without streams lists, as that of a stream does.
+    private static let warningLimit = 4
+
     /// The maximum length of an echoed log message.
     ///
     /// It is higher than the limit for retained lines so that the advice at the end of a warning is not cut off.
     private static let echoedLengthLimit = 2_000
 
     package func jobStarted(_ name: String, snapshot: @escaping @Sendable () -> JobSnapshot) {
-        self.state.withLock { state in
-            state.running.append((name, snapshot))
-            state.wait = nil
-        }
+        self.state.withLock { $0.running.append((name, snapshot)) }
     }
 
     package func jobEnded(_ summary: JobSummary) {
         self.state.withLock { state in
             state.jobs.append(summary)
-            state.wait = nil
             if summary.isOutage { state.outage = summary.failure }
             state.running.removeAll { $0.name == summary.name }
         }
@@ -83,9 +82,9 @@ package final class ProgramReport: RunObserver {
 
     /// The outage that has made the program fail, or the one that delays the planning of a job.
     package var notice: ProgramNotice? {
-        let (outage, wait, isPlanning) = self.state.withLock { ($0.outage, $0.wait, $0.running.isEmpty) }
+        let (outage, isPlanning) = self.state.withLock { ($0.outage, $0.running.isEmpty) }
         if let outage { return .outage(outage) }
-        return isPlanning ? (RetryBoard.process.problem ?? wait).map { .waiting($0) } : nil
+        return isPlanning ? RetryBoard.process.problem.map { .waiting($0) } : nil
     }
 
     package func topLevelEvaluated() { self.state.withLock { $0.isEvaluated = true } }
@@ -118,7 +117,9 @@ package final class ProgramReport: RunObserver {
     }
 
     package func log(_ level: LogLevel, _ message: String) {
-        if level == .warning, message.contains("waiting") { self.state.withLock { $0.wait = message } }
+        if level == .warning {
+            self.state.withLock { $0.warnings = $0.warnings.suffix(Self.warningLimit - 1) + [message] }
+        }
         self.add(
             "\(level.rawValue): \(message.prefix(Self.lineBytesLimit))",
             echoed: "\(level.rawValue): \(message.prefix(Self.echoedLengthLimit))"
@@ -137,7 +138,9 @@ package final class ProgramReport: RunObserver {
     /// To fit the limit, it first omits the stages, then omits the output lines and truncates the failure message, and
     /// finally omits the jobs.
     package func text(failure: String?, limit: Int) -> String {
-        let (summaries, lines) = self.state.withLock { ($0.jobs, $0.lines) }
+        let (summaries, lines, logged) = self.state.withLock { ($0.jobs, $0.lines, $0.warnings) }
+        let notes = summaries.contains { $0.stream != nil } ? [] : logged.map { HealthWarning(.other, .note, $0) }
+        let health = JobHealth(summaries.flatMap(\.health.warnings) + notes).abridged(to: .max)
         let jobs = summaries.map(Self.document)
         var detailed = jobs
         for (index, summary) in summaries.enumerated() where !summary.operators.isEmpty {
@@ -155,7 +158,7 @@ package final class ProgramReport: RunObserver {
         let now = SystemWallClock().millisecondsSince1970
         for var candidate in candidates {
             candidate.endedAt = now
-            if failure == nil { candidate.health = JobHealth(summaries.flatMap(\.health.warnings)).abridged(to: .max) }
+            if failure == nil { candidate.health = health }
             guard let data = try? encoder.encode(candidate), data.count <= limit else { continue }
             return String(decoding: data, as: UTF8.self)
         }

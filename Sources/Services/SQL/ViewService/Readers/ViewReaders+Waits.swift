@@ -1,5 +1,6 @@
 package import CatalogCore
 package import Columns
+internal import ConnectorKit
 internal import CoreTypes
 internal import Environment
 internal import JobManagement
@@ -132,7 +133,7 @@ extension ViewReaders {
     private func needsSnapshot(_ id: UInt64?) -> Bool {
         guard let id, let job = try? self.follower.link.job(id) else { return false }
         let failures = job.restarts.trouble(at: SystemWallClock().millisecondsSince1970)
-        return failures.last?.reason.contains("take a new snapshot") == true
+        return failures.last?.reason.contains(SnapshotAdvice.ending) == true
     }
 
     /// Waits while `awaited` returns a generation, whose progress it reports.

@@ -1,6 +1,8 @@
+internal import ConnectorKit
+
 /// What the server reports about a replication slot, and the decisions that follow from it.
 struct SlotState: Hashable {
-    static let restartAdvice = "start the job without its checkpoints and with empty sinks, to take a new snapshot"
+    static let restartAdvice = SnapshotAdvice.text
 
     let name: String
 
