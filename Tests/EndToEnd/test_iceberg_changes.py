@@ -113,6 +113,25 @@ class IcebergChanges(lake.WithCatalog):
         self.resume()
         self.assertEqual(self.ids(), [0, 2, 3])
 
+    def test_a_rollback_that_expiry_hides_is_reported_until_its_property_is_removed(self):
+        def resume():
+            return self.job(STREAM, *STATE, "--until-idle", "200ms", "--quiet").communicate(timeout=200)[1]
+
+        self.rows(table("id BIGINT, v BIGINT") + "INSERT INTO t VALUES (0, 0)")
+        self.add(1)
+        self.resume()
+        self.make_current(0)
+        self.insert(2)
+        self.update({"action": "remove-snapshots", "snapshot-ids": [old["snapshot-id"] for old in self.metadata["snapshots"][:2]]})
+
+        for number in 3, 4:
+            self.add(number)
+            self.assertIn("has lost rows", resume())
+
+        self.update({"action": "remove-properties", "removals": [key for key in self.metadata["properties"] if key.endswith("doubt")]})
+        self.assertNotIn("has lost rows", resume())
+        self.assertEqual(self.ids(), [0, 2, 3, 4])
+
     def test_writing_changes_only_what_the_manual_lists(self):
         self.rows(table("id BIGINT, v BIGINT", "'properties.owner' = 'shop'") + "INSERT INTO t VALUES (0, 0); FROM t")
         for name in ["data/orphan.parquet", "metadata/notes.txt"]:

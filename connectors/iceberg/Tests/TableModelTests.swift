@@ -137,7 +137,8 @@ import WireFormat
             let metadata = try TableMetadata(JSONValue(parsing: Array(text.utf8)))
 
             for own in 1...8 where oldest == 1 || ancestors.contains(own) {
-                #expect(SnapshotMarker.isRolledBack("\(own):\(own):0", in: metadata) != ancestors.contains(own))
+                let descent = SnapshotMarker.descent(from: "\(own):\(own):0", in: metadata)
+                #expect(descent == (ancestors.contains(own) ? .kept : .rolledBack))
             }
         }
     }
