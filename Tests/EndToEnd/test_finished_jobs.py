@@ -84,6 +84,28 @@ class FinishedJobs(systems.WithSystems):
         self.weir("run", program, *RESUME)
         self.assertEqual(self.rows("postgres"), [1, 1, 2])
 
+    def test_a_job_after_a_stream_runs_again_if_an_earlier_run_missed_its_new_input(self):
+        live = stream() + "(await (submit-job live))"
+        report = awaited("report", self.calls["postgres"], "out")
+        self.weir("run", self.write("job.fl", live + report), *RESUME)
+        self.feed_next()
+        self.weir("run", self.write("job.fl", live), *RESUME)
+
+        for _ in range(2):
+            self.weir("run", self.write("job.fl", live + report), *RESUME)
+
+        self.assertEqual(self.rows("postgres"), [1, 1, 2])
+
+    def test_an_insert_of_the_stream_is_not_repeated_as_a_batch_job(self):
+        insert, rest = self.table("topic") + "INSERT INTO t VALUES (7);", FOLLOWED + "COPY (FROM input) TO 'out' (format = 'json')"
+        added = "COPY (SELECT 1 AS x) TO 'x.csv' (OVERWRITE); CREATE TABLE x AS FROM 'x.csv';"
+        self.weir("run", self.write("job.sql", insert + rest), *RESUME)
+
+        self.assertIn("was part of the stream", self.attempt("run", self.write("job.sql", insert + added + rest), *RESUME).stderr)
+
+        self.weir("run", self.write("job.sql", added + insert + rest), *RESUME)
+        self.assertEqual(self.rows("topic"), [7])
+
     def live(self, program, *options, count=1):
         self.start("--backup-to", self.location, count=count)
         job = self.submit(program, *options)

@@ -20,9 +20,15 @@ package struct BatchLedger: Sendable {
         /// The numbers of input records, output records and output bytes, or nil if the job has not finished.
         package var counts: [Int64]?
 
+        /// The number of records that the ended streams before the job had read in all their runs when it finished.
+        package var upstream: Int64?
+
         package init(outputID: String) { self.outputID = outputID }
 
         package var isFinished: Bool { self.counts != nil }
+
+        /// Returns whether the streams before the job have read input that its output does not reflect.
+        package func isOutdated(by input: UpstreamInput) -> Bool { input.isNew || input.total > self.upstream ?? .max }
 
         /// The entry as fields that are separated by tabs, each of which starts with a letter for its kind.
         package var line: String {
@@ -30,6 +36,7 @@ package struct BatchLedger: Sendable {
             fields += self.tickets.map { "t" + $0 }
             fields += self.intermediates.map { "i" + $0 }
             if let counts { fields.append("f" + counts.map { String($0) }.joined(separator: " ")) }
+            if let upstream { fields.append("u\(upstream)") }
             fields.removeAll { field in field.utf8.contains { $0 < 0x20 } }
             return ([BatchLedger.prefix + self.outputID] + fields.sorted()).joined(separator: "\t")
         }
@@ -51,8 +58,14 @@ package struct BatchLedger: Sendable {
     /// Merges a line, and ignores any other text.
     package mutating func add(_ line: String) {
         guard Self.isLine(line), !self.lines.contains(line) else { return }
-        self.lines.append(line)
         let fields = line.split(separator: "\t")
+        // A job that follows a stream can run any number of times, so only its highest count is kept.
+        if fields.count == 2, fields[1].first == "u", let count = Int64(fields[1].dropFirst()) {
+            let known = self.entries.first { Self.prefix + $0.outputID == fields[0] }?.upstream
+            guard count > known ?? -1 else { return }
+            self.lines.removeAll { $0.hasPrefix(fields[0] + "\tu") }
+        }
+        self.lines.append(line)
         let id = String(fields[0].dropFirst(Self.prefix.count))
         let index = self.entries.firstIndex { $0.outputID == id } ?? self.entries.count
         if index == self.entries.count { self.entries.append(Entry(outputID: id)) }
@@ -63,6 +76,7 @@ package struct BatchLedger: Sendable {
             case "t": self.entries[index].tickets.insert(value)
             case "i": self.entries[index].intermediates.insert(value)
             case "f": self.entries[index].counts = value.split(separator: " ").compactMap { Int64($0) }
+            case "u": self.entries[index].upstream = Int64(value)
             default: break
             }
         }
@@ -85,5 +99,21 @@ package struct BatchLedger: Sendable {
         ancestors.remove(0)
         let related = jobs.filter { ancestors.contains($0.id) || ancestors.contains($0.program.predecessor) }
         return Set(related.flatMap(\.outputs)).subtracting(job.outputs).filter(self.isLine).sorted()
+    }
+}
+
+/// The input of the streams that have ended before a batch job.
+package struct UpstreamInput: Sendable {
+    /// Whether a stream has read any record in this run.
+    package var isNew = false
+
+    /// The number of records that the streams have read in all their runs, or 0 if there is no such stream.
+    package var total: Int64 = 0
+
+    package init() {}
+
+    package mutating func add(_ status: StreamStatus?) {
+        self.isNew = self.isNew || (status?.inputRecords ?? 0) > 0
+        for vertex in status?.graph ?? [] where vertex.inputs.isEmpty { self.total &+= vertex.counts.received }
     }
 }

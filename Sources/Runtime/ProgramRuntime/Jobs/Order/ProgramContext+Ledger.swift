@@ -130,9 +130,9 @@ extension ProgramContext {
     ) throws(EvaluationError) -> any JobDriver {
         let (recorder, warn) = (self.options.streaming.batches, self.warning(ofJob: definition.name))
         // A job that follows a stream with new input has new input itself.
-        if let entry = batch.finished, let recorder,
-            !earlier.contains(where: { !$0.isBatch && $0.hasEnded && $0.wait().inputRecords > 0 })
-        {
+        var upstream = UpstreamInput()
+        for job in earlier where !job.isBatch && job.hasEnded { upstream.add(job.wait().stream?.status) }
+        if let entry = batch.finished, let recorder, !entry.isOutdated(by: upstream) {
             self.observer.log(.info, "job \(definition.name) finished in an earlier run; rename it to run it again")
             let output =
                 definition.outputDirectories.first ?? definition.footprint(stopsWhenIdle: false).outputs.first?.summary
@@ -147,11 +147,16 @@ extension ProgramContext {
             isCancelled: { [weak self] in self?.wasCancelled == true }
         )
         self.jobStore.reserveBatchSinks(batch.storeSinks, for: caller.outputID)
-        guard let attempt else { return try caller.run(create) }
-        return RecordedJob(
-            driver: try attempt.run { () throws(EvaluationError) in try caller.run(create) },
-            attempt: attempt
-        )
+        guard let recorder, let key = batch.key else { return try caller.run(create) }
+        let driver =
+            if let attempt {
+                try attempt.run { () throws(EvaluationError) in try caller.run(create) }
+            } else {
+                try caller.run(create)
+            }
+        return RecordedJob(driver: driver, attempt: attempt) { [upstream] in
+            recorder.note(upstream, of: key, after: $0)
+        }
     }
 }
 
@@ -168,15 +173,17 @@ private struct SkippedJob: JobDriver {
 
 private struct RecordedJob: JobDriver {
     let driver: any JobDriver
-    let attempt: BatchAttempt
+    let attempt: BatchAttempt?
+    let didEnd: @Sendable (JobSummary) -> Void
 
     var id: JobID { self.driver.id }
     func snapshot() -> JobSnapshot { self.driver.snapshot() }
     func cancel() { self.driver.cancel() }
 
     func run() -> JobSummary {
-        let summary = self.attempt.run { self.driver.run() }
-        self.attempt.end(summary)
+        let summary = self.attempt?.run { self.driver.run() } ?? self.driver.run()
+        self.attempt?.end(summary)
+        self.didEnd(summary)
         return summary
     }
 }

@@ -31,6 +31,7 @@ package final class BatchRecorder: Sendable {
     }
 
     private static let fileName = "batch-jobs"
+    private static let streamedPrefix = "stream:"
 
     private let options: StreamingOptions
     private let streams: [String]
@@ -146,6 +147,24 @@ package final class BatchRecorder: Sendable {
             elapsed: .zero
         )
     }
+
+    /// Records the input that a finished job reflects, so that a run after a later failure does not skip it.
+    package func note(_ input: UpstreamInput, of key: String, after summary: JobSummary) {
+        guard summary.state == .finished, input.total > 0, let known = self.ledger[key] else { return }
+        var entry = BatchLedger.Entry(outputID: known.outputID)
+        entry.upstream = input.total
+        // Without the line, the next run only repeats the job.
+        try? self.record(entry.line)
+    }
+
+    /// Records the statements that a stream runs, whose progress is in its checkpoints.
+    package func noteStreamed(_ keys: [String]) throws(ConnectorError) {
+        var entry = BatchLedger.Entry(outputID: Self.streamedPrefix)
+        entry.keys = Set(keys.filter { !self.wasStreamed($0) }.map { Self.streamedPrefix + $0 })
+        if !entry.keys.isEmpty, !self.ledger.isFull { try self.record(entry.line) }
+    }
+
+    package func wasStreamed(_ key: String) -> Bool { self.ledger[Self.streamedPrefix + key] != nil }
 
     /// The tickets of skipped jobs, whose output no other job may treat as a leftover.
     package var skippedTickets: Set<String> { self.state.withLock { $0.skippedTickets } }

@@ -16,8 +16,8 @@ struct RecordedStatements {
     /// The missing files that this run writes again.
     var rebuilt: Set<String> = []
 
-    /// Whether a stream has read new input and ended, so that the later statements have new input too.
-    var followNewInput = false
+    /// The input of the streams that have ended, which is also that of the later statements.
+    var upstream = UpstreamInput()
 
     /// The output IDs of the skipped jobs, each of which is reported once.
     var reported: Set<String> = []
@@ -54,7 +54,9 @@ extension StatementRun {
     }
 
     private func skip(_ entry: BatchLedger.Entry?, at offset: Int) -> Bool {
-        guard let recorder, let entry, entry.isFinished, !self.batches.followNewInput else { return false }
+        guard let recorder, let entry, entry.isFinished, !entry.isOutdated(by: self.batches.upstream) else {
+            return false
+        }
         if entry.intermediates.contains(where: {
             self.batches.rebuilt.contains($0) || JobOutput(directory: $0).isMissing
         }) {
@@ -98,19 +100,43 @@ extension StatementRun {
         guard let recorder, !targets.isEmpty, recorder.hasStreams || isExternal else { return try run() }
         let earlier = self.entry(of: draft)
         if self.skip(earlier, at: offset) { return nil }
-        let caller = self.caller(ofJobAt: offset)
-        guard earlier?.isFinished != true || !self.batches.followNewInput,
-            var attempt = recorder.attempt(self.keys(of: draft), outputID: caller.outputID, warn: { caller.warn?($0) })
-        else { return try run() }
+        let (caller, keys) = (self.caller(ofJobAt: offset), self.keys(of: draft))
+        if earlier == nil { try self.refuseRepetition(of: draft, recorder) }
+        var job: FinishedJob?
+        defer { if let job, let key = keys.first { recorder.note(self.batches.upstream, of: key, after: job.summary) } }
+        guard earlier?.isFinished != true || earlier?.isOutdated(by: self.batches.upstream) != true,
+            var attempt = recorder.attempt(keys, outputID: caller.outputID, warn: { caller.warn?($0) })
+        else {
+            job = try run()
+            return job
+        }
         let paths = targets.flatMap(\.paths)
         if draft.hasDependants, targets.allSatisfy({ $0.isOfFiles && $0.updateOption == nil }),
             !paths.contains(where: { $0.contains("://") || $0 == "-" })
         {
             attempt.entry.intermediates = Set(paths)
         }
-        let job = try attempt.run(run)
+        job = try attempt.run(run)
         if let job { attempt.end(job.summary) }
         return job
+    }
+
+    /// Records the statements of a stream, any of which an edit of the script could turn into a batch job.
+    func recordStreamed(_ draft: JobDraft) throws(QueryError) {
+        guard draft.members.count > 1 else { return }
+        do { try self.recorder?.noteStreamed(self.keys(of: draft)) } catch { throw QueryError(error) }
+    }
+
+    private func refuseRepetition(of draft: JobDraft, _ recorder: BatchRecorder) throws(QueryError) {
+        guard
+            let member = draft.members.first(where: { self.batches.keys[$0.offset].map(recorder.wasStreamed) == true })
+        else { return }
+        throw QueryError(
+            "job-failed",
+            "the statement at \(self.text.jobName(at: member.offset)) was part of the stream in an earlier run, and would "
+                + "now write its rows again as a batch job",
+            help: "move the statements that separate it from the stream before it"
+        )
     }
 
     /// Returns the caller that the connectors of one job see.

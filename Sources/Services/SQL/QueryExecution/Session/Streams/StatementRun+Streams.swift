@@ -85,8 +85,9 @@ extension StatementRun {
         let result = try query.map { query throws(QueryError) in
             try StreamResult(query, updates: planned.updatesResult, to: output, formats: self.formats)
         }
+        try self.recordStreamed(draft)
         let summary = try self.run(planned, draft, result: result)
-        if summary.inputRecords > 0 { self.batches.followNewInput = true }
+        self.batches.upstream.add(summary.stream?.status)
         if summary.state != .failed { try result?.finish() } else { result?.hide() }
         switch summary.state {
         case .finished: return
