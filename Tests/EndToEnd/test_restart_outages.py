@@ -92,6 +92,21 @@ class RestartOutages(systems.WithSystems):
         self.expect(lambda: self.rows("topic"), [1, 2])
         eventually(lambda: "unreachable" not in self.why(job), "the problem ends", 120)
 
+    def test_a_job_continues_after_its_sink_was_restored_if_duplicates_are_allowed(self):
+        self.start()
+        self.feed_next()
+        program = self.write("a.sql", self.writers("postgres")["a.sql"])
+        job = self.submit(program, *IMPATIENT)
+        self.expect(lambda: self.rows("postgres"), [1])
+        self.database.sql("DELETE FROM weir_deliveries")
+        self.feed_next()
+        self.expect(lambda: self.job(job)["state"], "failed")
+        self.assertIn("--allow-duplicates", self.why(job))
+
+        self.submit(program, "--from", job, "--allow-duplicates")
+
+        self.expect(lambda: self.rows("postgres"), [1, 2])
+
     def test_a_first_submission_to_an_unreachable_system_fails(self):
         self.start()
         self.feed_next()

@@ -114,6 +114,16 @@ package struct RunOptions: Sendable {
 }
 
 extension RunOptions {
+    /// The parameter with the time in milliseconds since 1970 until which the streams of a job start unchecked.
+    package static let duplicatesParameter = "weir.allow-duplicates-until"
+
+    /// The time for which `--allow-duplicates` lasts on a cluster, so that a later restart notices another loss.
+    private static let duplicatesMilliseconds: Int64 = 600_000
+
+    package static var duplicatesDeadline: String {
+        String(SystemWallClock().millisecondsSince1970 + Self.duplicatesMilliseconds)
+    }
+
     /// Sets the savepoint of a submitted program, unless `savepoint` is empty.
     package mutating func start(
         from savepoint: String,
@@ -122,6 +132,8 @@ extension RunOptions {
         isCancelled: @escaping @Sendable () -> Bool
     ) {
         if !savepoint.isEmpty { self.streaming.beginning = savepoint }
+        let deadline = parameters[Self.duplicatesParameter].flatMap { Int64($0) } ?? 0
+        if SystemWallClock().millisecondsSince1970 < deadline { self.streaming.allowsDuplicates = true }
         self.streaming.remote = SavepointAddress(savepoint).map { address in
             RemoteSavepoint(address) { url in try runtime.folder(url, parameters: parameters, isCancelled: isCancelled)
             }

@@ -112,6 +112,9 @@ struct SubmitCommand: ToolCommand {
     @Flag(help: "With --from s3://..., continue the output of the job that was saved.")
     var takeOver = false
 
+    @Flag(help: "With --from or --replace, continue although a sink has lost its commit marker or has later output.")
+    var allowDuplicates = false
+
     @Flag(help: "Show progress until the job has ended. Ctrl-C stops waiting but does not stop the job.")
     var wait = false
 
@@ -208,6 +211,7 @@ struct SubmitCommand: ToolCommand {
         submission.restartDelay = self.restartDelay.map { UInt32(clamping: $0.lowerBound) }
         submission.longestRestartDelay = self.restartDelay.map { UInt32(clamping: $0.upperBound) }
         submission.from = self.from
+        if self.allowDuplicates { submission.args?[RunOptions.duplicatesParameter] = RunOptions.duplicatesDeadline }
         if self.takeOver {
             submission.takeOver = true
             submission.args?[ConnectorCatalog.keptOutputParameter] = "0"

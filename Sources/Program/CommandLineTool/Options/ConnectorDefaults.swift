@@ -20,6 +20,7 @@ enum ConnectorDefaults {
     private static let names = [
         "postgres.password", "postgres.url", "postgres.user", "registry.password", "registry.user",
         "files.assume-moved", "weir.keep-output-before", "weir.development-broker",
+        "weir.allow-duplicates-until",
     ]
 
     /// Prints a warning for each name that is not a setting of a connector.
