@@ -99,6 +99,21 @@ class PostgresEffects(Base):
             pg.sql(log.split("to accept that, run ")[1].split(" and restart")[0])
             self.assertNotIn("not written again", resume())
 
+    def test_a_sink_does_not_publish_its_markers_to_a_subscriber_that_lacks_them(self):
+        source = self.enterContext(postgres_server.Server())
+        subscriber = self.enterContext(postgres_server.Server())
+        source.sql("CREATE TABLE t (k int); CREATE PUBLICATION everything FOR ALL TABLES")
+        subscriber.sql(f"CREATE TABLE t (k int); CREATE SUBSCRIPTION copy CONNECTION '{source.url()}' PUBLICATION everything")
+        eventually(lambda: source.sql("SELECT 1 FROM pg_stat_replication WHERE application_name = 'copy'"), "it subscribes", 60)
+        self.url, insert = source.url(), table("t") + "INSERT INTO t VALUES (1)"
+
+        create = self.failure(insert).split("then here, run ")[1].splitlines()[0]
+        for server in subscriber, source:
+            server.sql(create)
+        self.run_job(insert)
+
+        eventually(lambda: subscriber.sql("TABLE t") == ["1"], "the row is replicated", 60)
+
     def test_declared_columns_and_arrays_of_other_types_cause_a_warning(self):
         pg.sql("""CREATE TYPE size AS ENUM ('small', 'large'); CREATE TABLE s (n inet, e size, a inet[]);
             INSERT INTO s VALUES ('10.0.0.1', 'small', '{10.0.0.1}')""")
@@ -200,8 +215,21 @@ class PostgresPublications(capture.WithDatabase):
 
         self.sql("ALTER TABLE t DROP CONSTRAINT t_pkey")
 
-        self.fails('ALTER PUBLICATION "shared" DROP TABLE t')
-        self.sql("ALTER PUBLICATION shared DROP TABLE t; UPDATE t SET v = 2")
+        self.fails("while the publication shared has it")
+        self.sql("ALTER TABLE t REPLICA IDENTITY FULL; UPDATE t SET v = 2")
+
+    def test_a_migration_during_the_wait_for_the_slot_disables_the_publication(self):
+        self.sql(capture.ITEMS)
+        with subprocess.Popen(self.server.command("psql", "-qXAt"), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as session:
+            print("BEGIN; SELECT pg_current_xact_id();", file=session.stdin, flush=True)
+            session.stdout.readline()
+            self.start(capture.COPY)
+            self.until(lambda: self.sql("SELECT 1 FROM pg_replication_slots"), "the job waits for its slot")
+
+            self.sql("ALTER TABLE t DROP CONSTRAINT t_pkey")
+
+            self.fails("has disabled its publication")
+            self.sql("UPDATE t SET v = 2")
 
     def test_a_job_never_becomes_a_synchronous_standby(self):
         self.begin()

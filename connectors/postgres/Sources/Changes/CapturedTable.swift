@@ -52,9 +52,15 @@ struct CapturedTable {
         }
         guard !self.keys.isEmpty else {
             let addition = table.primaryKey.isEmpty ? "ALTER TABLE \(table) ADD PRIMARY KEY (…), or " : ""
+            let publication = try connection.value(
+                "SELECT pubname FROM pg_publication p JOIN pg_publication_rel ON p.oid = prpubid "
+                    + "WHERE pubupdate AND prrelid = \(table.oid)"
+            )
+            let effect =
+                publication.map { "fail while the publication \($0) has it" } ?? "would fail once it is published"
             throw PostgresError(
                 "\(table) has no \(addition.isEmpty ? "key that can be replicated" : "primary key"), so its updates and "
-                    + "deletions would fail once it is published",
+                    + "deletions \(effect)",
                 help: "run \(addition)ALTER TABLE \(table) REPLICA IDENTITY FULL"
             )
         }

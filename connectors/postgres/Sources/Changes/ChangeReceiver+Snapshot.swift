@@ -16,7 +16,9 @@ extension ChangeReceiver {
         self.warn(nil)
         connection.whileWaiting = self.waiting(for: "a lock on a table, in order to publish it")
         try self.createPublication(connection)
-        connection.whileWaiting = self.waiting(for: "open transactions to end, in order to create the replication slot")
+        connection.whileWaiting = self.watchingKeys(
+            self.waiting(for: "open transactions to end, in order to create the replication slot")
+        )
         try connection.execute("BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ")
         let command = "CREATE_REPLICATION_SLOT \(Quoted.name(temporary)) TEMPORARY LOGICAL pgoutput (SNAPSHOT 'use')"
         guard let start = LogPosition.parse(try connection.row(command, width: 4)[1]) else {
@@ -37,6 +39,21 @@ extension ChangeReceiver {
         try connection.execute("COMMIT")
         if !slot.isTemporary { try self.keep(temporary, at: start, connection) }
         self.publish(through: start, mark: CommitMark(position: start))
+    }
+
+    /// Extends a wait by the check for a migration, which no lock prevents before the snapshot has started.
+    private func watchingKeys(
+        _ wait: @escaping (Duration) throws(PostgresError) -> Void
+    ) -> (Duration) throws(PostgresError) -> Void {
+        var (checkedAt, observer) = (ContinuousClock.now, PostgresConnection?.none)
+        return { [unowned self] waited throws(PostgresError) in
+            try wait(waited)
+            guard checkedAt.duration(to: .now) >= .seconds(1) else { return }
+            checkedAt = .now
+            if observer == nil { observer = try self.connect() }
+            guard let table = try observer?.blockedTable(inPublication: self.capture.publication) else { return }
+            throw PostgresError("\(table) has lost its replica identity", help: SlotState.restartAdvice)
+        }
     }
 
     /// Creates the publication, which must be older than the slot for its changes to be decoded.

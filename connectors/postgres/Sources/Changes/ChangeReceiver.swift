@@ -77,7 +77,7 @@ final class ChangeReceiver {
             guard let table = try? self.connect().blockedTable(inPublication: name) else { return error }
             return PostgresError(
                 "\(error); the server refuses the application's updates of \(table) while the publication \(name) has it",
-                help: "give the table a key again, or run ALTER PUBLICATION \(Quoted.name(name)) DROP TABLE \(table)"
+                help: "give the table a key again, unpublish it, or run ALTER TABLE \(table) REPLICA IDENTITY FULL"
             )
         }
         guard let table = try? self.connect().disableIfBlocking(publication: self.capture.ownPublication) else {

@@ -23,25 +23,26 @@ struct TableWitness {
         writes: Bool,
         _ connection: PostgresConnection
     ) throws(PostgresError) {
-        let table = "\(Quoted.literal(try connection.relation(named: address.name).quoted))::regclass::oid"
-        let tree = """
-            FROM pg_catalog.pg_class WHERE relkind = 'r'
-              AND (oid = \(table) OR oid IN (SELECT relid FROM pg_catalog.pg_partition_tree(\(table))))
-            """
+        let table = try connection.relation(named: address.name).oid
+        let tree = "FROM pg_catalog.pg_class WHERE relkind = 'r' AND oid IN (\(CapturedTable.tree(of: [table])))"
         let query = """
-            SELECT \(table), (SELECT coalesce(sum(relfilenode::bigint), 0) \(tree)),
-              EXISTS (SELECT \(tree) AND pg_catalog.pg_relation_size(oid) > 0), fence, checkpoint
+            SELECT (SELECT coalesce(sum(relfilenode::bigint), 0) \(tree)), fence, checkpoint
             FROM (SELECT) AS one LEFT JOIN \(markers) ON id = \(self.id)
             """
-        let row = try connection.row(query, width: 5)
-        let (oid, files, known) = (row[0], row[1], Int64(row[4]))
+        let row = try connection.row(query, width: 3)
+        let (oid, files, known) = (String(table), row[0], Int64(row[2]))
         var loss = known.flatMap(Loss.init)
-        // VACUUM FULL and a new partition also change the files, but keep the rows. A view has no files.
-        if loss == nil, let known, known > 0 {
-            loss = row[3] != oid ? .replaced : row[4] != files && row[2] != "t" ? .truncated : nil
+        // A view has no files.
+        if let known, known > 0, row[1] != oid {
+            loss = .replaced
+        } else if let known, known > 0, row[2] != files {
+            // VACUUM FULL and a new partition also change the files, but keep the rows. A size needs a lock.
+            let sizes =
+                "SELECT 1 FROM (SELECT oid \(tree) OFFSET 0) t WHERE pg_catalog.pg_relation_size(oid) > 0 LIMIT 1"
+            if try connection.value(sizes) == nil { loss = .truncated }
         }
         let state = loss.map { String($0.rawValue) } ?? files
-        if writes || known != nil, (row[3], row[4]) != (oid, state) {
+        if writes || known != nil, (row[1], row[2]) != (oid, state) {
             try connection.execute(
                 "INSERT INTO \(markers) VALUES (\(self.id), \(oid), \(state)) "
                     + "ON CONFLICT (id) DO UPDATE SET fence = excluded.fence, checkpoint = excluded.checkpoint"
@@ -49,7 +50,7 @@ struct TableWitness {
         }
         guard let loss, !exchange(&self.hasReported, with: true) else { return }
         ConnectorCaller.current?.reportLoss(
-            "\(address) was \(loss == .truncated ? "truncated" : "replaced by another table") after the job had written "
+            "\(address) was \(loss == .truncated ? "truncated or emptied" : "replaced by another table") after the job had written "
                 + "to it, and those rows are not written again; to accept that, run DELETE FROM \(markers) WHERE id = "
                 + "\(self.id) and restart the job"
         )

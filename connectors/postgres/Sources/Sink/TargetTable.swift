@@ -250,6 +250,33 @@ struct HelperTable {
         }
     }
 
+    /// Refuses to create a table that would be published, because a subscriber stops at the rows of an unknown table.
+    private static func checkSubscribers(
+        of name: String,
+        schema: String?,
+        _ create: String,
+        _ connection: PostgresConnection
+    ) throws(PostgresError) {
+        guard connection.serverVersion >= 150_000 else { return }
+        let query = """
+            SELECT pubname FROM pg_catalog.pg_publication WHERE puballtables OR oid IN (
+              SELECT pnpubid FROM pg_catalog.pg_publication_namespace JOIN pg_catalog.pg_namespace n ON n.oid = pnnspid
+              WHERE nspname = \(schema.map(Quoted.literal) ?? "current_schema()"))
+            """
+        guard let publication = try connection.value(query) else { return }
+        let problem =
+            "the publication \(publication) includes the new table \(name), which stops any subscriber that lacks it"
+        // A subscription uses its own name for its slot and its session, unlike the tools that only read changes.
+        let subscription = """
+            SELECT slot_name FROM pg_catalog.pg_replication_slots JOIN pg_catalog.pg_stat_activity ON pid = active_pid
+            WHERE database = current_database() AND application_name = slot_name AND slot_name !~ '^weir_'
+            """
+        guard let slot = try connection.value(subscription) else {
+            return Outage.warn("\(problem); on each subscriber, run \(create)")
+        }
+        throw PostgresError("\(problem), such as \(slot)", help: "on each subscriber and then here, run \(create)")
+    }
+
     /// Creates the table unless it exists, and checks the privileges on it.
     func prepare(_ connection: PostgresConnection) throws(PostgresError) {
         do { return try connection.require(self.privileges, on: connection.relation(named: self.name)) } catch {
@@ -258,6 +285,7 @@ struct HelperTable {
         let parts = try connection.rows("SELECT unnest(pg_catalog.parse_ident(\(Quoted.literal(self.name))))", width: 1)
         let name = parts.map { Quoted.name($0[0]) }.joined(separator: ".")
         let create = "CREATE TABLE \(name) (\(self.definition))"
+        try Self.checkSubscribers(of: name, schema: parts.dropLast().last?[0], create, connection)
         do { try connection.execute(create) } catch {
             // These codes mean that another job has just created the table.
             guard !["42P07", "23505", "42710"].contains(error.code) else { return }
