@@ -183,7 +183,20 @@ class SharedFolders(WithPlaces):
                 self.assertIn(f"{title} table", self.sql(f"FROM '{place.url(title)}/**/*.parquet'").stderr)
             copy = f"COPY (SELECT 2 AS id, 1 AS day) TO '{place.url('Delta')}' (FORMAT parquet, PARTITION_BY (day), OVERWRITE_PARTITIONS)"
             self.assertIn("Delta table", self.sql(copy, status=1).stderr)
+            copy = f"COPY (SELECT 2 AS id) TO '{place.url('Delta/day=1')}' (FORMAT parquet, OVERWRITE)"
+            self.assertIn("Delta table", self.sql(copy, status=1).stderr)
             self.assertEqual(parts(place, "Delta"), [f"Delta/day=1/{DELTA_FILE}"])
+
+    def test_replacing_a_partition_deletes_nothing_behind_a_link(self):
+        for name in "linked", "archive":
+            (self.directory / name).mkdir()
+        self.write("archive/part-0.csv", "id\n1\n")
+        (self.directory / "linked/k=1").symlink_to(self.directory / "archive")
+
+        errors = self.sql("COPY (SELECT 2 AS id, 1 AS k) TO 'linked' (FORMAT csv, PARTITION_BY (k), OVERWRITE_PARTITIONS)", status=1).stderr
+
+        self.assertIn("remove the link", errors)
+        self.assertTrue((self.directory / "archive/part-0.csv").exists())
 
     def test_followed_files_take_columns_from_their_folders(self):
         for place in self.places.values():

@@ -125,6 +125,9 @@ struct OutputDirectory {
     ///
     /// `makeStage` must check that the directory is available and then create the staging directory.
     func prepare(_ makeStage: () throws(ConnectorError) -> RunLock) throws(ConnectorError) -> RunLock? {
+        try TableLayout.checkIsNoPartition(Self.realPath(self.path) ?? self.path, summary: self.path) {
+            (try? Self.status($0)) != nil
+        }
         guard let lock = try self.lockForPreparation() else { return nil }
         var stage: RunLock?
         var failure: ConnectorError?

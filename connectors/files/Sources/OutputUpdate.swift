@@ -98,6 +98,14 @@ struct OutputUpdate {
         let written = Set(names.map(PartitionTree.folder))
         if let folder = written.first { try tree.checkAccepts(keys: PartitionTree.keys(of: folder), suffix: suffix) }
         let targets = mode == .replacePartitions ? try tree.spellings(of: written) : []
+        let root = OutputDirectory.realPath(self.directory.path) ?? self.directory.path
+        for folder in targets.sorted() where !folder.isEmpty {
+            guard let real = OutputDirectory.realPath(self.directory.file(folder)), !real.hasPrefix(root + "/") else {
+                continue
+            }
+            let reason = "it is a link to '\(real)', which is outside the output; remove the link"
+            throw ConnectorError(.user, retry: .never, "cannot overwrite '\(self.directory.file(folder))': \(reason)")
+        }
         var replaced: [String] = []
         for (folder, names) in tree.files {
             for name in names where targets.contains(folder) || mode.supersedes(name) {
