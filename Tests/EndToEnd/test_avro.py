@@ -142,6 +142,12 @@ class AvroFiles(WithFixtures):
         self.assert_fails("""COPY (SELECT 1 AS "a b") TO 'x.avro'""", "not a valid name")
         self.assert_fails(f"COPY (SELECT NULL::INT AS id) TO 'x.avro' (SCHEMA '{record({'name': 'id', 'type': 'int'})}')", "allow NULL")
 
+    def test_a_branch_that_the_reader_lacks_is_not_read_as_another_record(self):
+        sale, refund = ({"type": "record", "name": name, "fields": [field("cents", "long")]} for name in ["Sale", "Refund"])
+        (self.directory / "events.avro").write_bytes(container(record(field("event", [sale, refund])), long(1) + long(30)))
+        self.write("sales.avsc", record(field("event", ["null", sale])))
+        self.assert_fails("FROM read_avro('events.avro', schema => 'sales.avsc')", "Refund")
+
     def test_branches_with_the_same_short_name_are_told_apart(self):
         schema = record(field("event", [{"type": "record", "name": f"shop.{version}.Event", "fields": [field(name, "long", default=0)]}
                                         for version, name in [("v1", "euros"), ("v2", "cents")]]))

@@ -105,6 +105,7 @@ class Formats(WithTopics):
                 (change(2678400000, time + "Timestamp"), "1970-02-01 00:00:00"), (change(2678400000), None),
                 (change(-1, time + "NanoTimestamp"), "1969-12-31 23:59:59.999999"), (change(946684800000), None),
                 (change(-62135596800000000, time + "MicroTimestamp"), "0001-01-01 00:00:00"),
+                (change(19000, time + "Date"), "2022-01-08 00:00:00"),
                 (change(2**63 - 1, time + "Timestamp"), None), (change(1700000000000), "2023-11-14 22:13:20")]),
             ("TIMESTAMP", ", time_unit = 'ms'", [(change(253402300799000), "9999-12-31 23:59:59")]),
             ("TIME", "", [(change(3600000000, time + "MicroTime"), "01:00:00"), (change(3600000000), None)]),

@@ -77,12 +77,18 @@ class SQLValues(harness.WithDirectory):
             (NOTES, "one,a\n2,b\n", "CSV", "is skipped as a header", "(FORMAT csv, header => true)"),
             (NOTES, "\\N,a\n", "", "is not NULL", "NULL '\\N'"),
             (TEXTS, "name,shop\na,b\n", "CSV", "is read as data", "(FORMAT csv, header => false)"),
+            (NOTES, "1,C:\\new\n", "(DELIMITER ',')", "is read as CSV", "(FORMAT csv)"),
+            (NOTES, "1|a\\tb\n", "(DELIMITER '|')", "decodes its backslashes", "(FORMAT text, DELIMITER '|')"),
             (NOTES, '1\t"a"\n', "", "is read as CSV", "(FORMAT csv)"), (NOTES, '\\N\t"a"\n', "", "keeps its quotes", "(FORMAT text)"),
         ]:
             with self.subTest(text):
                 rows = self.sql.query(self.copy(columns, text, options))
                 self.assertIn(warning, self.warnings())
                 self.assertEqual((self.sql.query(self.copy(columns, text, advice)), self.warnings()), (rows, ""))
+
+    def test_copy_refuses_a_numeric_that_is_not_a_number(self):
+        with self.assertRaisesRegex(pgwire.Error, "NaN"):
+            self.sql.query(self.copy("n NUMERIC(9, 2)", "NaN\n", "(FORMAT text)"))
 
     def test_copy_warns_if_it_treats_a_header_differently_from_postgres(self):
         self.sql.run(self.copy(TEXTS, "zip,name\na,b\n", "CSV HEADER") + f"; COPY t TO '{self.directory}/out.csv' CSV")

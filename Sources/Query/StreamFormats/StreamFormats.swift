@@ -21,6 +21,9 @@ package struct StreamFormats: Sendable {
         if options.messages.keyFormat != nil, ![.messages, .entries].contains(options.traits.resource) {
             self.formats.warn("the option key_format has no effect, because only messages and entries have keys")
         }
+        if options.hasConflictingPolicies {
+            self.formats.warn("the option ignore_errors has no effect, because on_error is 'fail'")
+        }
         return options
     }
 

@@ -34,6 +34,8 @@ struct StreamOptions {
     var hasMessages: Bool { self.traits.resource == .messages }
     /// Whether the format is one that the catalogue adds to topics.
     private(set) var hasAddedFormat = false
+    /// Whether `on_error` overrides `ignore_errors`.
+    private(set) var hasConflictingPolicies = false
     /// Whether a JSON sink writes a space between the date and the time.
     private(set) var writesSQLTimestamps = false
     private(set) var follows = false
@@ -221,6 +223,7 @@ struct StreamOptions {
             "on_error",
             among: ["fail": "fail", "skip": "skip", "dead_letter": "dead_letter"]
         )
+        self.hasConflictingPolicies = skips && policy == "fail"
         let path = try self.table.takeText("dead_letter_path")
         guard (policy == "dead_letter") == (path != nil) || policy == nil else {
             let message = "on_error = 'dead_letter' and the option dead_letter_path must be set together"

@@ -44,6 +44,7 @@ package final class IcebergConnector: TableConnector {
         ),
     ]
 
+    private let warned = IssuedWarnings()
     package let declarations = [
         IcebergConnector.declaration(as: [.batchSource, .streamSource], IcebergConnector.readOptions),
         IcebergConnector.declaration(as: [.batchSink, .streamSink], IcebergConnector.writeOptions),
@@ -69,6 +70,27 @@ package final class IcebergConnector: TableConnector {
         ).with(self.traits)
     }
 
+    private func warnOfIgnoredOptions(in call: ConnectorSettings, hasCatalog: Bool) {
+        func property(_ name: String) -> String? {
+            guard case .map(let entries) = call.options["properties"] else { return nil }
+            return entries[name]?.plainText?.lowercased()
+        }
+        var warnings = (CatalogSession.textOptions.keys.sorted() + ["location"]).filter {
+            !hasCatalog && call.options[$0] != nil
+        }.map { "the option \($0) has no effect, because the table has no catalog" }
+        if property("write.format.default") ?? "parquet" != "parquet" {
+            warnings.append("the property write.format.default has no effect on Weir, which always writes Parquet")
+        }
+        if !hasCatalog, property("write.metadata.delete-after-commit.enabled") == "true" {
+            warnings.append("the property write.metadata.delete-after-commit.enabled has no effect on Weir's commits")
+        }
+        // The table is resolved several times for each statement.
+        for warning in warnings where self.warned.insert("\(call.texts) \(warning)") {
+            let log: @Sendable (String) -> Void = { ProcessOutput.writeErrors(Array("warning: \($0)\n".utf8)) }
+            (ConnectorCaller.current?.warn ?? log)(warning)
+        }
+    }
+
     private func address(_ call: ConnectorSettings, as role: ConnectorRole) throws(QueryError) -> TableAddress {
         do { _ = try self.accepts(call, as: role) } catch { throw QueryError(error) }
         let name = call.texts.first ?? ""
@@ -80,8 +102,10 @@ package final class IcebergConnector: TableConnector {
                 files: TableFiles(stores: self.stores),
                 allowsMove: call.boolean("allow-moved-paths") == true
             )
+            self.warnOfIgnoredOptions(in: call, hasCatalog: false)
             return TableAddress(call: call, catalog: catalog, description: summary)
         }
+        self.warnOfIgnoredOptions(in: call, hasCatalog: true)
         var settings: [String: String] = [:]
         for option in CatalogSession.textOptions.keys {
             settings[option] = call.text(option) ?? self.defaults["iceberg." + option]
@@ -208,6 +232,21 @@ extension SettingValue {
         case .integer(let number): String(number)
         case .boolean(let flag): String(flag)
         default: nil
+        }
+    }
+}
+
+/// The warnings that a connector has issued recently.
+private final class IssuedWarnings: Sendable {
+    private static let limit = 256
+
+    private let keys = Mutex<Set<String>>([])
+
+    /// Returns whether a warning is new.
+    func insert(_ key: String) -> Bool {
+        self.keys.withLock { keys in
+            if keys.count >= Self.limit { keys = [] }
+            return keys.insert(key).inserted
         }
     }
 }

@@ -52,7 +52,8 @@ final class AvroResolver {
             self.reader[$0].kind == node.kind && (node.kind != .fixed || self.reader[$0].size == node.size)
         }
         let promoted = branches.first { Self.promotions[node.kind]?.contains(self.reader[$0].kind) == true }
-        let found = self.reader.counterpart(of: node, among: alike) ?? promoted
+        let similar = self.reader.counterpart(of: node, among: alike)
+        let found = similar.flatMap { self.writer.isBest(written, for: self.reader[$0]) ? $0 : nil } ?? promoted
         guard found == nil, self.isStrict else { return found }
         func label(_ node: AvroSchema.Node) -> String {
             ([node.kind.rawValue] + node.names.prefix(1)).joined(separator: " ")

@@ -150,6 +150,18 @@ package struct AvroSchema: Sendable {
         return similar.count == 1 ? similar[0] : nil
     }
 
+    /// Returns whether no other branch of a union with the given type has a better claim to a type of another schema.
+    ///
+    /// A single record may have been renamed, but the records of one union are different kinds of values.
+    func isBest(_ index: Int, for other: Node) -> Bool {
+        guard !self[index].names.isEmpty, self[index].names.first != other.names.first else { return true }
+        return self.nodes.allSatisfy { union in
+            guard union.kind == .union, union.children.contains(index) else { return true }
+            return self.counterpart(of: other, among: union.children.filter { self[$0].kind == self[index].kind })
+                == index
+        }
+    }
+
     package var hasFieldAliases: Bool { self.nodes.contains { $0.members.contains { !$0.aliases.isEmpty } } }
 
     /// Renames the fields whose names are aliases in another schema, and returns whether there were any.

@@ -51,7 +51,7 @@ final class DebeziumValues {
     private static let units: [String: Int64] = [
         "Timestamp": 1_000_000, "MicroTimestamp": 1_000, "NanoTimestamp": 1,
         "Time": 1_000_000, "MicroTime": 1_000, "NanoTime": 1,
-        "MicroDuration": 1_000, "NanoDuration": 1,
+        "MicroDuration": 1_000, "NanoDuration": 1, "Date": 86_400_000_000_000,
     ]
 
     private static let encodedTypes: [SQLType] = [.timestamp, .timestamptz, .time, .interval, .bytea, .json]

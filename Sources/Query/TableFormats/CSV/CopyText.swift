@@ -134,7 +134,7 @@ extension CopyText {
         guard reference.isPostgresCopy, reference.format == nil, input.isFiles, let fields = reference.fields,
             reference.options(in: Self.options).count == reference.options.count,
             let syntax = try? CopyText(options, names: fields.map(\.name)),
-            let first = try input.sampledFiles(isAll: false).first
+            case let files = try input.sampledFiles(isAll: true), let first = files.first
         else { return false }
         let window = TextWindow(blockBytes: CSVLayout.headBytes)
         try window.open(first.part(0, of: 1), of: input.source, framing: .stream)
@@ -154,15 +154,21 @@ extension CopyText {
         // Only CSV matches columns by name, and detects a header with other names.
         let hasNames = csv?.names.places(of: syntax.names).contains(nil) == false
         let needsCSV = hasHeader && !found.hasNames && (hasNames || syntax.hasHeader == nil && !found.hasNull)
-        let hintsAtCSV = isNamedCSV || found.hasQuotes && !found.hasEscapes || hasHeader && syntax.hasHeader == nil
+        let hintsAtCSV =
+            isNamedCSV || syntax.separator == UInt8(ascii: ",") || found.hasQuotes && !found.hasEscapes
+            || hasHeader && syntax.hasHeader == nil
         if !needsCSV, !found.hasStrayBackslash || found.hasNull,
             found.hasNull ? !(isNamedCSV && found.hasQuotes) : !hintsAtCSV
         {
             if !hasHeader { csv?.reportDoubts(to: input.warnings) }
+            if found.hasEscapes, !found.hasNull, syntax.separator != UInt8(ascii: "\t") || hasHeader {
+                let text = "'\(first.resource)' is read in PostgreSQL's text format, which decodes its backslashes"
+                input.warnings.report(text + "; add FORMAT csv or FORMAT text", about: "format")
+            }
             return true
         }
         if found.hasNull || found.hasEscapes
-            || !hasHeader && (found.hasQuotes || found.hasStrayBackslash || !window.isAtEnd)
+            || !hasHeader && (found.hasQuotes || found.hasStrayBackslash || !window.isAtEnd || files.count > 1)
         {
             let text =
                 "'\(first.resource)' is read as CSV, but PostgreSQL would keep its quotes and decode its backslashes"

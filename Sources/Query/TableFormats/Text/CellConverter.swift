@@ -31,6 +31,8 @@ struct CellOptions: Sendable {
     var timestampFormat: DateFormat?
     /// Whether a date may be a number of days since 1970, as in Debezium's format.
     var hasEpochDates = false
+    /// Whether `NaN` is a value of a `numeric`, which a decimal cannot hold, instead of a marker of a missing value.
+    var hasNumericNaN = false
     /// Whether dates and timestamps may have any spelling that a cast accepts.
     var hasWrittenDates = false
     /// The time zone of a `TIMESTAMPTZ` that is written without an offset.
@@ -228,6 +230,7 @@ struct CellConverter {
         let text = self.options.isLoose ? cell.withoutBlanks : cell
         guard text.count > 0 else { return .missing }
         if type == .double, text.isSpecialDouble { return .value(TextView(padded: text)) }
+        if self.options.hasNumericNaN, type.isDecimal, text.isSpecialDouble { return .invalid }
         if self.options.isLoose, type != .json, text.engineBytes.isMissingValue { return .missing }
         if type.isNumeric { return self.cleanNumber(text, in: &arena) }
         if let format = self.format {

@@ -30,6 +30,7 @@ extension FormatOptions {
         }
         options.time = .current
         options.hasWrittenDates = isLoose && self.isPostgresCopy
+        options.hasNumericNaN = self.isPostgresCopy
         return options
     }
 }
