@@ -1,10 +1,12 @@
 """The health of jobs and views, which every command, table and metric must report alike."""
+import os
 import re
 import signal
 import subprocess
 import time
 import unittest
 
+import nodes
 import pgwire
 import test_view_jobs
 from postgres_server import Server
@@ -61,6 +63,27 @@ class Health(WithHealth):
         job = self.status("minutes", "job")
         self.sql.run("CREATE OR REPLACE MATERIALIZED VIEW minutes AS " + MINUTES.format("clicks"))
         self.assertNotEqual(self.status("minutes", "job"), job)
+
+    def test_a_mismatch_outlasts_a_restart(self):
+        self.lines("taps-1", {"amount": 1})
+        self.table("taps", "amont INT")
+        self.sql.run("CREATE MATERIALIZED VIEW tapped AS SELECT sum(amont) AS total FROM taps")
+        job = self.status("tapped", "job")
+        runs = self.job(job)["runs"]
+
+        os.kill(max(nodes.workers_of(self.nodes)), signal.SIGKILL)
+
+        self.until(lambda: "restarted" in str(self.job(job)["health"]) or self.job(job)["runs"] > runs, "the view restarts")
+        self.assert_reported("tapped", "mismatch", "has the field amont")
+
+    def test_a_failed_job_has_a_health(self):
+        program = f"""(define-mapreduce broken :input (distributed-files "{self.write('broken.txt', 'a')}")
+          :output (distributed-path "{self.directory}/broken") :map (lambda (line) (emit line (/ 1 (- (length line) 1)))) :reduce (lambda (k vs) (emit k 1)))"""
+        job = self.submit("broken.fl", program)
+
+        self.until(lambda: self.job(job)["state"] == "failed", "the job fails")
+
+        self.assertEqual([warning["kind"] for warning in self.job(job)["result"]["health"]["warnings"]], ["failed"])
 
     def test_an_error_stays_until_the_view_has_made_progress(self):
         self.follow("ratios", (1, 2))

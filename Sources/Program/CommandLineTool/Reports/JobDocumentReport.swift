@@ -57,7 +57,9 @@ struct JobDocumentReport {
 
     /// The verdict on a degraded or unhealthy job, or nil while it is starting, because that has its own reason.
     private var problem: JobHealth? {
-        guard self.startupReason == nil, let health = self.job.health ?? self.job.result?.health else { return nil }
+        // The failure of a job that has ended is shown with its result.
+        let final = self.job.result?.failure == nil ? self.job.result?.health : nil
+        guard self.startupReason == nil, let health = self.job.health ?? final else { return nil }
         return health.hasProblem ? health : nil
     }
 

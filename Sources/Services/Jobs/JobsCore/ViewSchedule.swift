@@ -148,6 +148,8 @@ package struct ViewSchedule: Sendable {
         }
         let isAwaited = self.current.token > self.committed.token || !self.isReady
         let isUnchanged = self.current.activity == self.committed.activity
+        // A checkpoint without evidence from the sources would make the view seem current during an outage.
+        guard isAwaited || !isUnchanged || now - self.confirmedAt < Self.evidenceLimit else { return false }
         let interval = isAwaited ? Self.retryInterval : isUnchanged ? self.idleInterval : self.freshness
         return now - self.startedAt >= interval
     }

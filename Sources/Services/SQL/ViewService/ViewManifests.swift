@@ -4,6 +4,7 @@ internal import CoreTypes
 internal import Environment
 internal import JobManagement
 internal import JobsCore
+internal import Platform
 internal import QueryExecution
 internal import Storage
 internal import Synchronization
@@ -104,6 +105,7 @@ final class ViewManifests: Sendable {
         if let failure = generation.creationFailure?.message ?? generation.refreshFailure {
             warnings.append(HealthWarning(.failed, .problem, failure))
         }
+        if let overdue = view.overdueRefresh(now: SystemWallClock().millisecondsSince1970) { warnings.append(overdue) }
         if !generation.options.allowsPartial, let checkpoint, checkpoint.isReady,
             let loss = checkpoint.manifest.viewInput.loss(since: generation.originalInput)
         {
@@ -129,9 +131,10 @@ final class ViewManifests: Sendable {
         sample.doubt = found?.doubt
         sample.checkpointAt = found?.manifest.createdAt
         sample.lateRecords = found?.manifest.lateRecords
-        sample.hasLostRecords = sample.lateRecords ?? 0 > 0 || found?.manifest.warnings.isEmpty == false
+        sample.hasLostRecords =
+            sample.lateRecords ?? 0 > 0 || found?.manifest.warnings.contains(where: \.isPermanent) == true
         // The warnings of the checkpoint are known even if no job is running.
-        var stored = found?.manifest.warnings ?? []
+        var stored = found?.manifest.warnings.filter(\.isPermanent) ?? []
         if stored.isEmpty, let doubt = found?.doubt { stored.append(.init(.missedChange, .problem, doubt)) }
         sample.health = JobHealth(Self.warnings(of: view, in: catalog, found) + stored)
         if job?.state == .failed || view.pending?.creationFailure != nil {
@@ -147,6 +150,19 @@ final class ViewManifests: Sendable {
 }
 
 extension StoredObject {
+    /// The time that a scheduled refresh may take beyond its interval, in milliseconds.
+    private static let refreshGrace: Int64 = 15_000
+
+    /// Returns a warning if a scheduled refresh has been running for longer than the interval between refreshes.
+    func overdueRefresh(now: Int64) -> HealthWarning? {
+        guard let current, let pending, pending.definition == current.definition,
+            let interval = current.options.refreshMilliseconds, now - pending.createdAt - Self.refreshGrace > interval
+        else { return nil }
+        let text =
+            "its refresh has not ended after \((now - pending.createdAt) / 1_000) s; weir.views names its pending_job"
+        return HealthWarning(.stale, .warning, text)
+    }
+
     /// The freshness in milliseconds, if a stream maintains the view's current rows.
     var freshness: Int64? { self.current.flatMap { $0.isStreaming ? $0.options.freshnessMilliseconds : nil } }
 }

@@ -1,6 +1,7 @@
 internal import CoreTypes
 internal import Engine
 internal import JobPlan
+internal import JobsCore
 internal import Synchronization
 internal import WorkerService
 
@@ -31,6 +32,15 @@ extension StreamJob {
             findings: self.counters.operatorFindings,
             rejectedCount: self.counters.rejectedRecords
         )
+    }
+
+    /// The mismatches between the program and its records, which checkpoints store.
+    var mismatches: [HealthWarning] {
+        guard self.counters.inputRecords > 0 else { return self.state.withLock { $0.restoredMismatches } }
+        let flow = self.flowDiagnosis
+        return [flow.missingFields, self.keyProblems(flow), self.unitText].compactMap { text in
+            text.map { HealthWarning(.mismatch, .problem, $0) }
+        }
     }
 
     /// The time after the first record within which an optional field can occur without a warning.

@@ -153,7 +153,7 @@ extension StreamJob {
     private func addHistory(_ state: State, to status: inout StreamStatus) {
         let totals = self.totals(state)
         (status.graph, status.lateCause) = (totals.vertices, totals.lateCause(self.endpoints.sources))
-        status.warnings = self.warnings.all
+        status.warnings = self.warnings.all + (self.counters.inputRecords > 0 ? [] : state.restoredMismatches)
         if state.viewSchedule?.started.coveredAt != nil, case let time = self.counters.coverage.eventTime,
             time.current == WatermarkTracker.none, time.reachable != WatermarkTracker.none,
             let split = status.slowestSplit

@@ -90,7 +90,11 @@ struct StreamRunner {
         if let manifest = self.recovery.start.state?.manifest {
             // A checkpoint of an earlier release has only the doubt of a view.
             let doubts = manifest.viewInput.doubt.map { [HealthWarning(missedChange: $0)] } ?? []
-            job.warnings.restore(manifest.warnings.isEmpty ? doubts : manifest.warnings)
+            let permanent = manifest.warnings.filter(\.isPermanent)
+            job.warnings.restore(permanent.isEmpty ? doubts : permanent)
+            // An edit of the program may have corrected the mismatch.
+            let isSame = self.recovery.changedDefinitions == nil
+            job.state.withLock { $0.restoredMismatches = manifest.warnings.filter { $0.kind == .mismatch && isSame } }
         }
         if let text = self.recovery.changedDefinitions {
             job.warnings.report(.init(.changedDefinitions, .problem, text))

@@ -50,7 +50,10 @@ extension ViewReaders {
             if known.checkAt <= now { record(known.warnings, for: Self.retryInterval, in: &state) }
             return (known, state.generations, state.catalog)
         }
-        guard known.checkAt <= now, view.freshness != nil else { return known.warnings }
+        guard view.freshness != nil else {
+            return (catalog?[view.key]?.overdueRefresh(now: SystemWallClock().millisecondsSince1970)).map { [$0] } ?? []
+        }
+        guard known.checkAt <= now else { return known.warnings }
         let deadline = now + Self.healthCheck.timeout
         var sample = self.follower.manifests.sample(of: view, in: catalog, generations.jobs, [])
         let link = self.follower.link.waiting { clock.now < deadline }
