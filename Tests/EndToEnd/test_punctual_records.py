@@ -44,6 +44,9 @@ class OrderedOutput(topic_streams.WithTopics):
         columns = "n INT, ts BIGINT, sent AS to_timestamp_ltz(ts, 3), WATERMARK FOR sent AS sent"
         self.check_backlog(table("raw", columns) + table("clean", "n INT, ts BIGINT") + "INSERT INTO clean SELECT n, ts FROM raw")
 
+    def test_sql_orders_a_backlog_by_its_only_column_of_unix_times(self):
+        self.check_backlog(table("raw", "n BIGINT, ts BIGINT") + table("clean", "n BIGINT, at_ms BIGINT") + "INSERT INTO clean FROM raw")
+
     def test_sql_orders_a_backlog_by_the_text_of_a_computed_time(self):
         self.create(raw=4, clean=1)
         self.send("raw", events(3_000, lambda number: f"2024-01-01 00:{number // 60:02}:{number % 60:02}"), 4)
@@ -76,7 +79,7 @@ class OrderedOutput(topic_streams.WithTopics):
         self.send_backlog()
         self.create(parallel=1)
         log = self.finish("two", COPY.format('(kafka-topic "parallel" :exactly-once false)'), "--parallelism", "2")
-        self.assertIn("unless the parallelism is 1", log)
+        self.assertRegex(log, r"needs a watermark delay of \d+ s")
 
         log = self.finish("one", COPY.format('(kafka-topic "clean" :exactly-once false)'), "--parallelism", "1")
 

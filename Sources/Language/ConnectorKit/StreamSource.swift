@@ -188,11 +188,13 @@ package protocol RemoteStreamReader: StreamReader {
     func checkForNewSplits() -> Bool
 
     /// Asks the reader to interleave a backlog of several splits by time, before any split is added.
-    func mergeByTime()
+    ///
+    /// The reader may use `memoryBytes` for the messages of splits that are ahead.
+    func mergeByTime(memoryBytes: Int)
 }
 
 extension RemoteStreamReader {
-    package func mergeByTime() {}
+    package func mergeByTime(memoryBytes: Int) {}
     package func checkForNewSplits() -> Bool { false }
 }
 

@@ -31,6 +31,7 @@ package final class ChangeEncoder {
         guard mode == .append, form == .messages else { return }
         // A copy needs no watermark, but its readers can declare one on its only timestamp.
         let times = layout.fields.indices.filter { [.timestamp, .timestamptz].contains(layout.fields[$0].type) }
+        self.records.guessesTimeColumn = true
         let type = timeColumn.flatMap { layout.fields.dropFirst($0).first?.type }
         let isEncoded = type?.isInteger == true || type == .text
         self.records.timeColumn = isEncoded ? timeColumn : times.first { $0 == timeColumn || times.count == 1 }

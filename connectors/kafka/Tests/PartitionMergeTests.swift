@@ -8,7 +8,9 @@ import Testing
 struct PartitionMergeTests {
     private static let now: Int64 = 1_000_000_000
 
-    private var merge = PartitionMerge()
+    private static let capacity = 1_000
+
+    private var merge = PartitionMerge(memoryBytes: Self.capacity * PartitionMerge.messageBytes)
 
     init() { for _ in 0..<3 { self.merge.addPartition() } }
 
@@ -52,13 +54,14 @@ struct PartitionMergeTests {
     }
 
     @Test mutating func `a timestamp in the future does not hold back its partition`() {
-        self.add([Self.now + 7_200_000, Self.now], to: 0)
+        self.add([1_000, Self.now + 7_200_000, 3_000], to: 0)
+        self.add([2_000, 4_000], to: 1)
 
-        #expect(self.release().count == 2)
+        #expect(self.release(after: PartitionMerge.settlingTime).map(\.split) == [0, 0, 1, 0, 1])
     }
 
     @Test mutating func `a full merge waits for no partition`() {
-        self.add((0..<Int64(PartitionMerge.countLimit)).map { $0 }, to: 0)
+        self.add((0..<Int64(Self.capacity)).map { $0 }, to: 0)
 
         #expect(!self.release(unread: [1]).isEmpty)
     }

@@ -96,7 +96,7 @@ struct DecodedLog: LogSource, ConvertingSource, PacedSource {
             for index in 0..<held.count { block.append(held[index]) }
         }
 
-        func mergeByTime() { self.base.mergeByTime() }
+        func mergeByTime(memoryBytes: Int) { self.base.mergeByTime(memoryBytes: memoryBytes) }
 
         var warning: String? { self.delay?.isEmpty == false ? self.delay : self.base.warning }
 

@@ -44,6 +44,12 @@ final class RecordEncoding {
     /// The column by which exactly-once messages without a timestamp are ordered.
     var timeColumn: Int?
 
+    /// Whether the next row may reveal a ``timeColumn``, if there is none.
+    var guessesTimeColumn = false
+
+    /// The milliseconds from 2001 to 2096, a range in which identifiers and amounts are rare.
+    private static let unixMilliseconds: Range<Int64> = 1_000_000_000_000..<4_000_000_000_000
+
     init(_ layout: MessageLayout, form: OutputForm, marksChanges: Bool) throws(QueryError) {
         let fields = (marksChanges ? [Field("op", .text)] : []) + layout.writtenFields
         let keys = layout.keyColumns.map { layout.fields[$0] }
@@ -126,6 +132,14 @@ final class RecordEncoding {
     }
 
     private func eventTimes(of batch: ChangeBatch) throws(QueryError) -> Column? {
+        if self.timeColumn == nil, batch.count > 0, exchange(&self.guessesTimeColumn, with: false) {
+            let times = self.layout.fields.indices.filter { index in
+                let column = batch.rows.columns[index]
+                return self.layout.fields[index].type == .bigint && !column.isNull(0)
+                    && Self.unixMilliseconds.contains(column.int64s[0])
+            }
+            if times.count == 1 { self.timeColumn = times[0] }
+        }
         guard let column = self.timeColumn else { return nil }
         guard self.layout.fields[column].type == .text else { return batch.rows.columns[column] }
         return try TextConversion.parse(batch.rows.columns[column], as: .timestamptz, isLenient: true)

@@ -88,7 +88,7 @@ final class KafkaReader: LogReader {
         unsafe self.messages.deallocate()
     }
 
-    func mergeByTime() { self.merge = PartitionMerge() }
+    func mergeByTime(memoryBytes: Int) { self.merge = PartitionMerge(memoryBytes: memoryBytes) }
 
     var warning: String? {
         let outage = self.report.outage.map { "event time waits for the leaders of the partitions, because \($0)" }

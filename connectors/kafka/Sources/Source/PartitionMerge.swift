@@ -30,10 +30,11 @@ struct PartitionMerge {
     /// How long a partition is awaited, because an open transaction or a failed leader can block it.
     static let waitLimit: Int64 = 2_000
 
-    /// The limits of the held messages, beyond which the merge waits for no partition.
-    static let countLimit = 1 << 17
-    private static let bytesLimit = 32 << 20
+    /// The memory that librdkafka and the merge use for a message, besides its key and value.
+    static let messageBytes = 384
 
+    /// The memory of the held messages, beyond which the merge waits for no partition.
+    private let bytesLimit: Int
     private var queues: [Queue] = []
     private var count = 0
     private var byteCount = 0
@@ -42,6 +43,8 @@ struct PartitionMerge {
     private var reached: Int64?
     private var addedAt: Int64?
     private var burstAt: Int64 = 0
+
+    init(memoryBytes: Int) { self.bytesLimit = memoryBytes }
 
     mutating func addPartition() { self.queues.append(Queue()) }
 
@@ -61,9 +64,9 @@ struct PartitionMerge {
     /// `hasUnread` returns whether the broker may have more messages for a partition.
     mutating func release(into block: MessageBlock, now: Int64, hasUnread: (Int) -> Bool) {
         while self.count > 0, !block.isFull {
-            var oldest = now
+            var oldest = Int64.max
             for queue in self.queues where !queue.isEmpty {
-                oldest = min(oldest, queue.messages[queue.head].timestamp ?? 0)
+                oldest = min(oldest, Self.time(of: queue.messages[queue.head], now: now) ?? self.reached ?? now)
             }
             if self.reached.map({ oldest > $0 + Self.tolerance }) ?? true {
                 guard self.isFull || self.mayAdvance(to: oldest, now: now, hasUnread) else { return }
@@ -71,10 +74,8 @@ struct PartitionMerge {
             }
             let reached = min(self.reached ?? oldest, oldest)
             self.reached = reached
-            // A timestamp in the future must not hold back its partition.
-            let limit = reached + Self.tolerance >= now ? .max : reached + Self.tolerance
             for index in self.queues.indices where !self.queues[index].isEmpty {
-                self.release(index, upTo: limit, into: block)
+                self.release(index, upTo: reached + Self.tolerance, into: block, now: now)
             }
         }
     }
@@ -85,7 +86,7 @@ struct PartitionMerge {
         return self.queues.flatMap { $0.messages[$0.head...] }
     }
 
-    private var isFull: Bool { self.count >= Self.countLimit || self.byteCount >= Self.bytesLimit }
+    private var isFull: Bool { self.byteCount >= self.bytesLimit }
 
     private mutating func mayAdvance(to time: Int64, now: Int64, _ hasUnread: (Int) -> Bool) -> Bool {
         var mayAdvance = now - time <= Self.burstSilence || !(0..<Self.settlingTime).contains(now - self.burstAt)
@@ -101,10 +102,10 @@ struct PartitionMerge {
         return mayAdvance
     }
 
-    private mutating func release(_ index: Int, upTo limit: Int64, into block: MessageBlock) {
+    private mutating func release(_ index: Int, upTo limit: Int64, into block: MessageBlock, now: Int64) {
         var queue = exchange(&self.queues[index], with: Queue())
         var space = block.capacity - block.count
-        while space > 0, !queue.isEmpty, queue.messages[queue.head].timestamp ?? 0 <= limit {
+        while space > 0, !queue.isEmpty, Self.time(of: queue.messages[queue.head], now: now) ?? 0 <= limit {
             block.append(queue.messages[queue.head])
             self.byteCount -= Self.size(of: queue.messages[queue.head])
             (queue.head, space, self.count) = (queue.head + 1, space - 1, self.count - 1)
@@ -116,7 +117,13 @@ struct PartitionMerge {
         self.queues[index] = queue
     }
 
+    /// Returns a message's timestamp, unless it is in the future and would hold back its partition.
+    private static func time(of message: StreamMessage, now: Int64) -> Int64? {
+        guard let time = message.timestamp, time <= now else { return nil }
+        return time
+    }
+
     private static func size(of message: StreamMessage) -> Int {
-        unsafe (message.value?.count ?? 0) + (message.key?.count ?? 0)
+        unsafe Self.messageBytes + (message.value?.count ?? 0) + (message.key?.count ?? 0)
     }
 }

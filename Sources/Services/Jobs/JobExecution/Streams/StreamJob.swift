@@ -28,9 +28,13 @@ package final class StreamJob: Sendable {
         var hasReportedMissingFields = false
         var hasReportedLateRecords = false
         var hasReportedNewPartition = false
+        var hasReportedUnevenFiles = false
 
         /// The checkpoint from which this run resumed.
         var restored: (number: Int64, counts: StreamTotals.Table, createdAt: Int64, isReady: Bool)?
+
+        /// The mismatches of the earlier run, which apply until this run has read records to judge by.
+        var restoredMismatches: [HealthWarning] = []
 
         /// The reason why the previous run ended without completing a checkpoint.
         var restartProblem: String?

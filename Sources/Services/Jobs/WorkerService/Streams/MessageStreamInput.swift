@@ -50,13 +50,15 @@ final class MessageStreamInput: StreamInput {
     private static let blockCapacity = 4_096
 
     /// Creates an input that uses `title` to obtain the display name of a split.
-    init(reader: any StreamReader, mergesByTime: Bool = false, title: @escaping (String) -> String = { $0 }) {
+    ///
+    /// `mergeBytes` is the memory for reading a backlog in order, or nil if the order does not matter.
+    init(reader: any StreamReader, mergeBytes: Int? = nil, title: @escaping (String) -> String = { $0 }) {
         self.reader = reader
         self.fileReader = reader as? any FileStreamReader
         self.remoteReader = reader as? any RemoteStreamReader
         self.transactionalReader = reader as? any TransactionalReader
         self.title = title
-        if mergesByTime { self.remoteReader?.mergeByTime() }
+        if let mergeBytes { self.remoteReader?.mergeByTime(memoryBytes: mergeBytes) }
     }
 
     func add(_ assigned: [AssignedSplit], to stage: any SourceStage) throws(EngineError) {

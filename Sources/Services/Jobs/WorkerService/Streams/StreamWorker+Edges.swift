@@ -148,8 +148,9 @@ extension StreamWorker {
     ) throws(ConnectorError) -> any StreamInput {
         if let connector = connector as? any StreamSource {
             let reader = if let shared { shared } else { try connector.makeStreamReader { wakeup.signal() } }
-            let keepsOrder = self.stream.passesOnRecords
-            return MessageStreamInput(reader: reader, mergesByTime: keepsOrder, title: connector.title(ofSplit:))
+            let share = Int(self.stream.tableBytesLimit) / self.endpoints.sources.parts.count
+            let mergeBytes = self.stream.passesOnRecords ? share : nil
+            return MessageStreamInput(reader: reader, mergeBytes: mergeBytes, title: connector.title(ofSplit:))
         }
         return FileStreamInput(
             source: self.stream.recordSource(connector, of: source),

@@ -13,6 +13,9 @@ extension StreamJob {
     /// The watermark delay that covers the time in which a log's new partitions are noticed.
     private static let discoveryDelay: Int64 = 1_000
 
+    /// The lead of a subtask's files that a reader tolerates, because a split becomes idle only after that time.
+    private static let fileLead: Int64 = 10_000
+
     func makeOrder(
         of sink: WrittenOutput.Sink,
         in directory: String,
@@ -33,21 +36,38 @@ extension StreamJob {
         )
     }
 
-    /// Returns the check for a sink whose records have event times, and are not the results of windows.
     func makeDisorderWatch(of sink: WrittenOutput.Sink, _ summary: String) -> DisorderWatch? {
-        let side = self.side(of: sink)
-        guard side != nil || sink == .output, !self.stream.followsWatermark(side: side),
-            side.map({ self.stream.external?.hasEventTime(atSide: $0) ?? true }) ?? true,
-            !self.endpoints.sources.areBounded
-        else { return nil }
+        guard self.hasRecords(withEventTimeIn: sink), !self.endpoints.sources.areBounded else { return nil }
         let delay = self.stream.graph.sources.indices.compactMap(self.watermarkDelay).max() ?? 0
         return DisorderWatch(inputDelay: delay) { [warn = self.options.warn] seconds in
             warn(
-                "the output to \(summary) is up to \(seconds) s out of order, so a job that reads it with a shorter "
-                    + "watermark delay drops records as late; the splits of a backlog are read in parallel unless the "
-                    + "parallelism is 1"
+                "the output to \(summary) is up to \(seconds) s out of order, as can happen while several splits have a "
+                    + "backlog; a job that reads it needs a watermark delay of \(seconds) s to drop no record as late"
             )
         }
+    }
+
+    /// Warns once if a checkpoint publishes files that are ahead of the input which another subtask has yet to read.
+    func warnOfUnevenFiles(unreadTime: Int64) {
+        let times = self.counters.subtasks[0].map(\.watermark).filter { $0 != WatermarkTracker.end }
+        guard self.options.usesEventTime, !self.endpoints.sources.areBounded, unreadTime != WatermarkTracker.none,
+            let newest = times.max(), newest > unreadTime, newest - unreadTime > Self.fileLead,
+            let sink = self.endpoints.sinks.first(where: {
+                $0.sink is any FileStreamSink && self.hasRecords(withEventTimeIn: $0.name)
+            }),
+            !self.state.withLock({ exchange(&$0.hasReportedUnevenFiles, with: true) })
+        else { return }
+        self.options.warn(
+            "some files in \(sink.sink.summary) are \((newest - unreadTime) / 1_000) s ahead of a backlog that is still being "
+                + "read, so a job that follows them by event time may drop the later files' records as late"
+        )
+    }
+
+    /// Returns whether a sink's records have event times, and are not the results of windows.
+    private func hasRecords(withEventTimeIn sink: WrittenOutput.Sink) -> Bool {
+        let side = self.side(of: sink)
+        guard side != nil || sink == .output, !self.stream.followsWatermark(side: side) else { return false }
+        return side.map { self.stream.external?.hasEventTime(atSide: $0) ?? true } ?? true
     }
 
     /// Warns once if a partition was added to a source whose watermark may already have passed its first records.

@@ -21,6 +21,7 @@ extension StreamRunner {
                     + "may be out of order, and a job that reads it may drop records as late"
             )
         }
+        if decision != .postpone { self.job.warnOfUnevenFiles(unreadTime: self.worker.unreadTime) }
         self.job.state.withLock { $0.isPostponing = decision == .postpone }
         return decision == .postpone
     }
