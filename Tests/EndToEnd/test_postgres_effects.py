@@ -99,11 +99,23 @@ class PostgresEffects(Base):
             pg.sql(log.split("to accept that, run ")[1].split(" and restart")[0])
             self.assertNotIn("not written again", resume())
 
+    def test_a_truncation_for_which_a_sink_waits_is_noticed_behind_a_view(self):
+        pg.sql("CREATE TABLE s (k int, v int); CREATE VIEW t AS TABLE s")
+        self.add({"k": 1, "v": 1})
+        job = self.start(FOLLOWED + table("t") + "INSERT INTO t FROM f", *STATE)
+        self.expect("t", ["1|1"])
+
+        with self.locked("TRUNCATE s"):
+            self.add({"k": 2, "v": 2})
+
+        self.expect("t", ["2|2"])
+        self.assertIn("was truncated", job.log())
+
     def test_a_sink_does_not_publish_its_markers_to_a_subscriber_that_lacks_them(self):
         source = self.enterContext(postgres_server.Server())
         subscriber = self.enterContext(postgres_server.Server())
         source.sql("CREATE TABLE t (k int); CREATE PUBLICATION everything FOR ALL TABLES")
-        subscriber.sql(f"CREATE TABLE t (k int); CREATE SUBSCRIPTION copy CONNECTION '{source.url()}' PUBLICATION everything")
+        subscriber.sql(f"CREATE TABLE t (k int); CREATE SUBSCRIPTION copy CONNECTION '{source.url()}' PUBLICATION everything WITH (slot_name = 'other')")
         eventually(lambda: source.sql("SELECT 1 FROM pg_stat_replication WHERE application_name = 'copy'"), "it subscribes", 60)
         self.url, insert = source.url(), table("t") + "INSERT INTO t VALUES (1)"
 

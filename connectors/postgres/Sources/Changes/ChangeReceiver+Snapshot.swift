@@ -51,7 +51,12 @@ extension ChangeReceiver {
             guard checkedAt.duration(to: .now) >= .seconds(1) else { return }
             checkedAt = .now
             if observer == nil { observer = try self.connect() }
-            guard let table = try observer?.blockedTable(inPublication: self.capture.publication) else { return }
+            guard
+                let table = try observer?.blockedTable(
+                    among: self.capture.tables,
+                    inPublication: self.capture.publication
+                )
+            else { return }
             throw PostgresError("\(table) has lost its replica identity", help: SlotState.restartAdvice)
         }
     }

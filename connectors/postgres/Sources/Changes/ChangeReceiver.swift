@@ -74,13 +74,20 @@ final class ChangeReceiver {
         guard !self.channel.isClosed else { return error }
         if let name = self.capture.namedPublication {
             // A named publication may have other subscribers, so only its owner can decide to change it.
-            guard let table = try? self.connect().blockedTable(inPublication: name) else { return error }
+            guard let table = try? self.connect().blockedTable(among: self.capture.tables, inPublication: name) else {
+                return error
+            }
             return PostgresError(
                 "\(error); the server refuses the application's updates of \(table) while the publication \(name) has it",
                 help: "give the table a key again, unpublish it, or run ALTER TABLE \(table) REPLICA IDENTITY FULL"
             )
         }
-        guard let table = try? self.connect().disableIfBlocking(publication: self.capture.ownPublication) else {
+        guard
+            let table = try? self.connect().disableIfBlocking(
+                publication: self.capture.ownPublication,
+                of: self.capture.tables
+            )
+        else {
             return error
         }
         return PostgresError(

@@ -138,18 +138,20 @@ extension PostgresConnection {
     }
 
     /// Disables a publication of Weir because of which the server refuses the updates of a table, and returns that table.
-    func disableIfBlocking(publication name: String) throws(PostgresError) -> String? {
-        guard try self.ownsPublication(name), let table = try self.blockedTable(inPublication: name) else { return nil }
+    func disableIfBlocking(publication name: String, of tables: [UInt32]) throws(PostgresError) -> String? {
+        guard try self.ownsPublication(name), let table = try self.blockedTable(among: tables, inPublication: name)
+        else { return nil }
         // Unlike the removal of the table, this does not wait for the locks of the migration's next step.
         try self.execute("ALTER PUBLICATION \(Quoted.name(name)) SET (publish = '')")
         return table
     }
 
     /// Returns a published table without a usable replica identity, whose updates the server therefore refuses.
-    func blockedTable(inPublication name: String) throws(PostgresError) -> String? {
+    func blockedTable(among captured: [UInt32], inPublication name: String) throws(PostgresError) -> String? {
         let members = """
             SELECT t.relid FROM pg_publication p, pg_get_publication_tables(p.pubname::text) t
             WHERE pubname = \(Quoted.literal(name)) AND (pubupdate OR pubdelete)
+              AND t.relid IN (\(CapturedTable.tree(of: captured)))
             """
         let tables = try self.rows(members, width: 1).compactMap { UInt32($0[0]) }
         let query = """

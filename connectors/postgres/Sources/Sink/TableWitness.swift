@@ -23,16 +23,25 @@ struct TableWitness {
         writes: Bool,
         _ connection: PostgresConnection
     ) throws(PostgresError) {
-        let table = try connection.relation(named: address.name).oid
-        let tree = "FROM pg_catalog.pg_class WHERE relkind = 'r' AND oid IN (\(CapturedTable.tree(of: [table])))"
+        let relation = try connection.relation(named: address.name)
+        let bases = """
+            SELECT DISTINCT refobjid FROM pg_catalog.pg_depend JOIN pg_catalog.pg_rewrite r ON r.oid = objid
+            WHERE ev_class = \(relation.oid) AND refclassid = 'pg_catalog.pg_class'::regclass
+            """
+        // A view can be created again without any effect on the rows of its tables.
+        let isView = relation.kind == "v"
+        let tables = isView ? try connection.rows(bases, width: 1).compactMap { UInt32($0[0]) } : [relation.oid]
+        // This waits for an uncommitted TRUNCATE, which the rows of this transaction would otherwise hide.
+        if writes { try connection.execute("SELECT pg_catalog.pg_relation_size(unnest(ARRAY\(tables)::oid[]))") }
+        let tree = "FROM pg_catalog.pg_class WHERE relkind = 'r' AND oid IN (\(CapturedTable.tree(of: tables)))"
         let query = """
             SELECT (SELECT coalesce(sum(relfilenode::bigint), 0) \(tree)), fence, checkpoint
             FROM (SELECT) AS one LEFT JOIN \(markers) ON id = \(self.id)
             """
         let row = try connection.row(query, width: 3)
-        let (oid, files, known) = (String(table), row[0], Int64(row[2]))
+        let (oid, files, known) = (String(isView ? 0 : relation.oid), row[0], Int64(row[2]))
         var loss = known.flatMap(Loss.init)
-        // A view has no files.
+        // A foreign table has no files.
         if let known, known > 0, row[1] != oid {
             loss = .replaced
         } else if let known, known > 0, row[2] != files {
@@ -49,10 +58,10 @@ struct TableWitness {
             )
         }
         guard let loss, !exchange(&self.hasReported, with: true) else { return }
+        let event = loss == .truncated ? "truncated or emptied" : "replaced by another table, as by a restore,"
         ConnectorCaller.current?.reportLoss(
-            "\(address) was \(loss == .truncated ? "truncated or emptied" : "replaced by another table") after the job had written "
-                + "to it, and those rows are not written again; to accept that, run DELETE FROM \(markers) WHERE id = "
-                + "\(self.id) and restart the job"
+            "\(address) was \(event) after the job had written to it, and any rows that it lacks are not written again; "
+                + "to accept that, run DELETE FROM \(markers) WHERE id = \(self.id) and restart the job"
         )
     }
 }

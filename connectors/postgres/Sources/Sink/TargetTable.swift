@@ -263,13 +263,19 @@ struct HelperTable {
               SELECT pnpubid FROM pg_catalog.pg_publication_namespace JOIN pg_catalog.pg_namespace n ON n.oid = pnnspid
               WHERE nspname = \(schema.map(Quoted.literal) ?? "current_schema()"))
             """
-        guard let publication = try connection.value(query) else { return }
+        let publications = try connection.rows(query, width: 1).map { $0[0] }
+        guard !publications.isEmpty else { return }
         let problem =
-            "the publication \(publication) includes the new table \(name), which stops any subscriber that lacks it"
-        // A subscription uses its own name for its slot and its session, unlike the tools that only read changes.
+            "the publication \(publications.joined(separator: " or ")) includes the new table \(name), which stops any "
+            + "subscriber that lacks it"
+        // The command of a subscription differs from those of the tools that only read changes. If the role cannot see
+        // it, a session with the name of its slot is assumed to be a subscription.
+        let names = publications.map { "strpos(query, \(Quoted.literal("\"\($0)\""))) > 0" }.joined(separator: " OR ")
         let subscription = """
             SELECT slot_name FROM pg_catalog.pg_replication_slots JOIN pg_catalog.pg_stat_activity ON pid = active_pid
-            WHERE database = current_database() AND application_name = slot_name AND slot_name !~ '^weir_'
+            WHERE database = current_database() AND application_name !~ '^weir'
+              AND CASE WHEN query ~ '^START_REPLICATION' THEN query ~ ' publication_names ' AND (\(names))
+                ELSE application_name = slot_name END
             """
         guard let slot = try connection.value(subscription) else {
             return Outage.warn("\(problem); on each subscriber, run \(create)")
