@@ -202,6 +202,8 @@ class Catalog(WithCatalog):
         reader = self.connect("read")
         for options in (*(f"?a=1&{name}={PASSWORD}'" for name in ["api_key", "access_token", "key", "Auth"]),
                         *(f"', headers = {{'Accept': 'a', '{name}': '{PASSWORD}'}}" for name in ["Cookie", "X-Session-Id"]),
+                        f"?api_key=' || '{PASSWORD}'", f"', headers = {{'Cookie': concat('a=', '{PASSWORD}')}}",
+                        f"', headers = {{'Cookie': \"{PASSWORD}\"}}",
                         f"', 'headers.x-user' = 'Bearer ' || '{PASSWORD}'"):
             self.sql.notices.clear()
 

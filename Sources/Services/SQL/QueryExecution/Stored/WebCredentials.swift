@@ -30,23 +30,30 @@ enum WebCredentials {
     static func masking(_ definition: String) -> String {
         var bytes = Array(definition.utf8)
         guard let tokens = try? SQLParser.tokens(of: bytes) else { return definition }
-        var (option, isInHeaders, isMasking, masked) = ("", false, false, [Range<Int>]())
+        var (option, depth, masked) = ("", 0, [Range<Int>]())
+        // These are the depths of the brackets at which the headers, the current option and its masked rest start.
+        var (headers, start, rest): (Int?, Int, Int?) = (nil, 0, nil)
         for (token, next) in zip(tokens, tokens.dropFirst()) {
-            if [",", "(", "}"].contains(where: token.matches) { (option, isMasking) = ("", false) }
-            if token.matches("}") { isInHeaders = false }
-            if token.kind != .symbol, token.text.lowercased() == "headers" {
-                isInHeaders = true
+            if ["(", "{", "["].contains(where: token.matches) { depth += 1 }
+            if [")", "}", "]"].contains(where: token.matches) { depth -= 1 }
+            let level = token.matches(",") ? depth - 1 : depth
+            if level < start { option = "" }
+            if level < rest ?? .min { rest = nil }
+            if level < headers ?? .min { headers = nil }
+            if token.kind != .symbol, [":", "=", ":=", "=>"].contains(where: next.matches), rest == nil {
+                let name = token.text.lowercased()
+                (option, start) = (headers == nil ? name : "headers." + name, depth)
+                if name == "headers" { headers = depth }
                 continue
             }
-            if option.isEmpty, [":", "=", ":="].contains(where: next.matches) {
-                option = (isInHeaders ? "headers." : "") + token.text.lowercased()
-                continue
+            guard token.kind == .string || token.kind == .quotedName else { continue }
+            // The credential may be concatenated to this string.
+            if rest == nil,
+                self.areContained(in: token.text + "x", ofOption: option) || Secret.isSecret("", value: token.text)
+            {
+                rest = option.isEmpty ? depth : start
             }
-            guard token.kind == .string else { continue }
-            isMasking =
-                isMasking || self.areContained(in: token.text, ofOption: option)
-                || Secret.isSecret("", value: token.text)
-            if isMasking { masked.append(token.range) }
+            if rest != nil { masked.append(token.range) }
         }
         for range in masked.reversed() { bytes.replaceSubrange(range, with: "'\(Secret.mask)'".utf8) }
         return String(decoding: bytes, as: UTF8.self)
