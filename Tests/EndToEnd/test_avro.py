@@ -147,6 +147,8 @@ class AvroFiles(WithFixtures):
         (self.directory / "events.avro").write_bytes(container(record(field("event", [sale, refund])), long(1) + long(30)))
         self.write("sales.avsc", record(field("event", ["null", sale])))
         self.assert_fails("FROM read_avro('events.avro', schema => 'sales.avsc')", "Refund")
+        self.write("both.avsc", record(field("event", ["null", sale | {"aliases": ["Refund"]}])))
+        self.assertEqual(self.rows("FROM read_avro('events.avro', schema => 'both.avsc')"), [[{"cents": 30}]])
 
     def test_branches_with_the_same_short_name_are_told_apart(self):
         schema = record(field("event", [{"type": "record", "name": f"shop.{version}.Event", "fields": [field(name, "long", default=0)]}

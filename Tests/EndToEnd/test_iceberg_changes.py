@@ -119,6 +119,7 @@ class IcebergChanges(lake.WithCatalog):
 
         self.rows(table("id BIGINT, v BIGINT") + "INSERT INTO t VALUES (0, 0)")
         self.add(1)
+        self.add(1)
         self.resume()
         self.make_current(0)
         self.insert(2)

@@ -183,8 +183,9 @@ class SharedFolders(WithPlaces):
                 self.assertIn(f"{title} table", self.sql(f"FROM '{place.url(title)}/**/*.parquet'").stderr)
             copy = f"COPY (SELECT 2 AS id, 1 AS day) TO '{place.url('Delta')}' (FORMAT parquet, PARTITION_BY (day), OVERWRITE_PARTITIONS)"
             self.assertIn("Delta table", self.sql(copy, status=1).stderr)
-            copy = f"COPY (SELECT 2 AS id) TO '{place.url('Delta/day=1')}' (FORMAT parquet, OVERWRITE)"
-            self.assertIn("Delta table", self.sql(copy, status=1).stderr)
+            for target in "Delta/day=1", f"Delta/day=1/{DELTA_FILE}":
+                copy = f"COPY (SELECT 2 AS id) TO '{place.url(target)}' (FORMAT parquet, OVERWRITE)"
+                self.assertIn("Delta table", self.sql(copy, status=1).stderr)
             self.assertEqual(parts(place, "Delta"), [f"Delta/day=1/{DELTA_FILE}"])
 
     def test_replacing_a_partition_deletes_nothing_behind_a_link(self):

@@ -62,6 +62,13 @@ final class SingleFileSink: Sink {
             guard existing.kind == .file else {
                 throw self.refusal("it exists and is not a regular file; choose another path")
             }
+            try TableLayout.checkIsNoPartition(
+                OutputDirectory.realPath(self.target) ?? self.target,
+                isFile: true,
+                summary: self.summary
+            ) {
+                (try? OutputDirectory.status($0)) != nil
+            }
             guard self.options.replacesOutput else {
                 throw self.refusal("it already exists; remove it, or allow overwriting")
             }

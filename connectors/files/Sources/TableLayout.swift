@@ -29,19 +29,22 @@ struct TableLayout {
     /// Returns the format whose log contains a relative path, if the folder's name is sufficient to identify it.
     static func owning(_ path: String) -> TableLayout? { self.all.first { $0.entry.isEmpty && path.hasPrefix($0.log) } }
 
-    /// Refuses to write to a folder that is a partition of a table, whose log would still list the replaced files.
+    /// Refuses to write to a partition or a file of a table, whose log would still list the replaced files.
     static func checkIsNoPartition(
         _ path: String,
+        isFile: Bool = false,
         summary: String,
         hasLog: (_ folder: String) -> Bool
     ) throws(ConnectorError) {
         var folder = path.hasSuffix("/") ? path : path + "/"
-        for _ in 0..<FileFinder.depthLimit {
+        for depth in 0..<FileFinder.depthLimit {
             let (outer, last) = BucketName.split(String(folder.dropLast()))
-            guard OutputDirectory.isPartitionFolder(last) else { return }
+            guard OutputDirectory.isPartitionFolder(last) || isFile && depth == 0 && last.hasSuffix(".parquet") else {
+                return
+            }
             folder = outer
             guard let table = self.all.first(where: { $0.entry.isEmpty && hasLog(folder + $0.log) }) else { continue }
-            let reason = "it is a partition of \(table.title), whose log Weir cannot update; choose another directory"
+            let reason = "it is part of \(table.title), whose log Weir cannot update; choose another directory"
             throw ConnectorError(.user, retry: .never, "cannot write to '\(summary)': \(reason)")
         }
     }

@@ -53,7 +53,7 @@ final class AvroResolver {
         }
         let promoted = branches.first { Self.promotions[node.kind]?.contains(self.reader[$0].kind) == true }
         let similar = self.reader.counterpart(of: node, among: alike)
-        let found = similar.flatMap { self.writer.isBest(written, for: self.reader[$0]) ? $0 : nil } ?? promoted
+        let found = similar.flatMap { self.writer.isReadable(written, as: self.reader[$0]) ? $0 : nil } ?? promoted
         guard found == nil, self.isStrict else { return found }
         func label(_ node: AvroSchema.Node) -> String {
             ([node.kind.rawValue] + node.names.prefix(1)).joined(separator: " ")

@@ -145,20 +145,19 @@ package struct AvroSchema: Sendable {
         guard let name = node.names.first else { return nil }
         if let same = candidates.first(where: { self[$0].names.first == name }) { return same }
         if let alias = candidates.first(where: { self[$0].names.contains(where: node.names.contains) }) { return alias }
-        func shortNames(_ node: Node) -> [Substring] { node.names.compactMap { $0.split(separator: ".").last } }
-        let similar = candidates.filter { shortNames(self[$0]).contains(where: shortNames(node).contains) }
+        let similar = candidates.filter { self[$0].shortNames.contains(where: node.shortNames.contains) }
         return similar.count == 1 ? similar[0] : nil
     }
 
-    /// Returns whether no other branch of a union with the given type has a better claim to a type of another schema.
+    /// Returns whether a type may be read as one of another schema, which has the same kind.
     ///
     /// A single record may have been renamed, but the records of one union are different kinds of values.
-    func isBest(_ index: Int, for other: Node) -> Bool {
-        guard !self[index].names.isEmpty, self[index].names.first != other.names.first else { return true }
-        return self.nodes.allSatisfy { union in
-            guard union.kind == .union, union.children.contains(index) else { return true }
-            return self.counterpart(of: other, among: union.children.filter { self[$0].kind == self[index].kind })
-                == index
+    func isReadable(_ index: Int, as other: Node) -> Bool {
+        let node = self[index]
+        guard !node.names.isEmpty, !node.shortNames.contains(where: other.shortNames.contains) else { return true }
+        return !self.nodes.contains { union in
+            union.kind == .union && union.children.contains(index)
+                && union.children.count { self[$0].kind == node.kind } > 1
         }
     }
 
@@ -285,4 +284,9 @@ extension JSONValue {
         guard let name = try self.required("name").stringValue else { throw .invalidSchema("a name must be a string") }
         return name
     }
+}
+
+extension AvroSchema.Node {
+    /// The name and the aliases without their namespaces.
+    fileprivate var shortNames: [Substring] { self.names.compactMap { $0.split(separator: ".").last } }
 }

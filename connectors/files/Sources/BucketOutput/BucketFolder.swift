@@ -81,9 +81,7 @@ struct BucketFolder: Sendable {
 
     /// Returns the objects that new output replaces, except `_SUCCESS`, or throws if they must be kept.
     func replaced(among names: [String], options: PathSinkOptions, isStream: Bool) throws(ConnectorError) -> [String] {
-        try TableLayout.checkIsNoPartition(self.prefix, summary: self.summary) {
-            (try? self.store.list(prefix: $0, isRecursive: false, after: nil).wait())?.objects.isEmpty == false
-        }
+        try self.checkIsInNoTable(self.prefix)
         guard options.replacesOutput else {
             let outermost = Set(names.map { String($0.prefix { $0 != "/" }) }).sorted()
             try OutputDirectory(path: self.summary).checkIsEmpty(outermost, isOurs: false, isStream: isStream)
@@ -101,6 +99,12 @@ struct BucketFolder: Sendable {
             else { throw self.foreign(name) }
         }
         return names
+    }
+
+    func checkIsInNoTable(_ key: String, isFile: Bool = false) throws(ConnectorError) {
+        try TableLayout.checkIsNoPartition(key, isFile: isFile, summary: self.summary) {
+            (try? self.store.list(prefix: $0, isRecursive: false, after: nil).wait())?.objects.isEmpty == false
+        }
     }
 
     func foreign(_ name: String) -> ConnectorError {

@@ -220,6 +220,7 @@ private final class SingleObjectSink: Sink {
             else { throw self.folder.refusal("it is a directory; choose another path") }
             let exists = try store.head(key).wait() != nil
             guard !exists || self.options.replacesOutput else { throw self.taken }
+            if exists { try self.folder.checkIsInNoTable(key, isFile: true) }
             self.state.withLock { $0.existed = exists }
         } catch {
             // The permission to write is sufficient, because the commit has a condition.

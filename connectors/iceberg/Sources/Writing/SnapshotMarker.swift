@@ -9,9 +9,9 @@ internal import WireFormat
 struct SnapshotMarker {
     enum Descent {
         case kept, rolledBack
-        /// The snapshots in between have expired, and the table had fewer rows after them.
+        /// The snapshots in between have expired, and the table has had fewer rows since.
         case shrunk
-        /// The snapshots in between have expired, and the table had more rows after them.
+        /// The snapshots in between have expired, and the numbers of rows prove nothing.
         case unknown
     }
 
@@ -63,7 +63,10 @@ struct SnapshotMarker {
         guard !wasLost else { return .rolledBack }
         guard numbers.count > 3, let oldest, let total = Self.count("total", in: oldest) else { return .kept }
         let before = total &- (Self.count("added", in: oldest) ?? 0) &+ (Self.count("deleted", in: oldest) ?? 0)
-        return before == numbers[3] ? .kept : before < numbers[3] ? .shrunk : .unknown
+        // Some programs compact a table by deleting all rows and adding them again.
+        let current = list.first { $0["snapshot-id"]?.integerValue == metadata.currentSnapshotID }
+        let most = max(before, current.flatMap { Self.count("total", in: $0) } ?? before)
+        return before == numbers[3] ? .kept : most < numbers[3] ? .shrunk : .unknown
     }
 
     /// Throws if the table has lost rows that the stream has committed, and warns if it may have.
