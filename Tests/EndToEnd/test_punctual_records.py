@@ -44,8 +44,9 @@ class OrderedOutput(topic_streams.WithTopics):
         columns = "n INT, ts BIGINT, sent AS to_timestamp_ltz(ts, 3), WATERMARK FOR sent AS sent"
         self.check_backlog(table("raw", columns) + table("clean", "n INT, ts BIGINT") + "INSERT INTO clean SELECT n, ts FROM raw")
 
-    def test_sql_orders_a_backlog_by_its_only_column_of_unix_times(self):
-        self.check_backlog(table("raw", "n BIGINT, ts BIGINT") + table("clean", "n BIGINT, at_ms BIGINT") + "INSERT INTO clean FROM raw")
+    def test_sql_orders_a_backlog_by_the_column_of_times_that_rises(self):
+        tables = table("raw", "n BIGINT, ts BIGINT") + table("clean", "n BIGINT, born BIGINT, seconds BIGINT")
+        self.check_backlog(tables + "INSERT INTO clean SELECT n, 1500000000000 + n * n % 97 * 86400000, ts / 1000 FROM raw")
 
     def test_sql_orders_a_backlog_by_the_text_of_a_computed_time(self):
         self.create(raw=4, clean=1)

@@ -29,12 +29,7 @@ package final class ChangeEncoder {
         self.records = try RecordEncoding(layout, form: form, marksChanges: marksChanges)
         self.native = if case .native(let sink) = destination.encoding { try sink.makeEncoder() } else { nil }
         guard mode == .append, form == .messages else { return }
-        // A copy needs no watermark, but its readers can declare one on its only timestamp.
-        let times = layout.fields.indices.filter { [.timestamp, .timestamptz].contains(layout.fields[$0].type) }
-        self.records.guessesTimeColumn = true
-        let type = timeColumn.flatMap { layout.fields.dropFirst($0).first?.type }
-        let isEncoded = type?.isInteger == true || type == .text
-        self.records.timeColumn = isEncoded ? timeColumn : times.first { $0 == timeColumn || times.count == 1 }
+        self.records.ordering = OrderingTimes(layout.fields, declared: timeColumn)
     }
 
     /// Appends the records of a batch to a block.

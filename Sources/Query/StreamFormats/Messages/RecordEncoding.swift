@@ -41,14 +41,8 @@ final class RecordEncoding {
     private let marksChanges: Bool
     private var hasWarned = false
 
-    /// The column by which exactly-once messages without a timestamp are ordered.
-    var timeColumn: Int?
-
-    /// Whether the next row may reveal a ``timeColumn``, if there is none.
-    var guessesTimeColumn = false
-
-    /// The milliseconds from 2001 to 2096, a range in which identifiers and amounts are rare.
-    private static let unixMilliseconds: Range<Int64> = 1_000_000_000_000..<4_000_000_000_000
+    /// The times by which exactly-once messages without a timestamp are ordered.
+    var ordering: OrderingTimes?
 
     init(_ layout: MessageLayout, form: OutputForm, marksChanges: Bool) throws(QueryError) {
         let fields = (marksChanges ? [Field("op", .text)] : []) + layout.writtenFields
@@ -86,17 +80,14 @@ final class RecordEncoding {
         var metadata = self.layout.metadata.isEmpty ? nil : WrittenMetadata(batch.rows, self.layout)
         if let times = metadata?.times { self.check(times) }
         let written = self.form == .messages ? keys : nil
-        let times = try self.eventTimes(of: batch)
-        let isNumeric = self.timeColumn.map { self.layout.fields[$0].type.isInteger } ?? false
+        let times = try self.ordering?.times(of: batch.rows) { SystemWallClock().millisecondsSince1970 * 1_000 }
         func append(_ row: Int, _ value: Bytes?) throws(QueryError) {
             let (weight, key) = (weights?[row] ?? 1, written?[row])
             try ChangeEncoder.checkRepetitions(weight)
             for _ in 0..<weight.magnitude {
                 if metadata == nil { unsafe block.append(key: key?.buffer, value: value?.buffer, timestamp: nil) }
                 metadata?.append(row, key: key, value: value, to: block)
-                if let times, !times.isNull(row) {
-                    block.setEventTime(microseconds: isNumeric ? times.int64s[row].unixMicroseconds : times.int64s[row])
-                }
+                if let times, !times.isNull(row) { block.setEventTime(microseconds: times.int64s[row]) }
             }
         }
         switch self.values {
@@ -131,20 +122,6 @@ final class RecordEncoding {
         }
     }
 
-    private func eventTimes(of batch: ChangeBatch) throws(QueryError) -> Column? {
-        if self.timeColumn == nil, batch.count > 0, exchange(&self.guessesTimeColumn, with: false) {
-            let times = self.layout.fields.indices.filter { index in
-                let column = batch.rows.columns[index]
-                return self.layout.fields[index].type == .bigint && !column.isNull(0)
-                    && Self.unixMilliseconds.contains(column.int64s[0])
-            }
-            if times.count == 1 { self.timeColumn = times[0] }
-        }
-        guard let column = self.timeColumn else { return nil }
-        guard self.layout.fields[column].type == .text else { return batch.rows.columns[column] }
-        return try TextConversion.parse(batch.rows.columns[column], as: .timestamptz, isLenient: true)
-    }
-
     /// Returns the old and the new row of each change, where a retraction and an insert of one key are an update.
     private static func pairs(in batch: ChangeBatch, keys: MessageList?) -> (before: Selection, after: Selection) {
         var (before, after, row) = ([Int](), [Int](), 0)
@@ -168,14 +145,5 @@ final class RecordEncoding {
         else { return }
         self.hasWarned = true
         self.layout.warn("a message timestamp is before 1970 or in the future, so the current time is written instead")
-    }
-}
-
-extension Int64 {
-    /// A Unix time in microseconds, whose original unit follows from its magnitude for any date after 1973.
-    fileprivate var unixMicroseconds: Int64 {
-        if self.magnitude < 100_000_000_000 { return self * 1_000_000 }
-        if self.magnitude < 100_000_000_000_000 { return self * 1_000 }
-        return self.magnitude < 100_000_000_000_000_000 ? self : self / 1_000
     }
 }
