@@ -6,6 +6,7 @@ import subprocess
 import time
 import unittest
 
+import harness
 import nodes
 import pgwire
 import test_view_jobs
@@ -75,6 +76,17 @@ class Health(WithHealth):
 
         self.until(lambda: "restarted" in str(self.job(job)["health"]) or self.job(job)["runs"] > runs, "the view restarts")
         self.assert_reported("tapped", "mismatch", "has the field amont")
+
+    def test_a_field_that_an_earlier_run_has_seen_is_not_missing(self):
+        program = self.write("optional.sql", f"""CREATE TABLE i (a INT, b INT) WITH (path = '{self.directory}/optional-1.jsonl', follow = true);
+            COPY (FROM i) TO '{self.directory}/optional' (format = 'json')""")
+        for record in {"a": 1, "b": 2}, {"a": 2}:
+            self.lines("optional-1", record)
+
+            errors = subprocess.run([harness.WEIR, "run", program, "--state", self.directory / "state", "--resume", "--until-idle", "200ms"],
+                                    capture_output=True, text=True, check=True).stderr
+
+            self.assertNotIn("has the field", errors)
 
     def test_a_failed_job_has_a_health(self):
         program = f"""(define-mapreduce broken :input (distributed-files "{self.write('broken.txt', 'a')}")

@@ -211,6 +211,9 @@ struct SubmitCommand: ToolCommand {
         submission.restartDelay = self.restartDelay.map { UInt32(clamping: $0.lowerBound) }
         submission.longestRestartDelay = self.restartDelay.map { UInt32(clamping: $0.upperBound) }
         submission.from = self.from
+        if self.allowDuplicates, self.from == nil, !self.replace {
+            console.note("warning: --allow-duplicates has no effect without --from or --replace")
+        }
         if self.allowDuplicates { submission.args?[RunOptions.duplicatesParameter] = RunOptions.duplicatesDeadline }
         if self.takeOver {
             submission.takeOver = true

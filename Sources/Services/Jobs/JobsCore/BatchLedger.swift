@@ -20,7 +20,7 @@ package struct BatchLedger: Sendable {
         /// The numbers of input records, output records and output bytes, or nil if the job has not finished.
         package var counts: [Int64]?
 
-        /// The number of records that the ended streams before the job had read in all their runs when it finished.
+        /// The ``UpstreamInput/total`` when the job last finished.
         package var upstream: Int64?
 
         package init(outputID: String) { self.outputID = outputID }
@@ -28,7 +28,9 @@ package struct BatchLedger: Sendable {
         package var isFinished: Bool { self.counts != nil }
 
         /// Returns whether the streams before the job have read input that its output does not reflect.
-        package func isOutdated(by input: UpstreamInput) -> Bool { input.isNew || input.total > self.upstream ?? .max }
+        package func isOutdated(by input: UpstreamInput) -> Bool {
+            input.isNew || input.total ?? 0 > self.upstream ?? .max
+        }
 
         /// The entry as fields that are separated by tabs, each of which starts with a letter for its kind.
         package var line: String {
@@ -104,16 +106,17 @@ package struct BatchLedger: Sendable {
 
 /// The input of the streams that have ended before a batch job.
 package struct UpstreamInput: Sendable {
-    /// Whether a stream has read any record in this run.
+    /// Whether a stream has read or written any record in this run.
     package var isNew = false
 
-    /// The number of records that the streams have read in all their runs, or 0 if there is no such stream.
-    package var total: Int64 = 0
+    /// The sum of the streams' counts of records in all their runs, or nil if there is no such stream.
+    package var total: Int64?
 
     package init() {}
 
     package mutating func add(_ status: StreamStatus?) {
-        self.isNew = self.isNew || (status?.inputRecords ?? 0) > 0
-        for vertex in status?.graph ?? [] where vertex.inputs.isEmpty { self.total &+= vertex.counts.received }
+        guard let status else { return }
+        self.isNew = self.isNew || (status.inputRecords ?? 0) > 0 || (status.outputRecords ?? 0) > 0
+        self.total = status.graph.reduce(self.total ?? 0) { $0 &+ $1.counts.received &+ $1.counts.emitted }
     }
 }

@@ -28,6 +28,7 @@ package final class BatchRecorder: Sendable {
         var outputPrefix = "run-" + String(SystemEntropy().next(), radix: 36)
         var occurrences: [UInt64: Int] = [:]
         var skippedTickets: Set<String> = []
+        var hasState = false
     }
 
     private static let fileName = "batch-jobs"
@@ -59,6 +60,7 @@ package final class BatchRecorder: Sendable {
     /// Loads the ledger of earlier runs, and of the savepoint from which the program starts.
     package func open() throws(ConnectorError) {
         let hasCheckpoints = self.options.ownJob == nil ? try self.readFiles() : try self.readCatalog()
+        self.state.withLock { $0.hasState = hasCheckpoints || self.options.beginning != nil }
         guard !hasCheckpoints else { return }
         for manifest in try self.options.savepointManifests(of: self.streams) {
             for line in manifest.stageWatermarks.keys.filter(BatchLedger.isLine).sorted() { try self.record(line) }
@@ -150,7 +152,7 @@ package final class BatchRecorder: Sendable {
 
     /// Records the input that a finished job reflects, so that a run after a later failure does not skip it.
     package func note(_ input: UpstreamInput, of key: String, after summary: JobSummary) {
-        guard summary.state == .finished, input.total > 0, let known = self.ledger[key] else { return }
+        guard summary.state == .finished, input.total != nil, let known = self.ledger[key] else { return }
         var entry = BatchLedger.Entry(outputID: known.outputID)
         entry.upstream = input.total
         // Without the line, the next run only repeats the job.
@@ -160,11 +162,14 @@ package final class BatchRecorder: Sendable {
     /// Records the statements that a stream runs, whose progress is in its checkpoints.
     package func noteStreamed(_ keys: [String]) throws(ConnectorError) {
         var entry = BatchLedger.Entry(outputID: Self.streamedPrefix)
-        entry.keys = Set(keys.filter { !self.wasStreamed($0) }.map { Self.streamedPrefix + $0 })
+        entry.keys = Set(keys.map { Self.streamedPrefix + $0 }.filter { self.ledger[$0] == nil })
         if !entry.keys.isEmpty, !self.ledger.isFull { try self.record(entry.line) }
     }
 
-    package func wasStreamed(_ key: String) -> Bool { self.ledger[Self.streamedPrefix + key] != nil }
+    /// Returns whether the state from which this run resumes may include the output of a statement.
+    package func wasStreamed(_ key: String) -> Bool {
+        self.state.withLock { $0.hasState && $0.ledger[Self.streamedPrefix + key] != nil }
+    }
 
     /// The tickets of skipped jobs, whose output no other job may treat as a leftover.
     package var skippedTickets: Set<String> { self.state.withLock { $0.skippedTickets } }

@@ -1,7 +1,9 @@
 internal import CoreTypes
 internal import Engine
+internal import FluentSyntax
 internal import JobPlan
 internal import JobsCore
+internal import Storage
 internal import Synchronization
 internal import WorkerService
 
@@ -34,13 +36,30 @@ extension StreamJob {
         )
     }
 
-    /// The mismatches between the program and its records, which checkpoints store.
-    var mismatches: [HealthWarning] {
-        guard self.counters.inputRecords > 0 else { return self.state.withLock { $0.restoredMismatches } }
-        let flow = self.flowDiagnosis
-        return [flow.missingFields, self.keyProblems(flow), self.unitText].compactMap { text in
-            text.map { HealthWarning(.mismatch, .problem, $0) }
+    /// A description of the fields that the program reads, but that no record of any of its runs has had.
+    var missingFields: String? { self.hasSeenFields.load(ordering: .relaxed) ? nil : self.flowDiagnosis.missingFields }
+
+    private var programHash: UInt64 { CheckpointManifest.hash(self.source.bytes) }
+
+    /// Restores what earlier runs have found out about the records, unless the program has been edited.
+    func restoreMismatches(from manifest: CheckpointManifest) {
+        guard let check = manifest.recordCheck, check.program == self.programHash else { return }
+        self.hasSeenFields.store(check.hasSeenFields, ordering: .relaxed)
+        self.state.withLock { $0.restoredMismatches = manifest.warnings.filter { $0.kind == .mismatch } }
+    }
+
+    func addMismatches(to manifest: inout CheckpointManifest) {
+        var hasSeenFields = self.hasSeenFields.load(ordering: .relaxed)
+        if self.counters.inputRecords > 0 {
+            let missing = self.missingFields
+            let texts = [missing, self.keyProblems(self.flowDiagnosis), self.unitText].compactMap(\.self)
+            manifest.warnings += texts.map { HealthWarning(.mismatch, .problem, $0) }
+            hasSeenFields =
+                missing == nil && self.counters.inputRecords > self.counters.rejectedRecords || hasSeenFields
+        } else {
+            manifest.warnings += self.state.withLock { $0.restoredMismatches }
         }
+        manifest.recordCheck = (self.programHash, hasSeenFields)
     }
 
     /// The time after the first record within which an optional field can occur without a warning.
@@ -53,7 +72,7 @@ extension StreamJob {
             let hasWaited = !isBounded && now - (state.firstRecordAt ?? now) >= Self.missingFieldMilliseconds
             return !state.hasReportedMissingFields && state.failure == nil && (state.worker == nil || hasWaited)
         }
-        guard isDue, let text = self.flowDiagnosis.missingFields else { return }
+        guard isDue, let text = self.missingFields else { return }
         self.state.withLock { $0.hasReportedMissingFields = true }
         self.warnings.log(text)
     }

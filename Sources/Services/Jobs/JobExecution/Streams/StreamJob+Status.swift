@@ -107,7 +107,7 @@ extension StreamJob {
         status.recoveryMilliseconds = state.firstRecordAt
         status.operators = self.operators(state.monitor, state.loads)
         let flow = self.flowDiagnosis
-        (status.droppingOperator, status.missingFields) = (flow.droppingOperator, flow.missingFields)
+        (status.droppingOperator, status.missingFields) = (flow.droppingOperator, self.missingFields)
         (status.eventTimeHint, status.nilKeys) = (self.unitText, self.keyProblems(flow))
         status.uptime = now
         if self.options.store != nil { self.addCheckpoints(to: &status, state, now: now, wall: wall) }

@@ -89,6 +89,9 @@ package final class StreamJob: Sendable {
     private let trace: SpanParent?
     let counters: StreamCounters
     let warnings: StreamWarnings
+
+    /// Whether an earlier run of the same program has seen every field that it reads.
+    let hasSeenFields = Atomic(false)
     let state = Mutex(State())
     let wakeup = Wakeup()
     let started = SystemMonotonicClock().now

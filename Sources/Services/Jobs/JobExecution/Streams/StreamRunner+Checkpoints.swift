@@ -187,7 +187,8 @@ extension StreamRunner {
         )
         manifest.isSavepoint = self.coordinator.isLast(number)
         manifest.counts = self.job.state.withLock { self.job.totals($0, at: number) }.table
-        manifest.warnings = self.job.warnings.all.filter(\.isPermanent) + self.job.mismatches
+        manifest.warnings = self.job.warnings.all.filter(\.isPermanent)
+        self.job.addMismatches(to: &manifest)
         manifest.operators = self.job.stream.operatorShapes
         let fingerprints = self.job.stream.plan.fingerprints.merging(self.catalogFingerprints) { $1 }.filter {
             !$0.value.isEmpty

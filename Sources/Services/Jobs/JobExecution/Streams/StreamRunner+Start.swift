@@ -91,8 +91,15 @@ extension StreamRunner {
         if self.recovery.start.state == nil { try self.warnOfExistingEntries() }
         for (name, sink) in self.sinks {
             guard let manifest = self.recovery.manifest else {
+                let isOfSavepoint = self.recovery.start.state != nil && sink is any FileStreamSink
                 let newest = try self.job.waiting(for: sink.summary) { () throws(ConnectorError) -> Int64? in
-                    try sink.prepareStream()
+                    do throws(ConnectorError) { try sink.prepareStream() } catch {
+                        guard isOfSavepoint, (try? sink.newestEpoch(besides: [])) != nil else { throw error }
+                        let caution =
+                            "; the stream does not repeat the output before its savepoint, so overwriting loses it; to "
+                            + "keep it, use the option append or another directory"
+                        throw ConnectorError(error.domain, retry: error.retry, error.message + caution)
+                    }
                     return try sink.newestEpoch(besides: [])
                 }
                 // A stream that appends continues the numbers of the existing output.

@@ -92,9 +92,7 @@ struct StreamRunner {
             let doubts = manifest.viewInput.doubt.map { [HealthWarning(missedChange: $0)] } ?? []
             let permanent = manifest.warnings.filter(\.isPermanent)
             job.warnings.restore(permanent.isEmpty ? doubts : permanent)
-            // An edit of the program may have corrected the mismatch.
-            let isSame = self.recovery.changedDefinitions == nil
-            job.state.withLock { $0.restoredMismatches = manifest.warnings.filter { $0.kind == .mismatch && isSame } }
+            job.restoreMismatches(from: manifest)
         }
         if let text = self.recovery.changedDefinitions {
             job.warnings.report(.init(.changedDefinitions, .problem, text))

@@ -3,6 +3,7 @@ package import JobsCore
 /// The values that a manifest stores in tables whose unknown names earlier releases ignore.
 extension CheckpointManifest {
     private static let warningsRow = "warnings"
+    private static let checkRow = "checked"
 
     /// What the checkpoint of a materialized view records about its input.
     package var viewInput: ViewInput {
@@ -23,6 +24,16 @@ extension CheckpointManifest {
         set {
             let row = Dictionary(newValue.enumerated().map { ($1.line, UInt64($0)) }) { $1 }
             self.counts?[Self.warningsRow] = row.isEmpty ? nil : row
+        }
+    }
+
+    /// The hash of the program that the mismatches in ``warnings`` concern, and whether it has seen all of its fields.
+    ///
+    /// It must be set after ``counts``.
+    package var recordCheck: (program: UInt64, hasSeenFields: Bool)? {
+        get { self.counts?[Self.checkRow].flatMap { row in row["program"].map { ($0, row["fields"] == 1) } } }
+        set {
+            self.counts?[Self.checkRow] = newValue.map { ["program": $0.program, "fields": $0.hasSeenFields ? 1 : 0] }
         }
     }
 
