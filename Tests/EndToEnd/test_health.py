@@ -78,19 +78,21 @@ class Health(WithHealth):
         self.assert_reported("tapped", "mismatch", "has the field amont")
 
     def test_a_field_that_an_earlier_run_has_seen_is_not_missing(self):
-        program = self.write("optional.sql", f"""CREATE TABLE i (a INT, b INT) WITH (path = '{self.directory}/optional-1.jsonl', follow = true);
+        program = self.write("optional.sql", f"""CREATE TABLE i (a INT, b INT)
+            WITH (path = '{self.directory}/optional-1.jsonl', follow = true);
             COPY (FROM i) TO '{self.directory}/optional' (format = 'json')""")
         for record in {"a": 1, "b": 2}, {"a": 2}:
             self.lines("optional-1", record)
 
-            errors = subprocess.run([harness.WEIR, "run", program, "--state", self.directory / "state", "--resume", "--until-idle", "200ms"],
-                                    capture_output=True, text=True, check=True).stderr
+            command = [harness.WEIR, "run", program, "--state", self.directory / "state", "--resume", "--until-idle", "200ms"]
+            errors = subprocess.run(command, capture_output=True, text=True, check=True).stderr
 
             self.assertNotIn("has the field", errors)
 
     def test_a_failed_job_has_a_health(self):
         program = f"""(define-mapreduce broken :input (distributed-files "{self.write('broken.txt', 'a')}")
-          :output (distributed-path "{self.directory}/broken") :map (lambda (line) (emit line (/ 1 (- (length line) 1)))) :reduce (lambda (k vs) (emit k 1)))"""
+          :output (distributed-path "{self.directory}/broken")
+          :map (lambda (line) (emit line (/ 1 (- (length line) 1)))) :reduce (lambda (k vs) (emit k 1)))"""
         job = self.submit("broken.fl", program)
 
         self.until(lambda: self.job(job)["state"] == "failed", "the job fails")

@@ -83,7 +83,8 @@ class PostgresEffects(Base):
 
         def resume():
             self.add({"k": 1, "v": 1})
-            return " ".join(self.run_job(FOLLOWED + table("t") + "INSERT INTO t FROM f", *STATE, "--resume", "--until-idle", "200ms").split())
+            log = self.run_job(FOLLOWED + table("t") + "INSERT INTO t FROM f", *STATE, "--resume", "--until-idle", "200ms")
+            return " ".join(log.split())
 
         resume()
         pg.sql("VACUUM FULL t; DELETE FROM t")
@@ -115,7 +116,8 @@ class PostgresEffects(Base):
         source = self.enterContext(postgres_server.Server())
         subscriber = self.enterContext(postgres_server.Server())
         source.sql("CREATE TABLE t (k int); CREATE PUBLICATION everything FOR ALL TABLES")
-        subscriber.sql(f"CREATE TABLE t (k int); CREATE SUBSCRIPTION copy CONNECTION '{source.url()}' PUBLICATION everything WITH (slot_name = 'other')")
+        subscriber.sql(f"CREATE TABLE t (k int); CREATE SUBSCRIPTION copy CONNECTION '{source.url()}' "
+                       "PUBLICATION everything WITH (slot_name = 'other')")
         eventually(lambda: source.sql("SELECT 1 FROM pg_stat_replication WHERE application_name = 'copy'"), "it subscribes", 60)
         self.url, insert = source.url(), table("t") + "INSERT INTO t VALUES (1)"
 

@@ -64,7 +64,8 @@ class OrderedOutput(topic_streams.WithTopics):
 
     def test_a_key_that_occurs_in_all_partitions_is_copied_in_order(self):
         self.send_backlog()
-        tables = table("raw", f"g INT, n INT, {TIMED}") + table("clean", "g INT, n INT, ts TIMESTAMPTZ", "topic = 'clean', key_fields = 'g'")
+        tables = table("raw", f"g INT, n INT, {TIMED}")
+        tables += table("clean", "g INT, n INT, ts TIMESTAMPTZ", "topic = 'clean', key_fields = 'g'")
         log = self.finish("copy", tables + "INSERT INTO clean FROM raw", "--parallelism", "2")
         self.assertTrue([record["n"] for record in self.read("clean")] == list(range(4_000)))
         self.assertNotIn("out of order", log)

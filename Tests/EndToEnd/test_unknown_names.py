@@ -56,7 +56,8 @@ WARNINGS = [
     (["sql", "CREATE TABLE t WITH (path = 'in.csv', key_format = 'raw'); FROM t"], "key_format has no effect"),
     (["sql", "FROM read_csv('in.csv', on_error => 'fail', ignore_errors => true)"], "ignore_errors has no effect"),
     *((["sql", f"CREATE TABLE t (a INT) WITH (connector = 'iceberg', table_name = './{number}', {option}); INSERT INTO t VALUES (1)"],
-       "has no effect") for number, option in enumerate(["location = './other'", "token = 'x'", "'properties.write.format.default' = 'orc'"])),
+       "has no effect")
+      for number, option in enumerate(["location = './other'", "token = 'x'", "'properties.write.format.default' = 'orc'"])),
     (["sql", "COPY (SELECT 1 AS a) TO 'out.csv' (types {'a': 'TEXT'})"], "types have no effect"),
     *((["sql", f"FROM read_csv('in.csv', {name} => 0)"], f"{name} has no effect") for name in ["auto_detect", "new_line"]),
     *((["sql", "--mode", mode, f"CREATE TABLE t (a TEXT) WITH (path = '{mode}', dateformat = '%d'); INSERT INTO t FROM 'in.csv'"],
