@@ -14,6 +14,9 @@ final class LogWitness: StreamWitness {
     private static let timeout = Duration.seconds(2)
     private static let pauseMilliseconds: Int32 = 50
 
+    /// The time in which the monitor notices a deleted topic, even while it rests.
+    private static let deletionTimeout = Duration.seconds(6)
+
     private let configuration: KafkaConfiguration
     private let landmarks: LogLandmarks
     private let monitor: LeaderMonitor
@@ -52,17 +55,31 @@ final class LogWitness: StreamWitness {
         let (limit, shortness) = (TimeLimit(Self.timeout), TimeLimit(PartitionProgress.shortnessTimeout))
         while logs.values.contains(where: \.isInDoubt) {
             let short = logs.values.first(where: \.isShort)
-            if let short, shortness.isOver { throw short.foreignLog }
+            if let short, shortness.isOver || self.isDeleted(short.partition) { return try self.refuse(short) }
             if short == nil, limit.isOver { return false }
             guard let event = self.nextEvent(), var log = logs[event.partition] else { continue }
             let outcome = event.apply(to: &log)
             logs[event.partition] = log
-            if outcome == .foreign { throw log.foreignLog }
+            if outcome == .foreign { return try self.refuse(log) }
             guard outcome == .restart, log.isInDoubt else { continue }
             self.client?.leave([event.partition])
             guard self.assign([log]) else { return false }
         }
         return true
+    }
+
+    private func isDeleted(_ partition: TopicPartition) -> Bool {
+        self.monitor.report.deletedTopics.contains(partition.topic)
+    }
+
+    /// Throws for a log that lacks its record, or returns false if a topic of a pattern has just been deleted.
+    private func refuse(_ log: PartitionProgress) throws(ConnectorError) -> Bool {
+        let limit = TimeLimit(self.monitor.topics.isPattern ? Self.deletionTimeout : .zero)
+        while !self.isDeleted(log.partition) {
+            guard !limit.isOver else { throw log.foreignLog }
+            _ = self.nextEvent()
+        }
+        return false
     }
 
     func close() {
