@@ -187,16 +187,18 @@ class PunctualRecords(topic_streams.WithTopics):
         self.assertIn("the topic in_b was deleted", self.ended(self.jobs["fl"]))
 
     def test_a_topic_of_a_pattern_can_be_deleted_during_a_checkpoint(self):
-        self.create(in_a=1, in_b=1, clean=1)
+        doomed = {f"in_{number}": 1 for number in range(10)}
+        self.create(in_a=1, clean=1, **doomed)
         text = COPY.format('(kafka-topic "clean")').replace('"raw"', '"in_.*" :pattern true')
         job = self.start("copy", text, "--state", "copy", "--checkpoint-interval", "10ms")
         self.sent = 0
-        self.feed(0.3, in_a=1, in_b=1)
-        serving.eventually(lambda: len(self.read("clean")) == self.sent, "both topics are copied", 60)
+        self.feed(0.3, in_a=1, **doomed)
+        serving.eventually(lambda: len(self.read("clean")) == self.sent, "all topics are copied", 60)
 
-        broker.delete_topic(self.address, "in_b")
+        for topic in doomed:
+            broker.delete_topic(self.address, topic)
+            self.feed(0.3, in_a=1)
 
-        self.feed(2, in_a=1)
         serving.eventually(lambda: job.poll() or len(self.read("clean")) == self.sent, "the other topic is copied", 60)
         self.assertIsNone(job.poll(), job.log.read_text())
 
