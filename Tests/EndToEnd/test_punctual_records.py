@@ -88,13 +88,13 @@ class OrderedOutput(topic_streams.WithTopics):
         self.assertTrue([record["n"] for record in self.read("clean")] == list(range(4_000)))
         self.assertNotIn("out of order", log)
 
-    def test_output_without_times_keeps_the_order_of_its_arrival(self):
+    def test_output_without_times_keeps_the_order_in_which_it_reached_the_sink(self):
         self.create(raw=2, clean=1)
         text = table("raw", "n INT") + table("clean", "n INT") + "INSERT INTO clean FROM raw"
         job = self.start("copy", text, "--state", "copy", "--parallelism", "2", "--checkpoint-interval", "1h")
         for number in range(4):
             self.producer.send("raw", number % 2, {"n": number})
-            self.wait_for_input("copy", number + 1)
+            self.wait_for_input("copy", number + 1, "output-records")
         job.terminate()
         self.ended(job)
         self.assertEqual([record["n"] for record in self.read("clean")], [0, 1, 2, 3])

@@ -53,8 +53,8 @@ class WithTopics(harness.WithDirectory):
     def finish(self, name, text, *options):
         return self.ended(self.start(name, text, "--state", name, "--resume", "--until-idle", "500ms", *options))
 
-    def wait_for_input(self, name, count):
+    def wait_for_input(self, name, count, field="input-records"):
         def has_read():
-            return any(f"\ninput-records {count}\n" in path.read_text() for path in self.folder.glob(f"{name}/*/status"))
+            return any(f"\n{field} {count}\n" in path.read_text() for path in self.folder.glob(f"{name}/*/status"))
 
         serving.eventually(has_read, f"{name} reads {count} records", 120)
