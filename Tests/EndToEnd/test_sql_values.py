@@ -90,6 +90,10 @@ class SQLValues(harness.WithDirectory):
         with self.assertRaisesRegex(pgwire.Error, "NaN"):
             self.sql.query(self.copy("n NUMERIC(9, 2)", "NaN\n", "(FORMAT text)"))
 
+    def test_the_text_format_has_no_decimal_comma(self):
+        with self.assertRaisesRegex(pgwire.Error, "12,5"):
+            self.sql.query(self.copy("n NUMERIC(9, 3)", "12,5\n1.234\n", "(FORMAT text)"))
+
     def test_copy_warns_if_it_treats_a_header_differently_from_postgres(self):
         self.sql.run(self.copy(TEXTS, "zip,name\na,b\n", "CSV HEADER") + f"; COPY t TO '{self.directory}/out.csv' CSV")
         self.assertRegex(self.warnings(), "matched by name.*writes a header")

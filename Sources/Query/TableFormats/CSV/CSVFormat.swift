@@ -72,7 +72,11 @@ struct CSVFormat: TableFormat {
     ) throws(QueryError) -> any Table {
         var settings = try Self.settings(options)
         settings.declared = declared.fields
-        let cellOptions = try options.cellOptions(isLoose: true)
+        var cellOptions = try options.cellOptions(isLoose: true)
+        // PostgreSQL never writes a decimal comma, and a guess would turn 1.234 into 1234.
+        if options.formatName == CopyText.name, options.isFormatGiven, cellOptions.decimalSeparator == nil {
+            cellOptions.decimalSeparator = UInt8(ascii: ".")
+        }
         var schema = TextSchema(declaring: declared.fields ?? [], isDeclared: declared.fields != nil)
         if input.isFiles {
             let names =
