@@ -147,6 +147,18 @@ class UnknownNames(harness.WithDirectory):
                 self.assertEqual(done.returncode, 0, done.stderr)
                 self.assertIn(warning, done.stderr)
 
+    def test_an_encoded_debezium_value_warns_until_its_column_has_its_type(self):
+        field = {"field": "a", "type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "parameters": {"scale": "2"}}
+        message = {"schema": {"fields": [{"field": "after", "fields": [field]}]}, "payload": {"op": "c", "after": {"a": "BNI="}}}
+        path = self.write("changes.json", json.dumps(message) + "\n")
+        query = f"CREATE TABLE t (a %s) WITH (path = '{path}', format = 'debezium-json'); SELECT a::TEXT FROM t"
+
+        self.assertIn("undecoded form", self.weir("sql", "--mode", "stream", query % "TEXT").stderr)
+
+        done = self.weir("sql", "--mode", "stream", query % "DECIMAL(9, 2)")
+        self.assertIn("12.34", done.stdout)
+        self.assertNotIn("undecoded", done.stderr)
+
     def test_a_connection_reports_an_unknown_or_ineffective_name(self):
         sql = self.enterContext(pgwire.Connection(self.node.sql_port))
         for statement in ["SET misspelt = 1", "RESET misspelt", "SELECT set_config('misspelt', '1', false)", "SET DateStyle = misspelt",

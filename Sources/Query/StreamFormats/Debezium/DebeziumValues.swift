@@ -62,6 +62,9 @@ final class DebeziumValues {
     private var columns: [Encoded]
     private let declaredUnit: Int64?
 
+    /// The names of the text columns, in lower case, about which no warning has been sent.
+    private var textNames: Set<String>
+
     /// The receiver of the warning about a missing schema, until it has been sent.
     var warn: (@Sendable (String) -> Void)?
     private var schema = TextWriter()
@@ -78,7 +81,8 @@ final class DebeziumValues {
             column?.isKey = request.primaryKey.contains(index)
             return column
         }
-        if self.columns.isEmpty { return nil }
+        self.textNames = Set(fields.map { request.fields[$0] }.filter { $0.type == .text }.map { $0.name.lowercased() })
+        if self.columns.isEmpty, self.textNames.isEmpty { return nil }
         self.hasOnlyPlainNumbers = self.columns.allSatisfy { $0.field.type.isInteger || $0.field.type == .double }
     }
 
@@ -92,6 +96,19 @@ final class DebeziumValues {
         self.schema.append(schema)
         let row = schema.member("fields")?.elements.first { $0.member("field")?.string == "\"after\"" }
         Self.adopt(row, members: &self.columns)
+        for part in row?.member("fields")?.elements ?? [] { self.warnIfEncodedAsText(part) }
+    }
+
+    /// Warns if a text column receives an encoded value, which a query of an earlier release may decode itself.
+    private func warnIfEncodedAsText(_ schema: Bytes) {
+        guard let name = schema.member("name")?.unquoted?.string, schema.member("type")?.unquoted?.string != "string",
+            name.hasPrefix("io.debezium.time.") || name.hasPrefix("org.apache.kafka.connect.data."),
+            let column = schema.member("field")?.unquoted?.string, self.textNames.remove(column.lowercased()) != nil
+        else { return }
+        self.warn?(
+            "the column '\(column)' is TEXT, so it holds the undecoded form of \(name); declare it as a DECIMAL, a date or "
+                + "a time, and cast it in the query"
+        )
     }
 
     private static func adopt(_ structure: Bytes?, members: inout [Encoded]) {
@@ -115,7 +132,7 @@ final class DebeziumValues {
 
     /// Returns the rewritten row, which is valid until the next call.
     func rewritten(_ row: Bytes, onlyKey: Bool) throws(QueryError) -> Bytes {
-        guard !self.hasOnlyPlainNumbers || self.schema.count > 0 else { return row }
+        guard !self.columns.isEmpty, !self.hasOnlyPlainNumbers || self.schema.count > 0 else { return row }
         self.output.count = 0
         try self.append(container: row, parts: self.columns, areNamed: true, onlyKey: onlyKey)
         return self.output.bytes
