@@ -112,6 +112,19 @@ class PostgresEffects(Base):
         self.expect("t", ["2|2"])
         self.assertIn("was truncated", job.log())
 
+    def test_a_truncated_partition_is_reported_but_a_new_one_is_not(self):
+        pg.sql("""CREATE TABLE t (k int, v int) PARTITION BY LIST (k);
+            CREATE TABLE one PARTITION OF t FOR VALUES IN (1); CREATE TABLE two PARTITION OF t FOR VALUES IN (2)""")
+        job = (FOLLOWED + table("t") + "INSERT INTO t FROM f", *STATE, "--resume", "--until-idle", "200ms")
+        self.add({"k": 1, "v": 1}, {"k": 2, "v": 2})
+        self.run_job(*job)
+        pg.sql("CREATE TABLE three PARTITION OF t FOR VALUES IN (3)")
+        self.assertNotIn("was truncated", self.run_job(*job))
+
+        pg.sql("TRUNCATE one")
+
+        self.assertIn("was truncated", self.run_job(*job))
+
     def test_a_sink_does_not_publish_its_markers_to_a_subscriber_that_lacks_them(self):
         source = self.enterContext(postgres_server.Server())
         subscriber = self.enterContext(postgres_server.Server())

@@ -45,10 +45,12 @@ struct TableWitness {
         if let known, known > 0, row[1] != oid {
             loss = .replaced
         } else if let known, known > 0, row[2] != files {
-            // VACUUM FULL and a new partition also change the files, but keep the rows. A size needs a lock.
-            let sizes =
-                "SELECT 1 FROM (SELECT oid \(tree) OFFSET 0) t WHERE pg_catalog.pg_relation_size(oid) > 0 LIMIT 1"
-            if try connection.value(sizes) == nil { loss = .truncated }
+            // VACUUM FULL keeps the rows, and a new partition has the file with the number of its OID. A size needs a lock.
+            let emptied = """
+                SELECT bool_and(is_empty) OR bool_or(is_empty AND relfilenode <> oid)
+                FROM (SELECT oid, relfilenode, pg_catalog.pg_relation_size(oid) = 0 AS is_empty \(tree)) t
+                """
+            if try connection.value(emptied) != "f" { loss = .truncated }
         }
         let state = loss.map { String($0.rawValue) } ?? files
         if writes || known != nil, (row[1], row[2]) != (oid, state) {
@@ -58,7 +60,9 @@ struct TableWitness {
             )
         }
         guard let loss, !exchange(&self.hasReported, with: true) else { return }
-        let event = loss == .truncated ? "truncated or emptied" : "replaced by another table, as by a restore,"
+        let event =
+            loss == .truncated
+            ? "truncated or emptied, at least in part," : "replaced by another table, as by a restore,"
         ConnectorCaller.current?.reportLoss(
             "\(address) was \(event) after the job had written to it, and any rows that it lacks are not written again; "
                 + "to accept that, run DELETE FROM \(markers) WHERE id = \(self.id) and restart the job"
