@@ -176,8 +176,11 @@ let base: [Target] = [
 let language: [Target] = [
     target("Language/FluentSyntax", ["CoreTypes", "Units"]),
     target("Language/JobPlan", ["CoreTypes", "WireFormat", "FluentSyntax"]),
-    target("Language/ConnectorKit", ["CoreTypes", "Units"]),
-    target("Language/ObjectStorage", ["ConnectorKit", "Environment", "PathCalls", "Platform"]),
+]
+
+let io: [Target] = [
+    target("IO/ConnectorKit", ["CoreTypes", "Units"]),
+    target("IO/ObjectStorage", ["ConnectorKit", "Environment", "PathCalls", "Platform"]),
 ]
 
 let engine: [Target] = [
@@ -196,7 +199,6 @@ let query: [Target] = [
         "Query/Expressions",
         ["CColumnKernels", "CDigests", "Calendars", "Columns", "CoreTypes", "RegularExpressions"]
     ),
-    target("Query/TableKit", ["Columns", "ConnectorKit", "CoreTypes", "Units"]),
     target("Query/SQLSyntax", ["Columns", "CoreTypes"]),
     target("Query/QueryPlan", ["Columns", "Expressions"]),
     target("Query/StreamQuery", ["Columns", "Expressions", "QueryPlan"]),
@@ -208,20 +210,24 @@ let query: [Target] = [
         "Query/StreamOperators",
         ["Columns", "Expressions", "QueryEngine", "QueryPlan", "RowState", "StreamQuery", "Counters"]
     ),
+]
+
+let formats: [Target] = [
+    target("Formats/TableKit", ["Columns", "ConnectorKit", "CoreTypes", "Units"]),
     target(
-        "Query/StreamFormats",
+        "Formats/StreamFormats",
         [
             "Calendars", "Columns", "ConnectorKit", "CoreTypes", "Engine", "SQLBinder", "StreamQuery", "TableFormats",
             "TableKit", "Environment", "Expressions", "Platform",
         ]
     ),
     target(
-        "Query/RecordCodecs",
+        "Formats/RecordCodecs",
         ["CKernels", "Calendars", "Columns", "Compression", "Expressions", "PathCalls", "WireFormat"]
     ),
-    target("Query/Parquet", ["CPageKernels", "Columns", "Compression", "ConnectorKit", "CoreTypes", "TableKit"]),
+    target("Formats/Parquet", ["CPageKernels", "Columns", "Compression", "ConnectorKit", "CoreTypes", "TableKit"]),
     target(
-        "Query/TableFormats",
+        "Formats/TableFormats",
         [
             "CKernels", "Columns", "Compression", "ConnectorKit", "CoreTypes", "Engine", "Environment", "Expressions",
             "JobPlan", "Parquet", "RecordCodecs", "Platform", "QueryEngine", "SQLBinder", "TableKit", "WireFormat",
@@ -842,9 +848,8 @@ let fuzzTargets: [Target] =
     ]
 
 let allTargets: [Target] =
-    cLibraries + base + language + engine + query + consensus + cluster + services + runtime + programs + simulation
-    + connectors
-    + testTargets + fuzzTargets
+    cLibraries + base + language + io + engine + query + formats + consensus + cluster + services + runtime + programs
+    + simulation + connectors + testTargets + fuzzTargets
 
 /// Returns the targets that one test target needs.
 ///

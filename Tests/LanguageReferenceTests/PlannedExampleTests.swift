@@ -5,7 +5,7 @@ import JobPlan
 import ProgramRuntime
 import Testing
 
-/// Tests that the jobs in `docs/jobs` can be planned.
+/// Tests that the jobs in `docs/jobs` and `docs/connectors` can be planned.
 ///
 /// Another suite runs the checker on them.
 struct PlannedExampleTests {

@@ -1,7 +1,7 @@
 import FluentSyntax
 import Foundation
 
-/// The parsed pages of `docs/language` and `docs/jobs`.
+/// The parsed pages of `docs/language`, `docs/jobs` and `docs/connectors`.
 struct ReferenceDocument {
     /// A fenced block that is run.
     struct Block {
@@ -19,7 +19,7 @@ struct ReferenceDocument {
 
     init() throws {
         let root = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../..").standardized
-        self.pages = try ["docs/language", "docs/jobs"].flatMap { folder in
+        self.pages = try ["docs/language", "docs/jobs", "docs/connectors"].flatMap { folder in
             let names = try FileManager.default.contentsOfDirectory(atPath: root.appending(path: folder).path)
             return try names.filter { $0.hasSuffix(".md") }.sorted().map { name in
                 let path = "\(folder)/\(name)"

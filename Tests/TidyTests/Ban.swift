@@ -24,7 +24,7 @@ struct Ban: Sendable, CustomStringConvertible {
 
     /// The targets with a public API.
     static let published = [
-        "Sources/Base/CoreTypes", "Sources/Base/WireFormat", "Sources/Language/ConnectorKit", "Sources/Simulation",
+        "Sources/Base/CoreTypes", "Sources/Base/WireFormat", "Sources/IO/ConnectorKit", "Sources/Simulation",
         "Sources/Program/WeirTool",
     ]
 
