@@ -59,7 +59,7 @@ package final class ConnectorFile: ByteRangeFile {
     package init(name: String, file: any RandomAccessFile) {
         self.name = name
         self.file = file
-        self.remote = file as? any RemoteFile
+        self.remote = file.remote
     }
 
     package var size: Int64 { self.file.byteCount }

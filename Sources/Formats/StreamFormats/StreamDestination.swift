@@ -59,8 +59,8 @@ package struct StreamDestination: Sendable {
         }
         let sink = try open(self.sinkSettings)
         guard case .parts(let parts) = self.encoding else { return sink }
-        guard let files = sink as? any FileStreamSink else { throw self.sinkSettings.error("it cannot write files") }
-        return files.encoding(with: parts)
+        guard let encoded = sink.capabilities.variants.encoded else { throw self.sinkSettings.error("it cannot write files") }
+        return encoded(parts)
     }
 
     /// Returns the integer or text column that has the name of a field from which a source computes its event time.

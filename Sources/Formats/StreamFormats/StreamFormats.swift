@@ -77,13 +77,13 @@ package struct StreamFormats: Sendable {
         return schema
     }
 
-    /// Returns a table's source if it reserves resources in its system.
-    package func reservingSource(of reference: TableReference) throws -> (any ReservingSource)? {
+    /// Removes the resources that a table's source has reserved in its system for an owner.
+    package func release(_ reference: TableReference, owner: String) throws {
         guard let connector = self.formats.connector(of: reference).typed, try self.isStreamOnly(reference) else {
-            return nil
+            return
         }
-        return try connector.makeSource(try self.options(of: reference).checkedCall(as: .batchSource))
-            as? any ReservingSource
+        let source = try connector.makeSource(try self.options(of: reference).checkedCall(as: .batchSource))
+        try source?.capabilities.release?(owner)
     }
 
     /// Opens a table for streaming.
@@ -157,7 +157,7 @@ package struct StreamFormats: Sendable {
         try layout.assign(primaryKey: key, metadata: metadata, options.messages)
         // A primary key in a JSON value takes precedence, even if the table says that values omit it.
         if !key.isEmpty, format == "json" { layout.valueColumns = fields.indices.filter { metadata[$0] == nil } }
-        let log = source as? any LogSource
+        let log = source.capabilities.log
         return StreamInputTable(
             source.summary,
             fields,

@@ -90,7 +90,7 @@ package final class StreamInputTable: StreamTable {
             let schema = RowSchema(fields: self.fields, primaryKey: self.streaming.primaryKey)
             if let source = try self.connector.typed?.makeSource(call, reading: fields, of: schema) { return source }
             let source = try connectors.makeSource(call)
-            return (source as? any LogSource).map { self.layout.waiting($0) } ?? source
+            return source.capabilities.log.map { self.layout.waiting($0) } ?? source
         }
         let source: TableBatchSource
         do { source = try TableBatchSource(table, fields: fields) } catch { throw ConnectorError(error) }

@@ -7,7 +7,7 @@ internal import TableKit
 /// A source that reads the files of a batch table, such as Parquet files, and delivers each batch as one block.
 ///
 /// Each split is one file, and positions are row numbers within it. Blocks are encoded with `BatchCodec`.
-struct TableBatchSource: DecodingSource {
+struct TableBatchSource: CapableSource {
     private let table: any Table
     private let request: ScanRequest
     private let files: [String]
@@ -23,7 +23,7 @@ struct TableBatchSource: DecodingSource {
     }
 
     var summary: String { self.table.summary }
-    var streamed: any Source { self }
+    var sourceCapabilities: SourceCapabilities { .init { ($0.decodesRecords, $0.findRecord) = (true, self.record) } }
 
     func enumerateSplits(framing: Framing, targetBytes: Int64) -> [Split] {
         self.files.enumerated().map { index, file in
@@ -49,8 +49,6 @@ struct TableBatchSource: DecodingSource {
             throw ConnectorError(error)
         }
     }
-
-    func reading(_ fields: [String], required: [String]) -> any Source { self }
 
     func record(at position: Int64, in resource: String) throws(ConnectorError) -> (row: Int64, text: [UInt8])? {
         guard let batch = try? self.reader(of: resource, from: position).next() else { return nil }

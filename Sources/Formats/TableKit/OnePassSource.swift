@@ -4,7 +4,7 @@ internal import CoreTypes
 /// A source through which a stream reads a connector's table as one split.
 ///
 /// A stream can resume before the first row or after the last one. In between, it needs the same immutable snapshot.
-package struct OnePassSource: DecodingSource {
+package struct OnePassSource: CapableSource {
     /// The meaning of a position within one of the table's own splits.
     package enum Positions: Sendable {
         /// A row number, at which the split can be opened.
@@ -30,10 +30,7 @@ package struct OnePassSource: DecodingSource {
     }
 
     package var summary: String { self.base.summary }
-    package var streamed: any Source { self }
-
-    package func reading(_ fields: [String], required: [String]) -> any Source { self }
-    package func record(at position: Int64, in resource: String) -> (row: Int64, text: [UInt8])? { nil }
+    package var sourceCapabilities: SourceCapabilities { .init { $0.decodesRecords = true } }
 
     package func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {
         let whole = Split(id: SplitID(rawValue: 0), resource: self.summary, start: 0, end: .max, weightBytes: 0)

@@ -243,7 +243,7 @@ final class ProgramContext: Sendable {
         endpoints.tables = try StreamAssembly(connectors: self.connectors).tables(of: compiled, processCount: 1)
         let note = self.warning(ofJob: definition.name)
         compiled.warnings?.deliver(to: note)
-        if let warning = (endpoints.sink as? any KeyedSink)?.existingEntriesWarning() { note(warning) }
+        if let warning = endpoints.sink.capabilities.existingEntriesWarning?() { note(warning) }
         guard let processCount = self.options.settings.workerCount else {
             return LocalJob(
                 id: id,
@@ -281,7 +281,7 @@ final class ProgramContext: Sendable {
         return DistributedJob(
             id: id,
             job: compiled,
-            endpoints: endpoints.reading(self.inferring(input?.source ?? endpoints.source, definition, compiled)),
+            endpoints: endpoints.reading(self.inferring(endpoints.source, definition, compiled, spread: input?.source)),
             description: description,
             settings: settings,
             launcher: (input?.launcher ?? self.options.cluster?.launcher)?.reportingAllExits
@@ -291,9 +291,9 @@ final class ProgramContext: Sendable {
         )
     }
 
-    private func inferring(_ source: any Source, _ definition: JobDefinition, _ compiled: CompiledJob) -> any Source {
+    private func inferring(_ source: any Source, _ definition: JobDefinition, _ compiled: CompiledJob, spread: (any SpreadSource)? = nil) -> any Source {
         let call = definition.input.settings(overwriting: false)
-        return InferringSource.wrapping(source, of: call, decodedBy: compiled.decode, threadCount: self.threadCount)
+        return InferringSource.wrapping(spread ?? source, spread: spread, of: call, decodedBy: compiled.decode, threadCount: self.threadCount)
     }
 
     /// Returns the job's input together with the cluster nodes that can access it, or nil if all nodes can access the

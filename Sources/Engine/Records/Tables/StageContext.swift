@@ -64,9 +64,9 @@ struct StageContext: ~Copyable {
     mutating func beginBlock(of reader: any StreamReader, numbers: [Int]) {
         self.reader = reader
         self.numbers = numbers
-        if self.carriesHeaders { self.headerReader = reader as? any HeaderListingReader }
+        if self.carriesHeaders { self.headerReader = reader.capabilities.headers }
         if self.record.sides.contains(where: \.keepsHeaders) {
-            self.record.headerReader = reader as? any HeaderListingReader
+            self.record.headerReader = reader.capabilities.headers
         }
     }
 

@@ -7,7 +7,7 @@ package import JobPlan
 ///
 /// Its readers always deliver one value per line, whatever the layout. A document is read entirely by its first split,
 /// and its other splits are empty.
-package struct JSONDocumentSource: Source {
+package struct JSONDocumentSource: CapableSource {
     private let source: any Source
     private let use: RecordUse
 
@@ -20,6 +20,13 @@ package struct JSONDocumentSource: Source {
     }
 
     package var summary: String { self.source.summary }
+
+    package var sourceCapabilities: SourceCapabilities {
+        self.source.capabilities.wrapped {
+            guard !$0.decodesRecords else { return }
+            $0.isDocument = { split throws(ConnectorError) in try self.layout(of: split) == .document }
+        }
+    }
 
     package func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {
         try self.source.enumerateSplits(framing: framing, targetBytes: targetBytes)
@@ -38,7 +45,7 @@ package struct JSONDocumentSource: Source {
     package func place(of split: Split) -> SplitPlace? { self.source.place(of: split) }
 
     package func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
-        guard !(self.source is any DecodingSource) else {
+        guard !self.source.capabilities.decodesRecords else {
             return try self.source.makeReader(for: split, framing: framing)
         }
         if case .lines(let limit) = framing, split.start == 0, split.end == nil, split.weightBytes == 0 {

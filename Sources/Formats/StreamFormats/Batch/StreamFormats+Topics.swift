@@ -35,7 +35,7 @@ extension StreamFormats {
         do { source = try self.connectors.makeSource(options.call(as: .batchSource)) } catch { throw QueryError(error) }
         let layout = try self.layout([], format: format, text: text, options, summary: source.summary)
         // Debezium's JSON does not show which numbers are times, and which strings are decimals.
-        guard let log = source as? any LogSource, layout.envelope == nil || !(layout.values is TextCodec),
+        guard let log = source.capabilities.log, layout.envelope == nil || !(layout.values is TextCodec),
             var fields = try self.fields(of: log, layout, isBounded: !options.isUnbounded)
         else { return nil }
         if layout.envelope != nil {

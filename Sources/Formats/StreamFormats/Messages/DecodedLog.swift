@@ -6,7 +6,7 @@ internal import TableKit
 /// A log whose readers hold back each block until its formats can decode it, and may then convert its messages.
 ///
 /// The subtask keeps taking checkpoints while a block waits, because it has not received the block yet.
-struct DecodedLog: LogSource, ConvertingSource, PacedSource {
+struct DecodedLog: LogSource {
     /// A function that appends the converted messages of the first block to the second.
     typealias Conversion = (MessageBlock, MessageBlock) throws(QueryError) -> Void
 
@@ -27,10 +27,16 @@ struct DecodedLog: LogSource, ConvertingSource, PacedSource {
     func excludes(split name: String) -> Bool { self.base.excludes(split: name) }
     func makeWitness() -> (any StreamWitness)? { self.base.makeWitness() }
     func title(ofSplit name: String) -> String { self.base.title(ofSplit: name) }
-    func logWarnings(to log: @escaping @Sendable (String) -> Void) { self.base.logWarnings(to: log) }
 
-    func pace(freshnessMilliseconds: Int64, isResting: Bool) {
-        (self.base as? any PacedSource)?.pace(freshnessMilliseconds: freshnessMilliseconds, isResting: isResting)
+    var sourceCapabilities: SourceCapabilities {
+        self.base.capabilities.wrapped {
+            ($0.log, $0.decodesRecords) = (self, true)
+            $0.variants.reportingLosses = { losses in
+                var source = self
+                source.losses = losses
+                return source
+            }
+        }
     }
 
     func ranges(isWhole: Bool, noting note: (String) -> Void) throws(ConnectorError) -> [LogRange] {
@@ -39,7 +45,7 @@ struct DecodedLog: LogSource, ConvertingSource, PacedSource {
 
     func telling(_ tell: @escaping @Sendable (String) -> Void) -> any StreamSource {
         var source = self
-        source.base = self.base.telling(tell) as? any LogSource ?? self.base
+        source.base = self.base.telling(tell).capabilities.log ?? self.base
         return source
     }
 

@@ -25,7 +25,7 @@ struct FolderDecoding {
 
     /// Decodes records of one file, or returns nil if no folder on its path names a column.
     mutating func decode(_ block: MessageBlock, in range: Range<Int>) throws(QueryError) -> DecodedMessages? {
-        guard let place = (block.reader as? any FileStreamReader)?.place(of: block[range.lowerBound].split) else {
+        guard let place = block.reader?.capabilities.files?.place(of: block[range.lowerBound].split) else {
             return nil
         }
         var (values, problem) = ([Int: Scalar](), String?.none)

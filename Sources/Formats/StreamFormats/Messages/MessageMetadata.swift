@@ -61,7 +61,7 @@ enum MessageMetadata: Hashable, Sendable {
         guard self != .headers else { return try Self.headers(field, of: records, in: block, malformed: &malformed) }
         var (column, arena) = (Column(field.type.storage, count: records.count), TextArena())
         let (nulls, isBinary) = (Buffer(byteCount: column.count), field.type == .bytea)
-        let reader = block.reader as? any LogReader
+        let reader = block.reader?.capabilities.log
         var place = (split: -1, topic: [UInt8](), partition: Int64(0))
         for row in 0..<column.count {
             let (index, message) = (Int(records.rows[row]), block[Int(records.rows[row])])
@@ -106,7 +106,7 @@ enum MessageMetadata: Hashable, Sendable {
         in block: MessageBlock,
         malformed: inout [MalformedRecord]
     ) throws(QueryError) -> Column {
-        let (reader, isText) = (block.reader as? any LogReader, field.type.children[1] == .text)
+        let (reader, isText) = (block.reader?.capabilities.log, field.type.children[1] == .text)
         var (encoded, entry, headers) = ([UInt8](), TextWriter(), [(name: Bytes, value: Bytes?)]())
         return try Column.nested(count: records.count, nulls: nil) { row, map in
             let index = Int(records.rows[row])

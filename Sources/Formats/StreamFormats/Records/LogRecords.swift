@@ -4,11 +4,7 @@ internal import CoreTypes
 internal import TableKit
 
 /// The records of a log for FluentAI batch jobs.
-extension DecodedLog: DecodingSource {
-    var streamed: any Source { self }
-    func reading(_ fields: [String], required: [String]) -> any Source { self }
-    func record(at position: Int64, in resource: String) -> (row: Int64, text: [UInt8])? { nil }
-
+extension DecodedLog {
     func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {
         try self.enumerateSplits(framing: framing, targetBytes: targetBytes) { _ in }
     }

@@ -41,7 +41,7 @@ package struct MessageRecords: Sendable {
     }
 
     package func adapted(_ source: any Source) throws(ConnectorError) -> any Source {
-        guard let log = source as? any LogSource else { return source }
+        guard let log = source.capabilities.log else { return source }
         let (values, keys) = try self.codecs(source.summary)
         return DecodedLog(base: log, values: values?.codec, keys: keys?.codec, quoting: CSVQuoting(self.call)) {
             [call] losses throws(QueryError) in

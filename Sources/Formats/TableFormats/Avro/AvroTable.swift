@@ -47,13 +47,13 @@ final class AvroTable: RangedTable {
     /// Opens a file, which must still have at least `listedBytes`.
     static func open(_ path: String, of input: TableInput, listedBytes: Int64 = 0) throws(QueryError) -> AvroFileReader
     {
-        guard let files = input.source as? any FileSource else { throw QueryError("unsupported", "it is not a file") }
+        guard let files = input.source.capabilities.files else { throw QueryError("unsupported", "it is not a file") }
         let file: any RandomAccessFile
         do {
             let opened = try files.openFile(path)
             ReadAhead.current?.fillRecords(from: path, of: files)
             file =
-                (opened as? any RemoteFile)?.sequential(upTo: listedBytes + ReadAhead.marginBytes, readerCount: 1)
+                opened.remote?.sequential(upTo: listedBytes + ReadAhead.marginBytes, readerCount: 1)
                 ?? opened
         } catch {
             throw QueryError(error)

@@ -200,7 +200,7 @@ package struct FormatCatalog: TableResolver, Sendable {
         guard let first = files.first(where: { $0.weightBytes > 0 }) ?? files.first else { return "csv" }
         let block = SourceBlock(capacity: 4 << 10)
         let head = { unsafe Bytes(block.base, count: block.count).array }
-        if let file = try (source as? any FileSource)?.openFile(first.resource) {
+        if let file = try source.capabilities.files?.openFile(first.resource) {
             block.count = Int(min(file.byteCount, Int64(block.capacity)))
             unsafe try file.read(at: 0, into: UnsafeMutableRawBufferPointer(start: block.base, count: block.count))
             let binary = self.formats.first { $0.content == .bytes && $0.recognises(head()) }
@@ -257,7 +257,7 @@ package struct FormatCatalog: TableResolver, Sendable {
             ?? ConnectorSettings(name: StandardConnector.input, arguments: [], options: encoding)
         do throws(ConnectorError) {
             let source = try self.connectors.makeSource(call)
-            return self.readsPipes ? try (source as? any SpoolingSource)?.spooled() ?? source : source
+            return self.readsPipes ? try source.capabilities.variants.spooled?() ?? source : source
         } catch {
             throw QueryError(error)
         }

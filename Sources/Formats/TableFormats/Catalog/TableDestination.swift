@@ -183,7 +183,7 @@ extension FormatCatalog {
         let call = ConnectorSettings(name: StandardConnector.fileSink, arguments: [.string(path)], options: settings)
         let sink: any Sink
         do { sink = try self.connectors.makeSink(call) } catch { throw QueryError(error) }
-        guard let files = sink as? any FileSink else {
+        guard let files = sink.capabilities.variants.files else {
             throw QueryError("unsupported", "cannot write '\(path)': the connector does not support file formats")
         }
         guard let partSuffix else { return files.singleFile }

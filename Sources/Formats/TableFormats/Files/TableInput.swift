@@ -52,7 +52,7 @@ final class TableInput: Sendable {
 
     init(_ source: any Source, framing: Framing, options: FormatOptions, splitBytes: Int64, warnings: TableWarnings) {
         self.source = source
-        self.isFiles = source is any FileSource
+        self.isFiles = source.capabilities.files != nil
         self.skipsErrors = options.text("on_error").map { $0 == "skip" } ?? options.flag("ignore_errors") ?? false
         self.examinesAllFiles = options.flag("union_by_name") == true
         self.framing = framing
@@ -128,18 +128,18 @@ final class TableInput: Sendable {
 
     /// Fetches the remote samples together, for all passes of schema inference.
     func prefetchSamples() throws(QueryError) -> [any Prefetch] {
-        guard let files = self.source as? any FileSource, try self.splits().last?.version != nil else { return [] }
+        guard let files = self.source.capabilities.files, try self.splits().last?.version != nil else { return [] }
         return try self.sampledPlaces(isAll: false).prefix(TextSample.placeCount).compactMap { place in
             let ranges = ReadAhead.ranges(ofRecordsFrom: place.start, to: place.start + 1 << 20)
-            return (try? files.openFile(place.resource) as? any RemoteFile)?.prefetch(ranges)
+            return (try? files.openFile(place.resource).remote)?.prefetch(ranges)
         }
     }
 
     /// Fetches as many of a remote file's records in a range as the current thread may read ahead.
     func prefetch(_ range: Range<Int64>, of resource: String) -> (any Prefetch)? {
-        guard let files = self.source as? any FileSource, let budget = ReadAhead.current?.byteLimit else { return nil }
+        guard let files = self.source.capabilities.files, let budget = ReadAhead.current?.byteLimit else { return nil }
         let end = min(range.upperBound, range.lowerBound + Int64(budget))
-        return (try? files.openFile(resource) as? any RemoteFile)?.prefetch(
+        return (try? files.openFile(resource).remote)?.prefetch(
             ReadAhead.ranges(ofRecordsFrom: range.lowerBound, to: end)
         )
     }
@@ -147,7 +147,7 @@ final class TableInput: Sendable {
     /// Calls `body` for each file, while the first bytes of later remote files are being fetched.
     func visitHeads(of files: [File], _ body: (File) throws(QueryError) -> Void) throws(QueryError) {
         var rest = files[...]
-        if let source = self.source as? any FileSource {
+        if let source = self.source.capabilities.files {
             try ReadAhead.visitHeads(files.map(\.first), of: source) { _ throws(QueryError) in
                 try body(rest.removeFirst())
             }

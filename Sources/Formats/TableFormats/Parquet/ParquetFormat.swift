@@ -101,7 +101,7 @@ struct ParquetFormat: TableFormat {
     }
 
     static func opener(_ source: any Source) throws(QueryError) -> ByteRangeOpener {
-        guard let files = source as? any FileSource else {
+        guard let files = source.capabilities.files else {
             throw QueryError("unsupported", "cannot read '\(source.summary)' as Parquet: it is not a file source")
         }
         return { path throws(QueryError) in

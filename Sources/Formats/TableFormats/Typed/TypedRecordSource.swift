@@ -25,7 +25,7 @@ protocol RangedTable: Table {
 ///
 /// A streaming job instead reads each file as a single split, as it does a compressed file. Positions are then byte
 /// offsets in the generated JSON lines.
-struct TypedRecordSource: DecodingSource, ConvertingSource {
+struct TypedRecordSource: CapableSource {
     fileprivate typealias Run = (split: TableSplit, rows: Range<Int64>)
 
     /// A cache of the most recently opened table, shared by its splits.
@@ -76,7 +76,19 @@ struct TypedRecordSource: DecodingSource, ConvertingSource {
         }
     }
 
-    var streamed: any Source {
+    var sourceCapabilities: SourceCapabilities {
+        SourceCapabilities {
+            ($0.decodesRecords, $0.findRecord) = (true, self.record)
+            ($0.variants.projected, $0.variants.streamed) = (self.reading, self.streamed)
+            $0.variants.reportingLosses = { losses in
+                var source = self
+                source.losses = losses
+                return source
+            }
+        }
+    }
+
+    private func streamed() -> any Source {
         guard self.files != nil else {
             let positions = OnePassSource.Positions.bytes { () throws(ConnectorError) in
                 let conversions = OptionDeclaration.typedValues.map { self.call.text($0.name) ?? "" }
@@ -225,7 +237,7 @@ struct TypedRecordSource: DecodingSource, ConvertingSource {
             }.map { runs[$0] }
         }
         ReadAhead.current?.fill(from: split.resource) { next in
-            guard let file = try? self.files?.openFile(next.resource) as? any RemoteFile else { return nil }
+            guard let file = try? self.files?.openFile(next.resource).remote else { return nil }
             guard file.byteCount > Self.smallFileBytes else { return .init(file, [0..<file.byteCount]) }
             let metadata = table is ParquetTable ? ParquetTable.tail(of: file) : 0..<ReadAhead.headBytes
             guard next.resource == split.resource, !self.isStreamed, let table = table as? any RangedTable else {

@@ -17,7 +17,7 @@ package enum TypedRecords {
             }
             return TypedRecordSource(connector, call: call)
         }
-        guard let format = Self.format(of: call), let files = source as? any FileSource else { return source }
+        guard let format = Self.format(of: call), let files = source.capabilities.files else { return source }
         return try Self.checking(call) { () throws(QueryError) in
             let options = try FormatOptions(
                 call.options(in: format.readOptions),
@@ -44,7 +44,7 @@ package enum TypedRecords {
                 return TypedRecordSink(try connector.makeSink(call, writing: schema), fields: schema.fields)
             }
         }
-        guard let files = sink as? any FileSink, let parts = try Self.parts(of: call, summary: sink.summary) else {
+        guard let files = sink.capabilities.variants.files, let parts = try Self.parts(of: call, summary: sink.summary) else {
             return sink
         }
         return try Self.checking(call) { () throws(QueryError) in
@@ -66,9 +66,9 @@ package enum TypedRecords {
                 return Self.transcoding(try connector.makeStreamSink(call, writing: schema), fields: schema.fields)
             }
         }
-        guard let files = sink as? any FileStreamSink, let parts = try Self.parts(of: call, summary: sink.summary)
+        guard let encoded = sink.capabilities.variants.encoded, let parts = try Self.parts(of: call, summary: sink.summary)
         else { return sink }
-        return files.encoding(with: parts)
+        return encoded(parts)
     }
 
     /// Returns the columns that the files of a typed sink store, or nil if its format has no types.

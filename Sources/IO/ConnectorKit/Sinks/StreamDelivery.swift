@@ -21,30 +21,6 @@ extension ExactlyOnceSink {
     public var wantsTimeOrder: Bool { false }
 }
 
-/// A sink that cannot accept every record, and therefore validates records before they are checkpointed.
-package protocol ValidatingSink: ExactlyOnceSink {
-    /// Rejects invalid records before they enter a checkpoint, whose output could otherwise never be delivered.
-    func validate(_ records: OutputBlock, from first: Int) throws(ConnectorError)
-}
-
-/// A delivery session that writes a checkpoint's output in several transactions.
-package protocol PartialDelivery: StreamDelivery {
-    /// The checkpoint whose output was only partially delivered when `open` was called, or nil if there is none.
-    var partialCheckpoint: Int64? { get }
-}
-
-/// A delivery session that can read its marker without disturbing another run.
-package protocol PeekingDelivery: StreamDelivery {
-    /// Returns the last delivered checkpoint without fencing, so the result may already be out of date.
-    func peek() throws(ConnectorError) -> Int64?
-}
-
-/// A sink whose writers wait for a long time if its external system is unavailable.
-package protocol RemoteSink: StreamSink {
-    /// Throws a retryable error if the external system does not respond in time.
-    func probe(within timeout: Duration) throws(ConnectorError)
-}
-
 /// The identity under which a sink delivers output.
 ///
 /// It is unique to one sink and stable across runs of the job.

@@ -1,7 +1,7 @@
 /// A stream sink that converts each record before another sink receives it.
 ///
 /// The engine places its outbox between the two, so a record that cannot be converted never enters a checkpoint.
-package struct TranscodingSink: StreamSink {
+package struct TranscodingSink: StreamSink, CapableSink {
     /// A function that converts the records from index `first` on, and appends the results to `output`.
     package typealias Transcoder = (_ records: OutputBlock, _ first: Int, _ output: OutputBlock) throws(ConnectorError)
         -> Void
@@ -22,6 +22,10 @@ package struct TranscodingSink: StreamSink {
 
     package var summary: String { self.base.summary }
     package var showsAtOnce: Bool { self.base.showsAtOnce }
+
+    package var sinkCapabilities: SinkCapabilities {
+        self.base.capabilities.wrapped { ($0.variants.transcoding, $0.validate) = (self, nil) }
+    }
 
     package func prepareStream() throws(ConnectorError) { try self.base.prepareStream() }
     package func commitEpoch(_ tokens: [String]) throws(ConnectorError) { try self.base.commitEpoch(tokens) }
@@ -81,9 +85,4 @@ package struct TranscodingSink: StreamSink {
         func endEpoch(_ checkpoint: Int64) throws(ConnectorError) -> [String] { try self.base.endEpoch(checkpoint) }
         func close() { self.base.close() }
     }
-}
-
-extension StreamSink {
-    /// The sink that finally receives the records, if its external system can be unavailable.
-    package var remote: (any RemoteSink)? { (self as? TranscodingSink)?.base.remote ?? self as? any RemoteSink }
 }

@@ -60,14 +60,6 @@ extension StreamSource {
     }
 }
 
-/// A source that retains its records until they are included in a checkpoint.
-package protocol RetainingSource: StreamSource {
-    /// Releases the records before the given positions.
-    ///
-    /// The positions come from the final checkpoint, which is written after the stream's readers have closed.
-    func acknowledge(_ positions: [StreamSplit]) throws(ConnectorError)
-}
-
 /// An ordered partition of a stream, together with a read position.
 public struct StreamSplit: Hashable, Sendable {
     /// The stable name of the split in checkpoints and messages, such as `clicks/3`.
@@ -170,32 +162,6 @@ extension StreamReader {
     public var hasEnded: Bool { false }
     public var warning: String? { nil }
     public func header(_ name: UnsafeRawBufferPointer, of message: StreamMessage) -> UnsafeRawBufferPointer? { nil }
-}
-
-/// A reader whose knowledge of the ends of its splits comes from another system, and can therefore be out of date.
-package protocol RemoteStreamReader: StreamReader {
-    /// Updates the end positions, and returns how many milliseconds ago the system confirmed them.
-    ///
-    /// The result is nil during an outage of any part of the source, even if it affects only another reader's splits.
-    func confirmEnds() -> Int64?
-
-    /// Returns the number of positions after the last polled message that are known to hold no record.
-    func gap(of split: Int) -> Int64
-
-    /// Returns whether the source may have a split that no subtask reads yet, for which the watermark must wait.
-    ///
-    /// Only streams call it. From the first call, the reader expects splits to be added and removed.
-    func checkForNewSplits() -> Bool
-
-    /// Asks the reader to interleave a backlog of several splits by time, before any split is added.
-    ///
-    /// The reader may use `memoryBytes` for the messages of splits that are ahead.
-    func mergeByTime(memoryBytes: Int)
-}
-
-extension RemoteStreamReader {
-    package func mergeByTime(memoryBytes: Int) {}
-    package func checkForNewSplits() -> Bool { false }
 }
 
 /// One record of a stream, stored in memory that its reader owns.

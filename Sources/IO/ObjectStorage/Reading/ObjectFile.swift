@@ -23,6 +23,7 @@ final class ObjectFile: RemoteFile {
 
     var byteCount: Int64 { self.object.byteCount }
     var version: String { self.object.splitVersion }
+    var remote: (any RemoteFile)? { self }
 
     func prefetch(_ ranges: [Range<Int64>]) -> any Prefetch {
         Held(segments: self.files.segments(covering: ranges, of: self))
@@ -126,7 +127,7 @@ extension ReadAhead {
     /// Fetches the expected splits, which are ranges of bytes.
     package func fillRecords(from resource: String, of source: any FileSource) {
         self.fill(from: resource) { split in
-            guard let file = try? source.openFile(split.resource) as? any RemoteFile else { return nil }
+            guard let file = try? source.openFile(split.resource).remote else { return nil }
             let end = self.isSampling ? split.start : min(split.end ?? .max, file.byteCount)
             return Request(file, Self.ranges(ofRecordsFrom: split.start, to: end))
         }
@@ -141,7 +142,7 @@ extension ReadAhead {
         let readAhead = ReadAhead()
         try readAhead.visit(splits) { split throws(Failure) in
             readAhead.fill(from: split.resource) { next in
-                (try? source.openFile(next.resource) as? any RemoteFile).map { Request($0, [0..<Self.headBytes]) }
+                (try? source.openFile(next.resource).remote).map { Request($0, [0..<Self.headBytes]) }
             }
             try body(split)
         }

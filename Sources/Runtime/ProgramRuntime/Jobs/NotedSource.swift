@@ -2,11 +2,12 @@ internal import ConnectorKit
 internal import WorkerService
 
 /// A file source that reports warnings about its files when they are listed.
-struct NotedSource: Source {
+struct NotedSource: CapableSource {
     let source: any Source
     let note: @Sendable (String) -> Void
 
     var summary: String { self.source.summary }
+    var sourceCapabilities: SourceCapabilities { self.source.capabilities.wrapped() }
 
     func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {
         try self.source.enumerateSplits(framing: framing, targetBytes: targetBytes, noting: self.note)

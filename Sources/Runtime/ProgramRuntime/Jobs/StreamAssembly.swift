@@ -81,8 +81,8 @@ struct StreamAssembly {
             do throws(ConnectorError) {
                 var made = try self.connectors.makeSource(source.call.settings(overwriting: false))
                     .reportingLosses(to: warnings)
-                made = (made as? any DecodingSource)?.streamed ?? made
-                made = (made as? any PipeSource)?.pipeStream ?? made
+                made = made.capabilities.variants.streamed?() ?? made
+                made = made.capabilities.variants.pipeStream?() ?? made
                 if case .csv = stream.settings(ofPart: part).format {
                     let graph = StreamPlan(stream, options: PlanOptions(parallelism: 1)).graph
                     for owner in graph.sources where owner.parts.contains(part) {

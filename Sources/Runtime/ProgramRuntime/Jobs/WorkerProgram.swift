@@ -80,8 +80,8 @@ package struct WorkerProgram: Sendable {
         let input = try self.connectors.makeSource(definition.input.settings(overwriting: false))
         let job = try CompiledJob(planned.graph, limits: MachineLimits(description), source: source)
         let typed = InferringSource.wrapping(input.reportingLosses(to: job.warnings), decodedBy: job.decode)
-        let text = FailureText(source: source, sight: RecordExcerpt([typed is InferringSource ? input : typed]))
-        (typed as? InferringSource)?.adoptEvidence(of: description)
+        let text = FailureText(source: source, sight: RecordExcerpt([typed]))
+        typed.capabilities.inference?.adoptEvidence(of: description)
         var endpoints = WorkerEndpoints(
             source: typed,
             sink: output.sink,

@@ -97,7 +97,7 @@ struct JobEnds: Sendable {
                     noting: self.note
                 )
                 let splits = job.tableParts == nil ? listed : TableParts.withWholeTables(listed)
-                try (endpoints.source as? InferringSource)?.infer(splits, isCancelled: isCancelled, noting: self.note)
+                try endpoints.source.capabilities.inference?.infer(splits, isCancelled: isCancelled, noting: self.note)
                 return splits
             } catch {
                 throw JobFailure(error)

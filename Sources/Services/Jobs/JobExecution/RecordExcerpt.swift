@@ -43,8 +43,8 @@ package struct RecordExcerpt: Sendable {
     }
 
     private func line(of place: RecordPlace, in source: any Source) throws(ConnectorError) -> Line? {
-        if let source = source as? any DecodingSource {
-            let record = try source.record(at: place.offset, in: place.resource)
+        if source.capabilities.decodesRecords {
+            let record = try source.capabilities.findRecord?(place.offset, place.resource)
             return record.map { Line(number: $0.row, text: Self.shown($0.text), isRow: true) }
         }
         guard place.offset <= Self.byteLimit else { return nil }

@@ -151,7 +151,7 @@ struct PlannedStreamQuery: PlannedStream {
     ) throws(ConnectorError) -> StreamSources {
         let parts = try zip(lowered.query.sources, lowered.tables).map { source, table throws(ConnectorError) in
             let made = try table.makeSource(table.sourceSettings, fields: source.fields, connectors: connectors)
-            return StreamSources.Part(name: source.name, source: (made as? any PipeSource)?.pipeStream ?? made)
+            return StreamSources.Part(name: source.name, source: made.capabilities.variants.pipeStream?() ?? made)
         }
         return StreamSources(parts)
     }

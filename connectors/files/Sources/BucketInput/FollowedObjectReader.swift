@@ -48,6 +48,10 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
 
     var warning: String? { self.source.failure }
 
+    var readerCapabilities: ReaderCapabilities {
+        .init(remote: self) { ($0.files, $0.coverage.awaitsSplits) = (self, true) }
+    }
+
     func add(_ splits: [StreamSplit]) throws(ConnectorError) {
         for split in splits {
             guard var bookmark = ObjectBookmark(name: split.name) else {

@@ -5,7 +5,7 @@ internal import Synchronization
 /// The source for `distributed-files` with `:follow true` in a bucket, where each version of an object is a split.
 ///
 /// Isolation: any thread.
-final class FollowedObjects: WarningSource {
+final class FollowedObjects: StreamSource, CapableSource {
     private struct State {
         /// The name under which each object is known to the stream, by ``ObjectBookmark/identity``.
         var names: [String: String] = [:]
@@ -46,6 +46,7 @@ final class FollowedObjects: WarningSource {
     }
 
     var summary: String { self.files.summary }
+    var sourceCapabilities: SourceCapabilities { .init { $0.logWarnings = self.logWarnings } }
 
     /// The interval, which allows about one request a second, because a page has 1,000 objects.
     var discoveryMilliseconds: Int64 {

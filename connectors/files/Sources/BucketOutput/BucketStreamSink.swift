@@ -7,7 +7,7 @@ private import Synchronization
 /// Writers upload part files under their final keys, and a checkpoint stores the uploads. After the checkpoint, the
 /// sink records it in the ``BucketOwner`` and completes them. It then records that they are published, after which
 /// other programs may move the files. A resumed run completes the same uploads again.
-final class BucketStreamSink: FileStreamSink, RemoteSink, ReadableSink {
+final class BucketStreamSink: StreamSink, CapableSink {
     /// A position in the output: the owner's version at which a run began, and one of that run's checkpoints.
     private typealias Position = (Int64, Int64)
 
@@ -48,6 +48,13 @@ final class BucketStreamSink: FileStreamSink, RemoteSink, ReadableSink {
     }
 
     var summary: String { self.folder.summary }
+
+    var sinkCapabilities: SinkCapabilities {
+        SinkCapabilities {
+            ($0.writesFiles, $0.variants.encoded) = (true, self.encoding(with:))
+            ($0.probe, $0.publishedOutput) = (self.probe, self.output(including:))
+        }
+    }
     var recordForm: OutputForm { .lines }
     var showsAtOnce: Bool { false }
     var warn: (@Sendable (String) -> Void)? { self.shared.withLock { $0.warn } }

@@ -4,7 +4,7 @@ internal import CoreTypes
 /// A reader for followed (tailed) files, which processes them one at a time, oldest first.
 ///
 /// Each file is read up to the length found by the last scan.
-final class FollowingReader: FileStreamReader, ScanningReader {
+final class FollowingReader: FileStreamReader {
     private struct OpenSplit {
         let index: Int
 
@@ -117,7 +117,12 @@ final class FollowingReader: FileStreamReader, ScanningReader {
         self.completedScanAt = self.snapshot.settledAt
     }
 
-    var completedScanAge: Int64? { self.completedScanAt.map { self.files.clock.now() - $0 } }
+    var readerCapabilities: ReaderCapabilities {
+        ReaderCapabilities {
+            ($0.files, $0.coverage.knowledge, $0.coverage.awaitsSplits) = (self, .polled, true)
+            $0.coverage.age = { self.completedScanAt.map { self.files.clock.now() - $0 } }
+        }
+    }
 
     /// Applies the result of the last scan, and queues the files that have more to read.
     private func update() {

@@ -3,7 +3,7 @@ internal import ConnectorKit
 /// The source for `distributed-files` with `:follow true`, whose files grow and appear while the stream runs.
 ///
 /// Each file is a split. Positions are offsets in its content, after decompression and conversion to UTF-8.
-struct FollowingSource: WarningSource, ReplaceableSource {
+struct FollowingSource: StreamSource, CapableSource {
     private let patterns: [String]
     private let ends: RecordEnds
     private let readsFolders: Bool
@@ -29,6 +29,10 @@ struct FollowingSource: WarningSource, ReplaceableSource {
     }
 
     var summary: String { self.patterns.joined(separator: ", ") }
+
+    var sourceCapabilities: SourceCapabilities {
+        .init { ($0.logWarnings, $0.reportReplacements) = (self.logWarnings, self.reportReplacements) }
+    }
 
     var discoveryMilliseconds: Int64 { 500 }
 
@@ -77,7 +81,7 @@ struct FollowingSource: WarningSource, ReplaceableSource {
     }
 }
 
-extension WarningSource {
+extension StreamSource {
     /// The error for a batch job that reads a followed source.
     var isEndless: ConnectorError {
         let message = "cannot follow '\(self.summary)' in a batch job; remove :follow, or use define-streaming-job"

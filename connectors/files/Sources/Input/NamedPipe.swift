@@ -80,7 +80,14 @@ struct NamedPipeStream: StreamSource {
     }
 }
 
-extension FilesSource: PipeSource {
+extension FilesSource {
+    package var sourceCapabilities: SourceCapabilities {
+        SourceCapabilities {
+            ($0.files, $0.variants.spooled) = (self, self.spooled)
+            ($0.variants.readingPipes, $0.variants.pipeStream) = ({ self.readingPipes }, { self.pipeStream })
+        }
+    }
+
     package var readingPipes: any Source {
         var source = self
         source.readsPipes = true

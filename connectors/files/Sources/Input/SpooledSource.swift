@@ -86,7 +86,9 @@ struct SpooledSource: FileSource {
     }
 }
 
-extension StandardInputSource: SpoolingSource {
+extension StandardInputSource: CapableSource {
+    var sourceCapabilities: SourceCapabilities { .init { $0.variants.spooled = self.spooled } }
+
     func spooled() throws(ConnectorError) -> any Source {
         let spool = try Spool.of(StandardInput.name) { () throws(ConnectorError) in
             try StandardInput.checkIsPiped()
@@ -97,7 +99,7 @@ extension StandardInputSource: SpoolingSource {
     }
 }
 
-extension FilesSource: SpoolingSource {
+extension FilesSource {
     package func spooled() throws(ConnectorError) -> any Source {
         guard self.remote == nil, self.patterns.count == 1, let path = self.patterns.first, NamedPipe.exists(at: path)
         else { return self }

@@ -252,7 +252,11 @@ public final class PathStreamSink: StreamSink {
     }
 }
 
-extension PathStreamSink: FileStreamSink {
+extension PathStreamSink: CapableSink {
+    package var sinkCapabilities: SinkCapabilities {
+        .init { ($0.writesFiles, $0.variants.encoded) = (true, self.encoding(with:)) }
+    }
+
     package func encoding(with encoding: any PartEncoding) -> any StreamSink {
         var options = self.options
         options.encoding = encoding

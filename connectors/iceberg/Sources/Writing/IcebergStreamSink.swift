@@ -4,7 +4,7 @@ internal import Synchronization
 internal import TableKit
 
 /// The sink of a stream, which adds one snapshot for each checkpoint that has output.
-final class IcebergStreamSink: RowStreamSink, ExactlyOnceSink, RemoteSink, PacedSink {
+final class IcebergStreamSink: RowStreamSink, ExactlyOnceSink, CapableSink {
     private static let intervalMillisecondsDefault: Int64 = 60_000
 
     private let target: SinkTarget
@@ -18,6 +18,10 @@ final class IcebergStreamSink: RowStreamSink, ExactlyOnceSink, RemoteSink, Paced
     deinit { self.abortStream() }
 
     var summary: String { self.target.address.description }
+
+    var sinkCapabilities: SinkCapabilities {
+        .init { ($0.probe, $0.checkpointInterval, $0.constraints) = (self.probe, self.checkpointInterval, self) }
+    }
     var recordForm: OutputForm { .lines }
 
     /// A stream with checkpoints always commits exactly once, because that costs nothing more.
@@ -98,7 +102,7 @@ extension IcebergStreamSink: ConstrainedSink {
 ///
 /// A catalog cannot make a commit depend on a property, so opening fences nothing. Instead, each commit requires its
 /// parent snapshot, and a run stops if it finds a marker that it has neither read at its start nor written.
-final class SnapshotDelivery: PeekingDelivery {
+final class SnapshotDelivery: CapableDelivery {
     private final class Interruption: Sendable {
         let isRequested = Atomic(false)
     }
@@ -115,6 +119,8 @@ final class SnapshotDelivery: PeekingDelivery {
     init(_ target: SinkTarget, key: String) { (self.target, self.key) = (target, key) }
 
     private var catalog: any Catalog { self.target.address.catalog }
+
+    var deliveryCapabilities: DeliveryCapabilities { .init { $0.peek = self.peek } }
 
     private func call<Value>(_ body: () throws(QueryError) -> Value) throws(ConnectorError) -> Value {
         let (outer, interruption) = (ConnectorCaller.current, self.interruption)

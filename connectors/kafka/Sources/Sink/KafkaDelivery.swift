@@ -9,7 +9,7 @@ internal import ConnectorKit
 /// If another run has taken over the transactional ID, this writer never reclaims it.
 ///
 /// Source: docs/decisions/0009-kafka-output-is-committed-together-with-a-checkpoint-marker.md
-final class KafkaDelivery: PeekingDelivery {
+final class KafkaDelivery: CapableDelivery {
     /// librdkafka's default for `batch.size`, and the factor by which a batch shrinks after it was refused.
     private static let defaultBatchBytes = 1_000_000
     private static let batchDivisor = 4
@@ -32,6 +32,8 @@ final class KafkaDelivery: PeekingDelivery {
         self.identity = identity
         self.configuration = configuration
     }
+
+    var deliveryCapabilities: DeliveryCapabilities { .init { $0.peek = self.peek } }
 
     private func makeSession() throws(ConnectorError) -> DeliverySession {
         try DeliverySession(

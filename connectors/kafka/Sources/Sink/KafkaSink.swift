@@ -57,7 +57,9 @@ public struct KafkaSink: Sink, ExactlyOnceSink {
     }
 }
 
-extension KafkaSink: RemoteSink {
+extension KafkaSink: CapableSink {
+    package var sinkCapabilities: SinkCapabilities { .init { $0.probe = self.probe } }
+
     package func probe(within timeout: Duration) throws(ConnectorError) {
         let directory = try TopicDirectory(self.configuration, timeout: timeout)
         // This request goes to the leader of every partition.

@@ -1,5 +1,5 @@
 public import ConnectorKit
-package import TableKit
+internal import TableKit
 
 /// A source that reads topics.
 ///
@@ -162,7 +162,11 @@ public struct KafkaSource: Source, StreamSource {
     }
 }
 
-extension KafkaSource: LogSource, PacedSource {
+extension KafkaSource: LogSource {
+    package var sourceCapabilities: SourceCapabilities {
+        .init { ($0.log, $0.logWarnings, $0.pace) = (self, self.logWarnings, self.pace) }
+    }
+
     package func pace(freshnessMilliseconds: Int64, isResting: Bool) {
         self.monitor.setPace(freshness: freshnessMilliseconds, isResting: isResting)
     }

@@ -6,7 +6,7 @@ internal import Synchronization
 internal import TableKit
 
 /// The snapshot and the later changes of one table.
-struct ChangeSource: FingerprintedSource, PacedSource, ReservingSource, WarningSource {
+struct ChangeSource: TransactionalSource, CapableSource {
     let server: PostgresServer
     let table: String
     let slot: String?
@@ -31,6 +31,12 @@ struct ChangeSource: FingerprintedSource, PacedSource, ReservingSource, WarningS
     }
 
     var summary: String { "the changes of \(self.table) in the PostgreSQL database \(self.server)" }
+
+    var sourceCapabilities: SourceCapabilities {
+        SourceCapabilities {
+            ($0.transactions, $0.logWarnings, $0.pace, $0.release) = (self, self.logWarnings, self.pace, self.release)
+        }
+    }
 
     /// All tables form one group, because only the servers know whether two URLs refer to the same database.
     var group: String { "postgres" }

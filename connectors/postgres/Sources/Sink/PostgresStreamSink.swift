@@ -4,7 +4,7 @@ internal import Synchronization
 internal import TableKit
 
 /// The sink of a stream, which applies the output of each checkpoint in one transaction.
-final class PostgresStreamSink: RowStreamSink, ExactlyOnceSink, RemoteSink {
+final class PostgresStreamSink: RowStreamSink, ExactlyOnceSink, CapableSink {
     private let target: SinkTarget
     private let queue: Mutex<DirectQueue>
 
@@ -14,6 +14,7 @@ final class PostgresStreamSink: RowStreamSink, ExactlyOnceSink, RemoteSink {
     }
 
     var summary: String { self.target.address.description }
+    var sinkCapabilities: SinkCapabilities { .init { ($0.probe, $0.constraints) = (self.probe, self) } }
     var recordForm: OutputForm { .lines }
     var wantsExactlyOnce: Bool? { self.target.address.call.boolean("exactly-once") }
 
@@ -91,7 +92,7 @@ extension PostgresStreamSink: ConstrainedSink {
 }
 
 /// The delivery of checkpointed output, which the engine repeats after a transient error.
-private final class PostgresDelivery: PeekingDelivery {
+private final class PostgresDelivery: CapableDelivery {
     private final class Interruption: Sendable {
         let isRequested = Atomic(false)
     }
@@ -105,6 +106,8 @@ private final class PostgresDelivery: PeekingDelivery {
         self.target = target
         self.session = MarkedSession(target, id: id, isOfStream: true)
     }
+
+    var deliveryCapabilities: DeliveryCapabilities { .init { $0.peek = self.peek } }
 
     private func call<Value>(waits: Bool, _ body: () throws(PostgresError) -> Value) throws(ConnectorError) -> Value {
         let (outer, interruption) = (ConnectorCaller.current, self.interruption)

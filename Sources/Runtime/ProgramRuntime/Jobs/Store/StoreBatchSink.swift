@@ -216,6 +216,8 @@ private final class FrameReader {
     }
 }
 
-extension StoreBatchSink: KeyedSink {
+extension StoreBatchSink: CapableSink {
+    var sinkCapabilities: SinkCapabilities { .init { $0.existingEntriesWarning = self.existingEntriesWarning } }
+
     func existingEntriesWarning() -> String? { self.target.existingEntriesWarning() }
 }

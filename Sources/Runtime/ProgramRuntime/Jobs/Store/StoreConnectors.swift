@@ -60,7 +60,7 @@ struct StoreConnectors: ListingResolver {
             origin = .changes(limitBytes: Int(call.integer("retain") ?? StoreConnector.retainedBytesDefault))
         default:
             let source = try self.reportingOutage { () throws(ConnectorError) in try self.base.makeSource(call) }
-            return self.readsPipes ? (source as? any PipeSource)?.readingPipes ?? source : source
+            return self.readsPipes ? source.capabilities.variants.readingPipes?() ?? source : source
         }
         return StoreSource(origin, call, in: self.store, hasCheckpoints: self.hasCheckpoints)
     }

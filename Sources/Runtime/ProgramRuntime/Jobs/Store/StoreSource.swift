@@ -8,7 +8,7 @@ internal import Synchronization
 ///
 /// It has a single split, whose name encodes the stream's registration in the store. Checkpoints and worker processes
 /// therefore receive the registration along with the position.
-final class StoreSource: RetainingSource {
+final class StoreSource: StreamSource, CapableSource {
     enum Origin: Sendable {
         case queue
         case changes(limitBytes: Int)
@@ -44,6 +44,8 @@ final class StoreSource: RetainingSource {
 
     private var splitPrefix: String { "\(self.summary)#" }
     var discoveryMilliseconds: Int64 { .max }
+
+    var sourceCapabilities: SourceCapabilities { .init { $0.acknowledge = self.acknowledge } }
 
     func title(ofSplit name: String) -> String { name.hasPrefix(self.splitPrefix) ? self.summary : name }
 

@@ -4,7 +4,7 @@ internal import DataCore
 internal import DataService
 
 /// A stream sink that writes to a map, a queue or an actor type.
-struct StoreStreamSink: ValidatingSink {
+struct StoreStreamSink: ExactlyOnceSink {
     let target: SinkTarget
 
     var summary: String { self.target.summary }
@@ -48,7 +48,7 @@ struct StoreStreamSink: ValidatingSink {
 }
 
 /// A writer that delivers a stream's checkpointed output to the store.
-private final class StoreDelivery: PartialDelivery, PeekingDelivery {
+private final class StoreDelivery: CapableDelivery {
     private let target: SinkTarget
     private let interruption: StopFlag
     private var session: SinkSession
@@ -58,6 +58,10 @@ private final class StoreDelivery: PartialDelivery, PeekingDelivery {
         self.target = target
         self.session = session
         self.interruption = interruption
+    }
+
+    var deliveryCapabilities: DeliveryCapabilities {
+        .init { ($0.peek, $0.partialCheckpoint) = (self.peek, { self.partialCheckpoint }) }
     }
 
     private func marker() throws(ConnectorError) -> SinkMarker {
@@ -150,6 +154,10 @@ private final class DirectWriter: StreamWriter {
     }
 }
 
-extension StoreStreamSink: KeyedSink {
+extension StoreStreamSink: CapableSink {
+    var sinkCapabilities: SinkCapabilities {
+        .init { ($0.validate, $0.existingEntriesWarning) = (self.validate, self.existingEntriesWarning) }
+    }
+
     func existingEntriesWarning() -> String? { self.target.existingEntriesWarning() }
 }

@@ -240,7 +240,7 @@ package final class DistributedJob: Sendable {
         guard input == .sinksPrepared else { return input }
         var description = self.description
         for (index, sink) in self.sinks.enumerated() { description.sinkTickets[index] = sink.ticket }
-        (self.ends.work.mapReduce?.endpoints.source as? InferringSource)?.share(in: &description)
+        self.ends.work.mapReduce?.endpoints.source.capabilities.inference?.share(in: &description)
         description.outputKey = description.outputKey(reading: splits.inOrder)
         do {
             description.outputDirectory = try self.makeOutputDirectory()

@@ -1,6 +1,7 @@
 package import ConnectorKit
 package import CoreTypes
 package import SecureChannels
+package import WorkerService
 
 /// The options for running jobs on the nodes of a cluster.
 package struct ClusterRunOptions: Sendable {
@@ -65,14 +66,14 @@ package struct ClusterRunOptions: Sendable {
 
 /// The input of a batch job, and a launcher for workers on the nodes that can read it.
 package struct LocatedInput: Sendable {
-    package let source: any Source
+    package let source: any SpreadSource
     package let launcher: any WorkerLauncher
 
     /// Returns the indices of the workers that can read a split, or nil if all can.
     package let places: @Sendable (SplitID) -> Set<Int>?
 
     package init(
-        source: any Source,
+        source: any SpreadSource,
         launcher: any WorkerLauncher,
         places: @escaping @Sendable (SplitID) -> Set<Int>?
     ) {

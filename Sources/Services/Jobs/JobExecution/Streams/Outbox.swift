@@ -10,7 +10,7 @@ internal import WorkerService
 ///
 /// The files are stored in `outbox/` in the stream's state directory, one for each subtask and epoch that wrote
 /// anything.
-final class OutboxSink: StreamSink {
+final class OutboxSink: StreamSink, CapableSink {
     private let base: any ExactlyOnceSink
     private let disk: any Disk
     private let directory: String
@@ -24,6 +24,7 @@ final class OutboxSink: StreamSink {
     }
 
     var summary: String { self.base.summary }
+    var sinkCapabilities: SinkCapabilities { self.base.capabilities.wrapped() }
 
     var recordForm: OutputForm { self.base.recordForm }
 
@@ -58,7 +59,7 @@ final class OutboxSink: StreamSink {
             disk: self.disk,
             directory: self.directory,
             subtask: subtask,
-            sink: self.base as? any ValidatingSink,
+            validate: self.base.capabilities.validate,
             order: self.order
         )
     }
@@ -66,20 +67,22 @@ final class OutboxSink: StreamSink {
 
 /// A writer that stores the records of one subtask in outbox files.
 final class OutboxWriter: StreamWriter {
+    typealias Validation = (OutputBlock, Int) throws(ConnectorError) -> Void
+
     private let disk: any Disk
     private let directory: String
     private let subtask: Int
-    private let sink: (any ValidatingSink)?
+    private let validate: Validation?
     private let order: OutputOrder?
     private var file: RecordFileWriter?
     private var draftCount = 0
     private var hasTimes = false
     private var writtenAt: Int64 = 0
 
-    init(disk: any Disk, directory: String, subtask: Int, sink: (any ValidatingSink)? = nil, order: OutputOrder? = nil)
+    init(disk: any Disk, directory: String, subtask: Int, validate: Validation? = nil, order: OutputOrder? = nil)
     {
         self.order = order
-        self.sink = sink
+        self.validate = validate
         self.disk = disk
         self.directory = directory
         self.subtask = subtask
@@ -88,7 +91,7 @@ final class OutboxWriter: StreamWriter {
     private var draft: String { "\(self.directory)/draft-\(self.subtask)-\(self.draftCount)" }
 
     func write(_ records: OutputBlock, from first: Int) throws(ConnectorError) -> Int {
-        try self.sink?.validate(records, from: first)
+        try self.validate?(records, first)
         self.noteTimes(of: records, from: first)
         do throws(CheckpointError) {
             let file = try self.openFile()
@@ -203,10 +206,10 @@ final class OutboxDelivery: Sendable {
 
     var failure: ConnectorError? { self.state.withLock { $0.failure } }
 
-    var partialCheckpoint: Int64? { (self.route.delivery as? any PartialDelivery)?.partialCheckpoint }
+    var partialCheckpoint: Int64? { self.route.delivery.capabilities.partialCheckpoint?() }
 
     /// Returns the last delivered checkpoint without fencing, or nil if it is unknown.
-    func peek() throws(ConnectorError) -> Int64? { try (self.route.delivery as? any PeekingDelivery)?.peek() }
+    func peek() throws(ConnectorError) -> Int64? { try self.route.delivery.capabilities.peek?() }
 
     /// Returns the tokens whose files have not been removed by a delivery.
     func remaining(of tokens: [String]) throws(ConnectorError) -> [String] {
@@ -258,7 +261,7 @@ final class OutboxDelivery: Sendable {
     }
 
     /// Whether an interrupted delivery resumes at a record's number, which requires the stored order of the records.
-    private var resumesByCount: Bool { self.route.delivery is any PartialDelivery }
+    private var resumesByCount: Bool { self.route.delivery.capabilities.partialCheckpoint != nil }
 
     /// Orders the files of a checkpoint that is about to be stored, if its delivery cannot do so.
     func prepare(_ tokens: [String], checkpoint: Int64) throws(ConnectorError) {

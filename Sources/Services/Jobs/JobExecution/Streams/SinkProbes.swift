@@ -28,7 +28,7 @@ struct SinkProbes {
 
     mutating func poll(_ job: StreamJob, isAwaited: (WrittenOutput.Sink) -> Bool) {
         for (name, sink) in job.endpoints.sinks {
-            guard isAwaited(name), let sink = sink.remote else {
+            guard isAwaited(name), let probe = sink.capabilities.probe else {
                 self.waits[name] = nil
                 self.outages[name] = nil
                 continue
@@ -36,7 +36,7 @@ struct SinkProbes {
             var wait = self.waits[name] ?? (job.now, nil)
             if wait.probe == nil, job.now - wait.since >= Self.pauseMilliseconds {
                 wait.probe = BackgroundCall("weir-probe", wakeup: job.wakeup) { () throws(ConnectorError) in
-                    try sink.probe(within: Self.timeout)
+                    try probe(Self.timeout)
                 }
             }
             let result = wait.probe?.result

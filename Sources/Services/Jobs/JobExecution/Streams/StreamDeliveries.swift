@@ -87,7 +87,7 @@ struct StreamDeliveries {
         before sink: any StreamSink,
         _ name: WrittenOutput.Sink
     ) throws(ConnectorError) -> any StreamSink {
-        if var transcoding = sink as? TranscodingSink {
+        if var transcoding = sink.capabilities.variants.transcoding {
             transcoding.base = try self.outbox(before: transcoding.base, name)
             return transcoding
         }
@@ -200,7 +200,7 @@ struct StreamDeliveries {
         _ body: @escaping @Sendable () throws(ConnectorError) -> Value
     ) throws(ConnectorError) -> Value {
         let sink = self.job.endpoints.sinks.first { $0.name == delivery.sink }?.sink
-        guard let sink = sink?.remote else { return try body() }
+        guard let sink, sink.capabilities.probe != nil else { return try body() }
         return try self.job.waiting(for: sink.summary, graceMilliseconds: Self.graceMilliseconds, body)
     }
 

@@ -115,7 +115,7 @@ package final class StreamJob: Sendable {
         self.source = source
         var paced = options
         let intervals = endpoints.sinks.compactMap {
-            $0.sink.paced?.checkpointInterval(requested: options.requestedInterval)
+            $0.sink.capabilities.checkpointInterval?(options.requestedInterval)
         }
         if let longest = intervals.max() { paced.checkpoints.interval = longest }
         let warnings = StreamWarnings(options)

@@ -145,7 +145,7 @@ extension StreamRunner {
         self.deliver(outputs, checkpoint: number)
         try self.deliveries.finish()
         for (part, splits) in draft.positions {
-            try (self.job.endpoints.sources.parts[part].source as? any RetainingSource)?.acknowledge(splits)
+            try self.job.endpoints.sources.parts[part].source.capabilities.acknowledge?(splits)
         }
         self.endNumber = number
     }

@@ -34,7 +34,7 @@ extension StreamRunner {
         _ sink: any StreamSink,
         _ body: @escaping @Sendable () throws(ConnectorError) -> Void
     ) throws(ConnectorError) {
-        guard sink.remote != nil, !sink.showsAtOnce else { return try body() }
+        guard sink.capabilities.probe != nil, !sink.showsAtOnce else { return try body() }
         let (job, done) = (self.job, Wakeup())
         let caller = job.caller { job.state.withLock { $0.failure != nil } }
         let call = BackgroundCall("weir-commit", wakeup: done) { () throws(ConnectorError) in try caller.run(body) }

@@ -2,7 +2,6 @@ internal import ConnectorKit
 internal import JobsCore
 internal import Storage
 internal import Synchronization
-internal import TableKit
 internal import WorkerService
 
 /// The texts of warnings that several targets issue.
@@ -14,9 +13,9 @@ package enum JobWarning {
 
 /// The checks of the databases that a stream reads and writes.
 extension StreamRunner {
-    private var fingerprintedSources: [(owner: String, source: any FingerprintedSource)] {
+    private var fingerprintedSources: [(owner: String, source: any TransactionalSource)] {
         self.transactionalGroups.compactMap {
-            self.job.endpoints.sources.parts[$0[0]].source as? any FingerprintedSource
+            self.job.endpoints.sources.parts[$0[0]].source.capabilities.transactions
         }
         .map { (CheckpointManifest.catalogPrefix + $0.group, $0) }
     }
@@ -33,7 +32,7 @@ extension StreamRunner {
     }
 
     func warnOfConstraints() throws(ConnectorError) {
-        let sinks = self.job.endpoints.sinks.compactMap { $0.sink.remote as? any ConstrainedSink }
+        let sinks = self.job.endpoints.sinks.compactMap { $0.sink.capabilities.constraints }
         let isNew = self.recovery.start.state == nil
         for sink in sinks {
             let warnings = try self.job.waiting(for: sink.summary) { () throws(ConnectorError) in

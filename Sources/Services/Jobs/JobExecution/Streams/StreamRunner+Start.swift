@@ -91,7 +91,7 @@ extension StreamRunner {
         if self.recovery.start.state == nil { try self.warnOfExistingEntries() }
         for (name, sink) in self.sinks {
             guard let manifest = self.recovery.manifest else {
-                let isOfSavepoint = self.recovery.start.state != nil && sink is any FileStreamSink
+                let isOfSavepoint = self.recovery.start.state != nil && sink.capabilities.writesFiles
                 let newest = try self.job.waiting(for: sink.summary) { () throws(ConnectorError) -> Int64? in
                     do throws(ConnectorError) { try sink.prepareStream() } catch {
                         guard isOfSavepoint, (try? sink.newestEpoch(besides: [])) != nil else { throw error }
@@ -121,8 +121,8 @@ extension StreamRunner {
 
     private func warnOfExistingEntries() throws(ConnectorError) {
         for (_, sink) in self.job.endpoints.sinks {
-            guard let keyed = sink as? any KeyedSink,
-                let warning = try self.job.waiting(for: sink.summary, { keyed.existingEntriesWarning() })
+            guard let check = sink.capabilities.existingEntriesWarning,
+                let warning = try self.job.waiting(for: sink.summary, check)
             else { continue }
             self.job.warnings.report(HealthWarning(.output, .problem, warning))
         }

@@ -39,8 +39,7 @@ extension StreamRunner {
 
     /// Omits the tokens of local files that no longer exist, because they were committed or their disk was lost.
     private static func staged(_ tokens: [String], in sink: any StreamSink) -> [String] {
-        let base = (sink as? TranscodingSink)?.base ?? sink
-        guard base is any FileStreamSink, sink.remote == nil else { return tokens }
+        guard sink.capabilities.writesFiles, sink.capabilities.probe == nil else { return tokens }
         return tokens.filter { token in
             do throws(EnvironmentError) { _ = try LocalDisk().openFile("\(sink.summary)/\(token)") } catch {
                 return error.reason != .notFound

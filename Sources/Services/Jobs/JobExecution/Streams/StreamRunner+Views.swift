@@ -70,7 +70,7 @@ extension StreamRunner {
         self.view = (schedule, input)
         self.paceSources(options, isResting: false)
         for part in self.job.endpoints.sources.parts {
-            (part.source as? any ReplaceableSource)?.reportReplacements { [warnings = self.job.warnings] in
+            part.source.capabilities.reportReplacements? { [warnings = self.job.warnings] in
                 warnings.report(missedChange: $0)
             }
         }
@@ -80,7 +80,7 @@ extension StreamRunner {
 
     private func paceSources(_ options: ViewStreamOptions, isResting: Bool) {
         for part in self.job.endpoints.sources.parts {
-            (part.source as? any PacedSource)?.pace(freshnessMilliseconds: options.freshness, isResting: isResting)
+            part.source.capabilities.pace?(options.freshness, isResting)
         }
         // A view with a short freshness has no time to connect again.
         if isResting, !options.isUrgent { self.writer?.closeWitnesses() }

@@ -8,7 +8,7 @@ internal import WorkerService
 /// The input files of a cluster's batch job, collected from all nodes that may run its workers.
 ///
 /// Each file is read on a node that has it.
-struct ClusterFiles: SpreadSource {
+struct ClusterFiles: SpreadSource, CapableSource {
     private let input: FilePatterns
 
     /// This node's local view of the source.
@@ -50,6 +50,7 @@ struct ClusterFiles: SpreadSource {
     }
 
     var summary: String { self.source.summary }
+    var sourceCapabilities: SourceCapabilities { self.source.capabilities.wrapped() }
 
     func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
         try self.source.makeReader(for: split, framing: framing)

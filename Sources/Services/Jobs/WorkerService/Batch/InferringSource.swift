@@ -9,7 +9,7 @@ internal import Synchronization
 /// reader scans the files itself when it first requests a split's location.
 ///
 /// Isolation: any thread. A lock is held during the scan, because every reader needs the result.
-package final class InferringSource: Source {
+package final class InferringSource: CapableSource, TypeInference {
     private struct State {
         var isInferred = false
 
@@ -23,16 +23,15 @@ package final class InferringSource: Source {
     }
 
     private let source: any Source
+    private let spread: (any SpreadSource)?
     private let request: InspectionRequest
     private let threadCount: Int
     private let state = Mutex(State())
 
     private static let splitBytes: Int64 = 16 << 20
 
-    private init(_ source: any Source, request: InspectionRequest, threadCount: Int) {
-        self.source = source
-        self.request = request
-        self.threadCount = threadCount
+    private init(_ source: any Source, _ spread: (any SpreadSource)?, _ request: InspectionRequest, threadCount: Int) {
+        (self.source, self.spread, self.request, self.threadCount) = (source, spread, request, threadCount)
     }
 
     /// Wraps `source` for type inference, or returns it unchanged if `step` does not infer types or it is a stream
@@ -40,21 +39,23 @@ package final class InferringSource: Source {
     ///
     /// A source that decodes its own records is not wrapped, but is projected to the fields of `step`.
     ///
-    /// `call` is needed only if other nodes may have to read some of the files.
+    /// `spread` and `call` are needed only if other nodes may have to read some of the files.
     package static func wrapping(
         _ source: any Source,
+        spread: (any SpreadSource)? = nil,
         of call: ConnectorSettings? = nil,
         decodedBy step: DecodeStep,
         threadCount: Int = 1
     ) -> any Source {
-        if let source = source as? any DecodingSource, let fields = step.fields {
-            return source.reading(fields.map(\.name), required: fields.filter { !$0.isOptional }.map(\.name))
+        if let projected = source.capabilities.variants.projected, let fields = step.fields {
+            return projected(fields.map(\.name), fields.filter { !$0.isOptional }.map(\.name))
         }
         guard let inspection = CSVInspection(step), !(source is any StreamSource) else { return source }
-        return InferringSource(source, request: InspectionRequest(inspection, of: call), threadCount: threadCount)
+        return InferringSource(source, spread, InspectionRequest(inspection, of: call), threadCount: threadCount)
     }
 
     package var summary: String { self.source.summary }
+    package var sourceCapabilities: SourceCapabilities { self.source.capabilities.wrapped { $0.inference = self } }
 
     package func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {
         try self.source.enumerateSplits(framing: framing, targetBytes: targetBytes)
@@ -92,9 +93,6 @@ package final class InferringSource: Source {
         return place
     }
 
-    /// Scans the given splits to infer the column types.
-    ///
-    /// `note` receives a warning if inference is not possible.
     package func infer(
         _ splits: [Split],
         isCancelled: @escaping @Sendable () -> Bool,
@@ -105,11 +103,11 @@ package final class InferringSource: Source {
         }
     }
 
-    /// The scan results from which column types are inferred, or nil until the files have been scanned.
-    var evidence: TableEvidence? { self.state.withLock { $0.evidence } }
+    package var evidence: [UInt8]? { self.state.withLock { $0.evidence }?.bytes }
 
-    /// Infers the column types from the results of a scan that another process performed.
-    func adopt(_ evidence: TableEvidence?) { self.state.withLock { self.adopt(evidence, &$0) } }
+    package func adopt(_ evidence: [UInt8]?) {
+        self.state.withLock { self.adopt(evidence.flatMap { TableEvidence(bytes: $0) }, &$0) }
+    }
 
     private func inferOnDemand(_ state: inout State) throws(ConnectorError) {
         guard !state.isInferred else { return }
@@ -131,7 +129,7 @@ package final class InferringSource: Source {
         var evidence: TableEvidence?
         if !files.isEmpty || pipe != nil && splits.count > 1 {
             let scan = TableScan(self.source, inspection, threadCount: self.threadCount, isCancelled: isCancelled)
-            if let spread = self.source as? any SpreadSource {
+            if let spread = self.spread {
                 evidence = try spread.evidence(of: files, self.request, local: scan, noting: note)
             } else {
                 evidence = try scan.evidence(of: files)

@@ -1,7 +1,6 @@
 internal import ConnectorKit
 internal import CoreTypes
 internal import Engine
-internal import TableKit
 
 /// The input of a subtask that reads the splits of a message stream.
 final class MessageStreamInput: StreamInput {
@@ -20,6 +19,7 @@ final class MessageStreamInput: StreamInput {
     private let fileReader: (any FileStreamReader)?
     private let remoteReader: (any RemoteStreamReader)?
     private let transactionalReader: (any TransactionalReader)?
+    private let coverage: ReadCoverage
     private var idleness = IdleDetector()
     private let title: (String) -> String
     private let block = MessageBlock(capacity: MessageStreamInput.blockCapacity)
@@ -54,9 +54,9 @@ final class MessageStreamInput: StreamInput {
     /// `mergeBytes` is the memory for reading a backlog in order, or nil if the order does not matter.
     init(reader: any StreamReader, mergeBytes: Int? = nil, title: @escaping (String) -> String = { $0 }) {
         self.reader = reader
-        self.fileReader = reader as? any FileStreamReader
-        self.remoteReader = reader as? any RemoteStreamReader
-        self.transactionalReader = reader as? any TransactionalReader
+        let capabilities = reader.capabilities
+        (self.fileReader, self.remoteReader) = (capabilities.files, capabilities.remote)
+        (self.transactionalReader, self.coverage) = (capabilities.transactions, capabilities.coverage)
         self.title = title
         if let mergeBytes { self.remoteReader?.mergeByTime(memoryBytes: mergeBytes) }
     }
@@ -196,13 +196,11 @@ final class MessageStreamInput: StreamInput {
     }
 
     private func findCoveredTime(_ now: Int64) -> Int64? {
+        if self.reader.hasEnded || (self.splits.isEmpty && !self.coverage.awaitsSplits) { return now }
+        guard let age = self.coverage.age() else { return nil }
         // The additional millisecond allows for the rounding of an age.
-        if let reader = self.reader as? any ScanningReader { return reader.completedScanAge.map { now - $0 - 1 } }
-        // A file may have been found for this reader but not assigned yet.
-        if self.reader.hasEnded || (self.splits.isEmpty && self.fileReader == nil) { return now }
-        guard let age = self.remoteReader.map({ $0.confirmEnds() }) ?? 0, !self.isInSnapshot else { return nil }
         let time = now - age - 1
-        guard self.transactionalReader == nil else { return time }
+        guard self.coverage.knowledge != .polled else { return time }
         self.updateGaps()
         let ends = self.splits.indices.compactMap { index in
             self.reader.endPosition(of: index).map { $0 + self.splits[index].gap }
@@ -213,8 +211,7 @@ final class MessageStreamInput: StreamInput {
             self.target = nil
             return time
         }
-        // The ends of other sources may be estimates.
-        guard self.reader is any LogReader, hasReached(self.target?.ends ?? []) else { return nil }
+        guard self.coverage.knowledge == .exactEnds, hasReached(self.target?.ends ?? []) else { return nil }
         return exchange(&self.target, with: (time, ends))?.time
     }
 

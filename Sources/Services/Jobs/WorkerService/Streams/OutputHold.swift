@@ -40,7 +40,7 @@ package final class OutputHold: Sendable {
 }
 
 /// A sink whose output is withheld by an ``OutputHold``.
-package final class HeldStreamSink: StreamSink {
+package final class HeldStreamSink: StreamSink, CapableSink {
     private let base: any StreamSink
     private let hold: OutputHold
     private let spill: (any SpillStore)?
@@ -55,6 +55,7 @@ package final class HeldStreamSink: StreamSink {
     }
 
     package var summary: String { self.base.summary }
+    package var sinkCapabilities: SinkCapabilities { self.base.capabilities.wrapped() }
     package var recordForm: OutputForm { self.base.recordForm }
     package var showsAtOnce: Bool { self.base.showsAtOnce }
     package func prepareStream() throws(ConnectorError) { try self.base.prepareStream() }

@@ -10,7 +10,7 @@ package protocol SpillingExtension {
 extension StreamSources {
     /// The indexes of the transactional sources, by group.
     package var transactionalGroups: [[Int]] {
-        let names = self.parts.map { ($0.source as? any TransactionalSource)?.group }
+        let names = self.parts.map { $0.source.capabilities.transactions?.group }
         return Set(names.compactMap(\.self)).sorted().map { name in names.indices.filter { names[$0] == name } }
     }
 
@@ -26,7 +26,7 @@ extension StreamSources {
     }
 
     fileprivate func members(_ group: [Int]) -> [any TransactionalSource] {
-        group.compactMap { self.parts[$0].source as? any TransactionalSource }
+        group.compactMap { self.parts[$0].source.capabilities.transactions }
     }
 
     /// Returns the split of each transactional source, by the index of the source.

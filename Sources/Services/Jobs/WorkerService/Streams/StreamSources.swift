@@ -164,7 +164,7 @@ extension StreamSources {
         guard split.recordTime != nil, !split.isFinished else { return false }
         let verdicts = self.parts.indices.compactMap { index -> Bool? in
             guard let local = self.splits(of: index, in: [split.name: split.position]).first else { return nil }
-            return (self.parts[index].source as? any LogSource)?.excludes(split: local.name)
+            return self.parts[index].source.capabilities.log?.excludes(split: local.name)
         }
         return !verdicts.isEmpty && !verdicts.contains(false)
     }

@@ -75,7 +75,7 @@ final class RecordTable: Table {
                 noting: self.note
             )
             if isCSV { splits = TableParts.withWholeTables(splits) }
-            try (self.source as? InferringSource)?.infer(splits, isCancelled: { false }, noting: self.note)
+            try self.source.capabilities.inference?.infer(splits, isCancelled: { false }, noting: self.note)
             return splits.map {
                 TableSplit(
                     resource: $0.resource,

@@ -60,7 +60,7 @@ final class TableReplay {
             let source = try self.table.makeSource(call, fields: self.fields, connectors: connectors)
             if let messages = source as? any StreamSource, !self.table.streaming.isBounded {
                 try self.readMessages(messages, receive)
-            } else if source is any StreamSource || (source as? any PipeSource)?.pipeStream != nil {
+            } else if source is any StreamSource || source.capabilities.variants.pipeStream?() != nil {
                 throw self.failure("a pipe can be read only once")
             } else {
                 try self.readFiles(source, receive)

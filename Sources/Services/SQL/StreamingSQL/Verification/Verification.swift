@@ -134,8 +134,8 @@ struct Verification {
         at path: String,
         including tokens: [String]
     ) throws(QueryError) -> PublishedOutput {
-        if let bucket = try? self.draft.connectors.makeStreamSink(sink.sinkSettings) as? any ReadableSink {
-            do { return try bucket.output(including: tokens) } catch { throw .undecided(error.message) }
+        if let published = try? self.draft.connectors.makeStreamSink(sink.sinkSettings).capabilities.publishedOutput {
+            do { return try published(tokens) } catch { throw .undecided(error.message) }
         }
         // Each token is the path of a part file that has not been moved into the output directory yet.
         for parts in tokens.map({ $0.split(separator: "/").map(String.init) }) {

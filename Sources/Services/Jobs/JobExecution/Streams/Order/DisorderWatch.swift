@@ -63,11 +63,12 @@ final class DisorderWatch: Sendable {
 }
 
 /// An at-least-once sink whose records pass a ``DisorderWatch``.
-struct WatchedSink: StreamSink {
+struct WatchedSink: StreamSink, CapableSink {
     let base: any StreamSink
     let watch: DisorderWatch
 
     var summary: String { self.base.summary }
+    var sinkCapabilities: SinkCapabilities { self.base.capabilities.wrapped() }
     var recordForm: OutputForm { self.base.recordForm }
     var showsAtOnce: Bool { self.base.showsAtOnce }
 

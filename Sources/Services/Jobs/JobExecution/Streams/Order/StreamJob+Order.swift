@@ -23,7 +23,7 @@ extension StreamJob {
         _ watch: DisorderWatch?
     ) -> OutputOrder {
         // The items of a queue have no keys, so a sort could exchange two results that a stage emitted for one key.
-        let losesKeys = delivery is any PartialDelivery && !self.stream.operatorShapes.isEmpty
+        let losesKeys = delivery.capabilities.partialCheckpoint != nil && !self.stream.operatorShapes.isEmpty
         let side = self.side(of: sink)
         // The sinks share an eighth of the stream's memory. A stream of SQL has only side outputs.
         let share = Int(self.stream.tableBytesLimit) / 2 / max(self.endpoints.sides.count, 1)
@@ -53,7 +53,7 @@ extension StreamJob {
         guard self.options.usesEventTime, !self.endpoints.sources.areBounded, unreadTime != WatermarkTracker.none,
             let newest = times.max(), newest > unreadTime, newest - unreadTime > Self.fileLead,
             let sink = self.endpoints.sinks.first(where: {
-                $0.sink is any FileStreamSink && self.hasRecords(withEventTimeIn: $0.name)
+                $0.sink.capabilities.writesFiles && self.hasRecords(withEventTimeIn: $0.name)
             }),
             !self.state.withLock({ exchange(&$0.hasReportedUnevenFiles, with: true) })
         else { return }
@@ -72,7 +72,7 @@ extension StreamJob {
 
     /// Warns once if a partition was added to a source whose watermark may already have passed its first records.
     func warnOfShortDelay(afterAdding split: AssignedSplit) {
-        guard self.options.usesEventTime, self.endpoints.sources.parts[split.part].source is any LogSource,
+        guard self.options.usesEventTime, self.endpoints.sources.parts[split.part].source.capabilities.log != nil,
             let source = self.stream.graph.sources.firstIndex(where: { $0.parts.contains(split.part) }),
             self.watermarkDelay(of: source) ?? .max < Self.discoveryDelay,
             !self.state.withLock({ exchange(&$0.hasReportedNewPartition, with: true) })

@@ -34,7 +34,7 @@ extension QuerySession {
                     guard let reference = try context.storedTable(Name(table.key.name, at: 0..<0))?.external else {
                         return
                     }
-                    try formats.reservingSource(of: reference)?.release(owner: owner)
+                    try formats.release(reference, owner: owner)
                 }
             }
         }

@@ -1,5 +1,5 @@
 /// A stream reader whose splits are growing files.
-package protocol FileStreamReader: StreamReader {
+package protocol FileStreamReader: CapableReader {
     /// Returns the name that identifies a split in a checkpoint.
     ///
     /// The name includes the file's current fingerprint, and the next run receives it through
@@ -13,12 +13,4 @@ package protocol FileStreamReader: StreamReader {
 
     /// Whether the source has no file yet or an empty one, which becomes a split only when it is written.
     var expectsSplit: Bool { get }
-}
-
-/// A source that can report warnings while the stream runs, for example about lost input.
-package protocol WarningSource: StreamSource {
-    /// Sets the callback that logs warnings.
-    ///
-    /// The callback may be called from any thread.
-    func logWarnings(to log: @escaping @Sendable (String) -> Void)
 }

@@ -1,8 +1,7 @@
-package import ConnectorKit
 internal import CoreTypes
 
 /// A source of partitioned logs of messages, which batch jobs can read up to their present ends.
-package protocol LogSource: WarningSource {
+package protocol LogSource: StreamSource, CapableSource {
     var scan: LogScan { get }
 
     /// Lists the non-empty ranges that a batch job reads, or with `isWhole` those of all retained messages.
@@ -16,11 +15,18 @@ package protocol LogSource: WarningSource {
 
 extension LogSource {
     package func excludes(split name: String) -> Bool { false }
+    package var sourceCapabilities: SourceCapabilities { SourceCapabilities { $0.log = self } }
 }
 
 /// A reader of a ``LogSource``, which sets `MessageBlock.reader` when it fills a block.
 package protocol LogReader: RemoteStreamReader, HeaderListingReader {
     func partition(of split: Int) -> (topic: String, number: Int)
+}
+
+extension LogReader {
+    package var readerCapabilities: ReaderCapabilities {
+        ReaderCapabilities(remote: self) { ($0.log, $0.headers, $0.coverage.knowledge) = (self, self, .exactEnds) }
+    }
 }
 
 /// The settings with which a batch job reads a log.

@@ -9,6 +9,14 @@ package protocol TransactionalSource: StreamSource {
     /// The size of the log that the external system retained for the group when splits were last discovered.
     var retainedBytes: Int64? { get }
 
+    /// The versions of the entries in the database's catalogue that were last seen, which each checkpoint stores.
+    ///
+    /// They reveal changes of rows that the database does not log.
+    var fingerprint: [String: UInt64] { get }
+
+    /// Sets the restored fingerprint and the receiver of differences from it, before splits are discovered.
+    func compare(with fingerprint: [String: UInt64], reporting report: @escaping @Sendable (String) -> Void)
+
     /// Checks that the members can be read, and returns the split of each, without changing the external system.
     ///
     /// `known` holds each member's splits in the restored checkpoint. `owner` identifies the job across restarts, and is
@@ -45,6 +53,15 @@ package protocol TransactionalReader: RemoteStreamReader {
 
     /// Allows the external system to discard the log before the position in the oldest retained checkpoint.
     func release(before position: Int64)
+}
+
+extension TransactionalReader {
+    package var readerCapabilities: ReaderCapabilities {
+        ReaderCapabilities(remote: self) {
+            ($0.transactions, $0.coverage.knowledge) = (self, .polled)
+            $0.coverage.age = { self.confirmEnds().flatMap { self.position == 0 ? nil : $0 } }
+        }
+    }
 }
 
 /// The advice for a failure that only a new snapshot can end.

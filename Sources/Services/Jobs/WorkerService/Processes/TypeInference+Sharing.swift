@@ -1,14 +1,14 @@
-internal import Engine
+package import ConnectorKit
 
-extension InferringSource {
+extension TypeInference {
     /// The name of the parameter that carries the type inference results.
     ///
     /// No program can use this name, so workers of the previous release ignore it.
-    private static let parameterName = "\u{0}column-evidence"
+    private static var parameterName: String { "\u{0}column-evidence" }
 
     /// Adds the type inference results to the job description that is sent to the workers.
     package func share(in description: inout JobDescription) {
-        guard let bytes = self.evidence?.bytes else { return }
+        guard let bytes = self.evidence else { return }
         description.parameters[Self.parameterName] = String(String.UnicodeScalarView(bytes.map { Unicode.Scalar($0) }))
     }
 
@@ -16,7 +16,6 @@ extension InferringSource {
     /// some of them.
     package func adoptEvidence(of description: JobDescription) {
         let text = description.parameters[Self.parameterName]
-        let bytes = text?.unicodeScalars.map { UInt8(truncatingIfNeeded: $0.value) }
-        self.adopt(bytes.flatMap { TableEvidence(bytes: $0) })
+        self.adopt(text?.unicodeScalars.map { UInt8(truncatingIfNeeded: $0.value) })
     }
 }

@@ -1,7 +1,11 @@
 /// A file source that supports random access to the raw bytes, as binary formats require.
-package protocol FileSource: Source {
+package protocol FileSource: CapableSource {
     /// Opens the file that a split belongs to, without decompressing or decoding it.
     func openFile(_ resource: String) throws(ConnectorError) -> any RandomAccessFile
+}
+
+extension FileSource {
+    package var sourceCapabilities: SourceCapabilities { SourceCapabilities { $0.files = self } }
 }
 
 /// A file that any thread can read at any offset.
@@ -10,22 +14,21 @@ package protocol FileSource: Source {
 package protocol RandomAccessFile: Sendable {
     var byteCount: Int64 { get }
 
+    /// The same file if it is in an object store, and otherwise nil.
+    var remote: (any RemoteFile)? { get }
+
     /// Fills the buffer with the bytes at the given offset.
     ///
     /// Throws if the file is too short or has changed since it was opened.
     func read(at offset: Int64, into buffer: UnsafeMutableRawBufferPointer) throws(ConnectorError)
 }
 
-/// A source that can spool a pipe's contents, so that they can be read more than once.
-package protocol SpoolingSource: Source {
-    /// Reads the pipe to its end and returns a ``FileSource`` for the spooled copy.
-    ///
-    /// Returns this source unchanged if it is not a pipe.
-    func spooled() throws(ConnectorError) -> any Source
+extension RandomAccessFile {
+    package var remote: (any RemoteFile)? { nil }
 }
 
 /// A sink that writes files under a path, and can give them a format-specific extension.
-package protocol FileSink: Sink {
+package protocol FileSink: Sink, CapableSink {
     /// A variant of this sink that writes exactly one output part, as a single file at the sink's path.
     var singleFile: any Sink { get }
 
@@ -35,6 +38,10 @@ package protocol FileSink: Sink {
     /// Returns a sink like ``namingParts(suffix:)`` whose writers accept ``FolderFrame``s and divide each part among
     /// folders such as `day=2024-03-05`.
     func partitioned(suffix: String) -> any Sink
+}
+
+extension FileSink {
+    package var sinkCapabilities: SinkCapabilities { SinkCapabilities { $0.variants.files = self } }
 }
 
 /// The framing of an output part that is partitioned into several folders, with one file in each.
@@ -60,12 +67,6 @@ package enum FolderFrame {
     }
 }
 
-/// A stream sink that writes files under a path and supports binary file formats.
-package protocol FileStreamSink: StreamSink {
-    /// Returns a sink for the same directory that writes its files in the given format.
-    func encoding(with encoding: any PartEncoding) -> any StreamSink
-}
-
 /// A binary format for a stream's output files, in which a finished file cannot be appended to.
 package protocol PartEncoding: Sendable {
     /// The extension of the files, such as `.parquet`.
@@ -76,18 +77,4 @@ package protocol PartEncoding: Sendable {
 
     /// Merges the rows of finished files, in order, into `file`, which the caller must then finish.
     func merge(_ paths: [String], of source: any FileSource, to file: any SinkWriter) throws(ConnectorError)
-}
-
-/// A source that decodes a binary format itself, and delivers each record as a JSON object on its own line.
-package protocol DecodingSource: Source {
-    /// Returns a source that decodes only the given fields.
-    ///
-    /// The returned source fails if a required field is missing from every file.
-    func reading(_ fields: [String], required: [String]) -> any Source
-
-    /// Returns the record at the given position in this source's decoded output, together with its 1-based row number.
-    func record(at position: Int64, in resource: String) throws(ConnectorError) -> (row: Int64, text: [UInt8])?
-
-    /// A variant of this source for streaming jobs, whose read positions are stored in checkpoints.
-    var streamed: any Source { get }
 }

@@ -1,0 +1,95 @@
+/// The optional abilities of a batch or stream sink, each of which is nil or false if the sink lacks it.
+///
+/// A wrapper starts from ``wrapped(_:)``, and replaces or removes the entries that it changes.
+package struct SinkCapabilities: Sendable {
+    /// Modified copies of the sink, which would bypass a wrapper around it.
+    package struct Variants: Sendable {
+        package var files: (any FileSink)?
+
+        /// Writes the files of a stream in a binary format.
+        package var encoded: (@Sendable (any PartEncoding) -> any StreamSink)?
+
+        /// The conversion that precedes the destination, after which the engine places its outbox.
+        package var transcoding: TranscodingSink?
+    }
+
+    package var variants = Variants()
+    package var constraints: (any ConstrainedSink)?
+
+    /// Whether a stream writes files under a path.
+    package var writesFiles = false
+
+    /// Throws a retryable error if the external system, for which writers can wait long, does not respond in time.
+    package var probe: (@Sendable (_ timeout: Duration) throws(ConnectorError) -> Void)?
+
+    /// Returns the checkpoint interval in milliseconds that suits expensive commits, given the one that the user chose.
+    package var checkpointInterval: (@Sendable (_ requested: Int64?) -> Int64)?
+
+    /// Rejects invalid records before they enter a checkpoint, whose output could otherwise never be delivered.
+    package var validate: (@Sendable (OutputBlock, _ first: Int) throws(ConnectorError) -> Void)?
+
+    /// Returns a warning if a sink that replaces entries by key already has some; it may block for a few seconds.
+    package var existingEntriesWarning: (@Sendable () -> String?)?
+
+    /// Returns what a reader sees of the output up to the checkpoint with the given tokens, without changing anything.
+    package var publishedOutput: (@Sendable (_ tokens: [String]) throws(ConnectorError) -> PublishedOutput)?
+
+    package init(_ configure: (inout Self) -> Void = { _ in }) { configure(&self) }
+
+    fileprivate init(of sink: some Sendable) { self = (sink as? any CapableSink)?.sinkCapabilities ?? Self() }
+
+    /// Returns the entries that a wrapper preserves, with its own changes.
+    package func wrapped(_ configure: (inout Self) -> Void = { _ in }) -> Self {
+        var result = self
+        result.variants = Variants()
+        configure(&result)
+        return result
+    }
+}
+
+package protocol CapableSink {
+    var sinkCapabilities: SinkCapabilities { get }
+}
+
+extension Sink {
+    package var capabilities: SinkCapabilities { SinkCapabilities(of: self) }
+}
+
+extension StreamSink {
+    package var capabilities: SinkCapabilities { SinkCapabilities(of: self) }
+}
+
+/// A stream sink whose table has contents or constraints that can conflict with the job.
+package protocol ConstrainedSink: StreamSink {
+    /// Returns the warnings for a stream whose sinks have been prepared.
+    func warnings(among sinks: [any ConstrainedSink], isNewJob: Bool) throws(ConnectorError) -> [String]
+}
+
+/// The state of a stream's output files.
+package enum PublishedOutput: Sendable {
+    case empty
+    case complete
+    /// Some files of the checkpoint have not been published.
+    case undelivered
+    /// Some files are hidden until they are merged.
+    case unmerged
+}
+
+/// The optional abilities of a delivery session.
+package struct DeliveryCapabilities {
+    /// Returns the last delivered checkpoint without fencing another run, so the result may already be out of date.
+    package var peek: (() throws(ConnectorError) -> Int64?)?
+
+    /// Returns the checkpoint of which `open` found only a part, if a delivery takes several transactions.
+    package var partialCheckpoint: (() -> Int64?)?
+
+    package init(_ configure: (inout Self) -> Void = { _ in }) { configure(&self) }
+}
+
+package protocol CapableDelivery: StreamDelivery {
+    var deliveryCapabilities: DeliveryCapabilities { get }
+}
+
+extension StreamDelivery {
+    package var capabilities: DeliveryCapabilities { (self as? any CapableDelivery)?.deliveryCapabilities ?? .init() }
+}
