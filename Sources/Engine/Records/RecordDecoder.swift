@@ -56,7 +56,6 @@ struct RecordDecoder: ~Copyable {
     private(set) var recordOffset: Int64 = 0
     private var text = ByteBuffer(capacity: 16)
 
-    /// The number of bytes after a block that are safe to read.
     private static let readableCount = SourceBlock.padding
 
     init(_ step: DecodeStep, cutsValues: Bool = true, warnings: DataWarnings? = nil) {
@@ -188,7 +187,7 @@ struct RecordDecoder: ~Copyable {
             self.record = Value(.string, text: self.rawBytes)
         case .json:
             // Blank lines are not records.
-            var line: JSONLine
+            var line: JSONLine?
             repeat {
                 guard self.position < self.count else { return try self.endBlock() }
                 line = self.cutLineOfJSON()
@@ -213,8 +212,6 @@ struct RecordDecoder: ~Copyable {
     }
 
     /// Returns false at the end of a block, or throws if the block held an oversized line.
-    ///
-    /// For blocks of ordinary lines, the check runs only once per block.
     @inline(never)
     private mutating func endBlock() throws -> Bool {
         guard let error = self.oversized.take() else { return false }
@@ -437,12 +434,15 @@ struct RecordDecoder: ~Copyable {
         self.takeLine(length)
     }
 
-    /// The bytes from the current position to the end of the block.
     @inline(__always)
     private var rest: Bytes { unsafe Bytes(start: self.base + self.position, count: self.count &- self.position) }
 
     @inline(__always)
-    private mutating func cutLineOfJSON() -> JSONLine {
+    private mutating func cutLineOfJSON() -> JSONLine? {
+        guard self.extractsFields else {
+            self.cutLine()
+            return nil
+        }
         let line = self.seenLine ?? self.extractor.beginLine(of: self.rest)
         self.seenLine = nil
         self.takeLine(line.length)

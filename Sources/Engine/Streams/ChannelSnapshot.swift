@@ -42,7 +42,8 @@ package enum ChannelSnapshot {
     static func chunk(of element: StreamElement, channel: Int) -> [UInt8]? {
         switch element {
         case .slice(let start, let batch, _): self.chunk(channel, Kind.slice, start, self.rows(of: batch, from: 0))
-        case .timed(let batch): self.chunk(channel, Kind.timed, 0, self.rows(of: batch, from: 0))
+        case .timed(let batch):
+            self.chunk(ofRecords: FormattedRecords(batch)?.timedRows ?? batch, from: 0, channel: channel)
         case .watermark(let time): self.chunk(channel, Kind.watermark, time, nil)
         case .idle: self.chunk(channel, Kind.idle, 0, nil)
         case .tick(let now): self.chunk(channel, Kind.tick, now, nil)
@@ -53,7 +54,7 @@ package enum ChannelSnapshot {
 
     /// Encodes the records of a batch as a chunk, starting at the given offset.
     static func chunk(ofRecords batch: RecordBatch, from offset: Int, channel: Int) -> [UInt8] {
-        self.chunk(channel, Kind.timed, 0, self.rows(of: batch, from: offset))
+        withExtendedLifetime(batch) { self.chunk(channel, Kind.timed, 0, self.rows(of: batch, from: offset)) }
     }
 
     private static func rows(of batch: RecordBatch, from offset: Int) -> Bytes {

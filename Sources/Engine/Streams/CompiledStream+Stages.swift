@@ -296,5 +296,6 @@ extension StreamWindows {
         self.takesAggregates = false
         self.allowedLateness = 0
         self.trigger = TriggerSpecification()
+        self.isOfRecords = true
     }
 }

@@ -224,6 +224,7 @@ package final class CompiledStream: Sendable {
         source: Int = 0,
         tables: [LookupTable] = [],
         sideForms: [OutputForm] = [],
+        formatsRecords: Bool = false,
         deadLetters: OutputBlock? = nil
     ) -> StreamMapStage {
         self.warnings?.setComparedFields(self.graph.sources[0].map.whole.closure.comparedFields)
@@ -231,8 +232,10 @@ package final class CompiledStream: Sendable {
         let sides = zip(definition.settings.sides, sideForms).map { side, form in
             SideStream(side, form: form, options: definition.messageOptions(of: side), warnings: self.warnings)
         }
+        var functions = self.sources[source].functions
+        functions.formatsRecords = formatsRecords
         return self.makeMapStage(
-            self.sources[source].functions,
+            functions,
             of: self.graph.edges[self.graph.outputs(of: .source(source))[0]],
             decode: self.graph.sources[source].decode,
             order: self.sources[source].order,
@@ -269,6 +272,7 @@ package final class CompiledStream: Sendable {
         let host = StreamMapHost(
             columnCount: edge.columnCount,
             recordBytesLimit: self.limits.memoryBytes,
+            formatsRecords: functions.formatsRecords,
             context: context
         )
         return StreamMapStage(
@@ -412,7 +416,8 @@ extension StreamTimeCall {
                 (try compiler.add(closure), time.fieldCount)
             },
             whole: try compiler.add(time.whole),
-            isField: kernelsEnabled && time.overFields?.isFirstParameter == true
+            isField: kernelsEnabled && time.overFields?.isFirstParameter == true,
+            fieldName: kernelsEnabled ? time.whole.returnedField : nil
         )
     }
 }
@@ -422,5 +427,14 @@ extension Closure {
     fileprivate var isFirstParameter: Bool {
         guard case .variable(let variable) = self.lambda.body.kind else { return false }
         return self.lambda.parameters.first == variable
+    }
+
+    /// The name of the field that the function returns, if it does nothing else.
+    fileprivate var returnedField: [UInt8]? {
+        guard case .builtin(.get, let arguments) = self.lambda.body.kind, arguments.count == 2,
+            case .variable(self.lambda.parameters.first) = arguments[0].kind,
+            case .constant(.keyword(let name)) = arguments[1].kind
+        else { return nil }
+        return Array(name.utf8)
     }
 }

@@ -18,6 +18,7 @@ package struct SinkStage: ~Copyable {
     private var probe: RecordProbe
     private var receivedCount = 0
     private var writtenCount = 0
+    private let unformatted = EmittedRecords()
 
     init(
         machine: consuming Machine<SinkHost>,
@@ -74,6 +75,24 @@ package struct SinkStage: ~Copyable {
             } catch {
                 try self.reject(error, mark, records, index)
             }
+        }
+    }
+
+    /// Writes records that need no further step.
+    package mutating func write(_ records: FormattedRecords) throws(EngineError) {
+        let (output, other) = (self.output, self.unformatted)
+        var lineCount = 0
+        defer {
+            (self.receivedCount, self.writtenCount) = (self.receivedCount + lineCount, self.writtenCount + lineCount)
+        }
+        try records.forEach { _, time, content, isLine throws(EngineError) in
+            guard isLine else {
+                other.removeAll()
+                other.append(content, time: time, key: nil)
+                return try self.write(other)
+            }
+            unsafe output.append(key: nil, value: UnsafeRawBufferPointer(content.buffer), timestamp: time)
+            lineCount &+= 1
         }
     }
 

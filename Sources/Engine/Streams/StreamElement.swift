@@ -86,6 +86,16 @@ package struct RoutedElement {
 struct TimedRow {
     static let headerBytes = 12
 
+    /// The offset of the value in a row whose only state is a chain of one value.
+    static let valueOffset = headerBytes + 8
+
+    @inline(__always)
+    static func writeLengths(ofValue count: Int, in row: UnsafeMutableRawPointer) {
+        unsafe row.storeBytes(of: UInt32(count &+ 8).littleEndian, toByteOffset: 8, as: UInt32.self)
+        unsafe row.storeBytes(of: UInt32(1).littleEndian, toByteOffset: 12, as: UInt32.self)
+        unsafe row.storeBytes(of: UInt32(count).littleEndian, toByteOffset: 16, as: UInt32.self)
+    }
+
     let time: Int64
     let states: Bytes
     let record: Bytes

@@ -22,6 +22,9 @@ package struct StreamWindows: Sendable {
     package let allowedLateness: Int64
     package let trigger: TriggerSpecification
 
+    /// Whether the consumer is a keyed stage instead of a window.
+    var isOfRecords = false
+
     /// Whether records are pre-aggregated by time slice and key instead of being sent individually.
     ///
     /// This is false with a count trigger, which must receive each record.
@@ -91,6 +94,9 @@ struct StreamFunctions: Sendable {
     var output = MessageOptions()
     var probe = ProbeFunctions()
 
+    /// Whether emitted records are written unchanged to a sink of JSON lines; see ``FormattedRecords``.
+    var formatsRecords = false
+
     /// Calls the map function with the decoder's current record.
     @inline(__always)
     func callMap(_ machine: inout Machine<StreamMapHost>, _ box: SplitDecoder) throws(EvaluationError) {
@@ -118,7 +124,6 @@ struct StreamFunctions: Sendable {
         }
     }
 
-    /// Calls a function with the decoded fields, avoiding an array allocation for up to three of them.
     @inline(__always)
     private func callFields(
         _ function: FunctionIndex,
@@ -131,12 +136,7 @@ struct StreamFunctions: Sendable {
             _ = try machine.call(function, [box.key] + fields)
             return
         }
-        switch self.mapFieldCount {
-        case 1: _ = try machine.call(function, box.field(0))
-        case 2: _ = try machine.call(function, box.field(0), box.field(1))
-        case 3: _ = try machine.call(function, box.field(0), box.field(1), box.field(2))
-        default: _ = try machine.call(function, (0..<self.mapFieldCount).map { box.field($0) })
-        }
+        _ = try machine.call(function, with: unsafe Elements(start: box.fieldStart, count: self.mapFieldCount))
     }
 }
 
@@ -150,6 +150,9 @@ struct StreamTimeCall: Sendable {
     /// Whether the function returns a field unchanged.
     let isField: Bool
 
+    /// The field that the function returns from a whole record, or nil if it does anything else.
+    let fieldName: [UInt8]?
+
     @inline(__always)
     func call(
         _ machine: inout Machine<StreamMapHost>,
@@ -158,6 +161,7 @@ struct StreamTimeCall: Sendable {
     ) throws(EvaluationError) -> Value {
         if self.isField, box.hasFields { return box.field(fieldStart) }
         guard let (function, count) = self.overFields, box.hasFields else {
+            if let name = self.fieldName, let time = box.record.field(named: name), time.has(.integer) { return time }
             return try machine.call(self.whole, box.record)
         }
         if count == 1 { return try machine.call(function, box.field(fieldStart)) }

@@ -49,6 +49,9 @@ struct PairBuffer: ~Copyable {
     private(set) var bytes = ByteBuffer(capacity: 4_096)
     private var largeRows: [LargeRow] = []
     private var largeBytes = 0
+    private let nilKey = unsafe withUnsafePointer(to: ValueCodec.Mark.nil) {
+        unsafe KeyWords($0, count: 1, isText: false)
+    }
 
     /// Whether the buffer holds enough bytes that it should be drained regardless of the number of pairs.
     private(set) var isHeavy = false
@@ -166,6 +169,25 @@ struct PairBuffer: ~Copyable {
             unsafe self.values[self.count] = Value(.string, bits: UInt64(offset), count: self.bytes.count - offset)
         }
         self.count &+= 1
+    }
+
+    /// Appends a map with a nil key as a line of JSON instead of its encoding; see ``FormattedRecords``.
+    ///
+    /// Returns false without appending anything if the line could not be converted back.
+    mutating func appendLine(_ map: Value) -> Bool {
+        if self.count == self.capacity { self.grow() }
+        let offset = self.bytes.count
+        var json = ValueJSON(byteLimit: offset + Self.heavyBytes)
+        guard (try? json.append(map, to: &self.bytes)) != nil, json.isReversible else {
+            self.bytes.truncate(to: offset)
+            return false
+        }
+        self.bytes.append(UInt8(ascii: "\n"))
+        if self.bytes.count > Self.heavyBytes { self.isHeavy = true }
+        unsafe self.keys[self.count] = self.nilKey
+        unsafe self.values[self.count] = Value(.map, bits: UInt64(offset), count: self.bytes.count &- offset)
+        self.count &+= 1
+        return true
     }
 
     @inline(__always)

@@ -137,11 +137,9 @@ extension Value {
     ///
     /// Returns nil if this value is not a map or has no such field.
     func field(named name: [UInt8]) -> Value? {
-        guard self.has(.map) else { return nil }
-        for index in 0..<self.count {
-            let key = self.pairs[2 * index]
-            if key.isTextKey, unsafe name.elementsEqual(key.text.buffer) { return self.pairs[2 * index + 1] }
+        unsafe name.withUnsafeBufferPointer { name in
+            // An empty array also has an address.
+            unsafe name.baseAddress.flatMap { unsafe self.entry(Bytes(start: $0, count: name.count)) }
         }
-        return nil
     }
 }

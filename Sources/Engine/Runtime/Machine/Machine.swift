@@ -198,6 +198,13 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
     }
 
     @inline(__always)
+    mutating func call(_ function: FunctionIndex, with arguments: Elements) throws(EvaluationError) -> Value {
+        if arguments.count >= self.stackCapacity { self.growStack(to: arguments.count + 1) }
+        for index in 0..<arguments.count { unsafe self.stack[index &+ 1] = arguments[index] }
+        return try self.start(function, argumentCount: arguments.count)
+    }
+
+    @inline(__always)
     private mutating func start(_ function: FunctionIndex, argumentCount: Int) throws(EvaluationError) -> Value {
         let entry = unsafe self.program.entries[function.rawValue]
         if unsafe entry.parameterCount != argumentCount {

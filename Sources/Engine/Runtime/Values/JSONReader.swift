@@ -25,27 +25,36 @@ package enum JSONError: Error, Hashable, Sendable, CustomStringConvertible {
 /// Numbers without a fraction or exponent become integers, and all others become floats. If an object has duplicate
 /// keys, the last value is kept, at the position of the first key. Strings without escapes and integers wider than 64
 /// bits point into the input.
-package struct JSONReader {
+package struct JSONReader: ~Copyable {
     package static let depthLimit = 128
     /// The number of keys above which duplicates are detected with a hash table instead of a linear scan.
     private static let scannedKeyCount = 16
+    private static let shortDigitCount = 18
 
     private let text: Bytes
     private var offset = 0
-    private var pending: [Value] = []
+    private var pending: PendingValues
 
-    private init(_ text: Bytes) {
+    private init(_ text: Bytes, pending: consuming PendingValues) {
         self.text = text
+        self.pending = pending
     }
 
     /// Parses a complete JSON text into a value allocated in `arena`.
     ///
     /// The text must outlive the value.
     package static func read(_ text: Bytes, in arena: inout Arena) throws(JSONError) -> Value {
-        var reader = JSONReader(text)
-        let value = try reader.readValue(in: &arena, depth: 0)
-        reader.skipSpace()
-        guard reader.offset == text.count else { throw .continues(offset: reader.offset) }
+        let result = unsafe withUnsafeTemporaryAllocation(of: Value.self, capacity: PendingValues.stackCapacity) {
+            var reader = JSONReader(text, pending: unsafe PendingValues($0))
+            return Result { () throws(JSONError) in try reader.readAll(in: &arena) }
+        }
+        return try result.get()
+    }
+
+    private mutating func readAll(in arena: inout Arena) throws(JSONError) -> Value {
+        let value = try self.readValue(in: &arena, depth: 0)
+        self.skipSpace()
+        guard self.offset == self.text.count else { throw .continues(offset: self.offset) }
         return value
     }
 
@@ -55,14 +64,16 @@ package struct JSONReader {
 
     private var peek: UInt8 { self.offset < self.text.count ? self.text[self.offset] : 0 }
 
+    @inline(__always)
     private mutating func skipSpace() {
         while self.offset < self.text.count {
             let byte = self.text[self.offset]
-            guard byte == 0x20 || byte == 0x0A || byte == 0x0D || byte == 0x09 else { return }
+            guard byte <= 0x20, byte == 0x20 || byte == 0x0A || byte == 0x0D || byte == 0x09 else { return }
             self.offset &+= 1
         }
     }
 
+    @inline(__always)
     private mutating func readValue(in arena: inout Arena, depth: Int) throws(JSONError) -> Value {
         guard depth <= Self.depthLimit else { throw .tooDeep(offset: self.offset) }
         self.skipSpace()
@@ -75,7 +86,9 @@ package struct JSONReader {
         case UInt8(ascii: "n"): return try self.readWord("null", .nil)
         case UInt8(ascii: "N"): return try self.readWord("NaN", Value(Double.nan))
         case UInt8(ascii: "I"): return try self.readWord("Infinity", Value(Double.infinity))
-        default: return try self.readNumber()
+        default:
+            guard let integer = self.readShortInteger() else { return try self.readNumber() }
+            return integer
         }
     }
 
@@ -87,6 +100,22 @@ package struct JSONReader {
         }
         self.offset = end
         return value
+    }
+
+    /// Reads a positive integer that cannot overflow, or returns nil without advancing.
+    @inline(__always)
+    private mutating func readShortInteger() -> Value? {
+        var (end, integer) = (self.offset, Int64(0))
+        while end < self.text.count, case let digit = self.text[end] &- UInt8(ascii: "0"), digit < 10 {
+            (end, integer) = (end &+ 1, integer &* 10 &+ Int64(digit))
+        }
+        let count = end &- self.offset
+        guard count == 1 || (count > 1 && count <= Self.shortDigitCount && self.peek != UInt8(ascii: "0")),
+            end == self.text.count
+                || (self.text[end] != UInt8(ascii: ".") && self.text[end] | 0x20 != UInt8(ascii: "e"))
+        else { return nil }
+        self.offset = end
+        return Value(integer)
     }
 
     private mutating func readNumber() throws(JSONError) -> Value {
@@ -125,6 +154,7 @@ package struct JSONReader {
     private mutating func readObject(in arena: inout Arena, depth: Int) throws(JSONError) -> Value {
         let base = self.pending.count
         var seen: EncodedKeySet? = nil
+        var signatures: UInt64 = 0
         self.offset &+= 1
         self.skipSpace()
         if self.peek == UInt8(ascii: "}") {
@@ -139,13 +169,27 @@ package struct JSONReader {
             guard self.peek == UInt8(ascii: ":") else { throw self.unexpected("a colon") }
             self.offset &+= 1
             let value = try self.readValue(in: &arena, depth: depth + 1)
-            self.store(key, value, from: base, seen: &seen)
+            let signature = Self.signature(of: key.text)
+            if signatures & signature == 0 {
+                self.pending.append(key)
+                self.pending.append(value)
+            } else {
+                self.store(key, value, from: base, seen: &seen)
+            }
+            signatures |= signature
             self.skipSpace()
             let byte = self.peek
             guard byte == UInt8(ascii: ",") || byte == UInt8(ascii: "}") else { throw self.unexpected("a comma or }") }
             self.offset &+= 1
             if byte == UInt8(ascii: "}") { return try self.take(.map, from: base, in: &arena) }
         }
+    }
+
+    /// Returns one bit that equal keys share, so that most keys need no search for a duplicate.
+    @inline(__always)
+    private static func signature(of key: Bytes) -> UInt64 {
+        guard key.count > 0 else { return 1 }
+        return 1 &<< UInt64(truncatingIfNeeded: key.count &+ 7 &* Int(key[0]) &+ 13 &* Int(key[key.count &- 1]))
     }
 
     private mutating func store(_ key: Value, _ value: Value, from base: Int, seen: inout EncodedKeySet?) {
@@ -160,7 +204,8 @@ package struct JSONReader {
 
     private func index(of key: Value, among count: Int, from base: Int, seen: inout EncodedKeySet?) -> Int? {
         guard count >= Self.scannedKeyCount else {
-            return (0..<count).first { Bytes.areEqual(self.pending[base + 2 * $0].text, key.text) }
+            for index in 0..<count where self.pending[base + 2 * index].text.matches(key.text) { return index }
+            return nil
         }
         var table = seen.take() ?? EncodedKeySet()
         let found = self.find(key, among: count, from: base, in: &table)
@@ -182,13 +227,19 @@ package struct JSONReader {
         let count = self.pending.count - base
         guard let elements = arena.makeElements(count) else { throw .outOfMemory }
         for index in 0..<count { elements[index] = self.pending[base + index] }
-        self.pending.removeSubrange(base...)
+        self.pending.count = base
         return Value(tag, of: elements)
     }
 
+    @inline(__always)
     private mutating func readString(in arena: inout Arena) throws(JSONError) -> Value {
         self.offset &+= 1
         let start = self.offset
+        while self.offset &+ 8 <= self.text.count {
+            let stops = ValueJSON.escapeBits(self.text.littleEndian(UInt64.self, at: self.offset))
+            self.offset &+= stops.trailingZeroBitCount / 8
+            if stops != 0 { break }
+        }
         while self.offset < self.text.count {
             let byte = self.text[self.offset]
             if byte == UInt8(ascii: "\"") {
@@ -280,5 +331,41 @@ package struct JSONReader {
             self.offset &+= 1
         }
         return result
+    }
+}
+
+/// The elements of the open containers, which stay on the stack unless there are many.
+@safe
+private struct PendingValues: ~Copyable {
+    static let stackCapacity = 64
+
+    var count = 0
+    private var storage: UnsafeMutableBufferPointer<Value>
+
+    init(_ storage: UnsafeMutableBufferPointer<Value>) {
+        unsafe self.storage = storage.extracting(..<Self.stackCapacity)
+    }
+
+    deinit { if unsafe self.storage.count > Self.stackCapacity { unsafe self.storage.deallocate() } }
+
+    @inline(__always)
+    subscript(index: Int) -> Value {
+        get { unsafe self.storage[index] }
+        set { unsafe self.storage[index] = newValue }
+    }
+
+    @inline(__always)
+    mutating func append(_ value: Value) {
+        if unsafe self.count == self.storage.count { self.grow() }
+        self[self.count] = value
+        self.count &+= 1
+    }
+
+    @inline(never)
+    private mutating func grow() {
+        let larger = UnsafeMutableBufferPointer<Value>.allocate(capacity: 4 * self.count)
+        _ = unsafe larger.initialize(fromContentsOf: self.storage)
+        if self.count > Self.stackCapacity { unsafe self.storage.deallocate() }
+        unsafe self.storage = larger
     }
 }

@@ -12,6 +12,9 @@ package struct ValueJSON {
     /// This is used when users inspect actors.
     package var namesFunctions = false
 
+    /// Whether parsing the text that was written gives a value whose text is the same.
+    private(set) var isReversible = true
+
     package init(byteLimit: Int = .max, walk: ValueWalk = ValueWalk()) {
         self.text = ValueText(byteLimit: byteLimit, walk: walk)
     }
@@ -51,6 +54,7 @@ package struct ValueJSON {
         depth: Int
     ) throws(ValueWalkError) {
         try self.text.walk.visit(elements.count, depth: depth)
+        if depth >= JSONReader.depthLimit { self.isReversible = false }
         buffer.append(UInt8(ascii: "["))
         for index in 0..<elements.count {
             if index > 0 { buffer.append(UInt8(ascii: ",")) }
@@ -65,21 +69,71 @@ package struct ValueJSON {
         depth: Int
     ) throws(ValueWalkError) {
         try self.text.walk.visit(pairs.count, depth: depth)
+        if depth >= JSONReader.depthLimit { self.isReversible = false }
         buffer.append(UInt8(ascii: "{"))
         for index in 0..<(pairs.count / 2) {
+            let (key, value) = (pairs[2 &* index], pairs[2 &* index &+ 1])
             if index > 0 { buffer.append(UInt8(ascii: ",")) }
-            try self.appendKey(pairs[2 * index], to: &buffer)
+            if !(key.isTextKey && Self.appendPlain(key.text, to: &buffer)) { try self.appendKey(key, to: &buffer) }
             buffer.append(UInt8(ascii: ":"))
-            try self.append(pairs[2 * index + 1], to: &buffer, depth: depth + 1)
+            guard buffer.count <= self.text.byteLimit else { throw .tooLarge }
+            if value.has(.integer) {
+                NumberText.append(value.integer, to: &buffer)
+            } else if !(value.has(.string) && Self.appendPlain(value.text, to: &buffer)) {
+                try self.append(value, to: &buffer, depth: depth + 1)
+            }
         }
         buffer.append(UInt8(ascii: "}"))
     }
 
+    /// Appends a quoted string, or returns false without appending anything unless the text is ASCII without escapes.
+    @inline(__always)
+    private static func appendPlain(_ text: Bytes, to buffer: inout ByteBuffer) -> Bool {
+        let count = text.count
+        buffer.reserve(count &+ 2)
+        let target = unsafe buffer.end + 1
+        var special: UInt64 = 0
+        if count >= 8 {
+            // The last word overlaps the one before it.
+            for next in stride(from: 0, to: count, by: 8) {
+                let offset = min(next, count &- 8)
+                let word = text.littleEndian(UInt64.self, at: offset)
+                special |= self.specialBits(word)
+                unsafe UnsafeMutableRawPointer(target + offset).storeBytes(of: word.littleEndian, as: UInt64.self)
+            }
+        } else if count >= 4 {
+            let (first, last) = (text.littleEndian(UInt32.self, at: 0), text.littleEndian(UInt32.self, at: count &- 4))
+            special = self.specialBits(UInt64(first) | UInt64(last) << 32)
+            unsafe text.copy(to: target)
+        } else if count > 0 {
+            let bytes = UInt64(text[0]) | UInt64(text[count >> 1]) << 8 | UInt64(text[count &- 1]) << 16
+            special = self.specialBits(bytes | 0x2020_2020_2000_0000)
+            unsafe text.copy(to: target)
+        }
+        guard special == 0 else { return false }
+        unsafe target[-1] = UInt8(ascii: "\"")
+        unsafe target[count] = UInt8(ascii: "\"")
+        unsafe buffer.accept(upTo: target + count + 1)
+        return true
+    }
+
     private mutating func appendKey(_ key: Value, to buffer: inout ByteBuffer) throws(ValueWalkError) {
+        // Different keys of other types, or with invalid bytes, can have the same text.
+        if !key.isTextKey || !Self.isValidUTF8(key.text) { self.isReversible = false }
         if key.isText { return Self.appendString(key.text, to: &buffer) }
         var shown = ByteBuffer()
         try self.text.append(key, to: &shown)
         Self.appendString(shown.bytes, to: &buffer)
+    }
+
+    private static func isValidUTF8(_ text: Bytes) -> Bool {
+        var offset = 0
+        while offset < text.count {
+            let length = text.unitLength(at: offset)
+            if length == 1, text[offset] >= 0x80 { return false }
+            offset &+= length
+        }
+        return true
     }
 
     /// Appends a quoted JSON string.
@@ -131,14 +185,17 @@ package struct ValueJSON {
     ///
     /// Later bytes may also be marked.
     @inline(__always)
-    private static func specialBits(_ word: UInt64) -> UInt64 {
+    private static func specialBits(_ word: UInt64) -> UInt64 { self.escapeBits(word) | word & 0x8080_8080_8080_8080 }
+
+    /// Returns a mask like ``specialBits(_:)``, for quotes, backslashes and control characters only.
+    @inline(__always)
+    static func escapeBits(_ word: UInt64) -> UInt64 {
         let ones: UInt64 = 0x0101_0101_0101_0101
         let quote = word ^ ones &* UInt64(UInt8(ascii: "\""))
         let backslash = word ^ ones &* UInt64(UInt8(ascii: "\\"))
-        // A byte's top bit is set if it is below 0x20, is a quote or backslash, or is not ASCII. A borrow can set bits
-        // above the first such byte, but those are ignored.
+        // A borrow can set bits above the first such byte, but those are ignored.
         let control = (word &- ones &* 0x20) & ~word
-        return (control | ((quote &- ones) & ~quote) | ((backslash &- ones) & ~backslash) | word) & ones &<< 7
+        return (control | ((quote &- ones) & ~quote) | ((backslash &- ones) & ~backslash)) & ones &<< 7
     }
 
     private static func appendEscape(_ byte: UInt8, to buffer: inout ByteBuffer) {

@@ -19,11 +19,13 @@ struct StreamMapHost: ~Copyable, RecordHost {
 
     /// The maximum number of bytes that one record may emit.
     private let recordBytesLimit: Int
+    private let formatsRecords: Bool
 
     /// Whether the current record exceeded `recordBytesLimit`, even if the program caught the error.
     private(set) var hasEmittedTooMuch = false
 
-    init(columnCount: Int, recordBytesLimit: Int, context: RecordContext) {
+    init(columnCount: Int, recordBytesLimit: Int, formatsRecords: Bool = false, context: RecordContext) {
+        self.formatsRecords = formatsRecords
         self.context = context
         // With several columns, each emitted list must be unpacked, so the virtual machine may not append pairs
         // directly.
@@ -42,7 +44,8 @@ struct StreamMapHost: ~Copyable, RecordHost {
     mutating func emit(key: Value, value: Value) throws(EvaluationError) {
         do {
             if self.columns.isEmpty {
-                try self.pairs.append(key: key, value: value)
+                let isLine = self.formatsRecords && key.has(.nil) && value.has(.map) && self.pairs.appendLine(value)
+                if !isLine { try self.pairs.append(key: key, value: value) }
             } else {
                 guard value.has(.list), value.count == self.columns.count + 1 else {
                     preconditionFailure("the planner must emit a list of all columns")

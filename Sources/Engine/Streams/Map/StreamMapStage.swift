@@ -32,18 +32,18 @@ package struct StreamMapStage: ~Copyable {
     /// `pairTimes` holds their event times if the aggregates need them.
     private(set) var span = SliceSpan.none
     var pairTimes: [Int64] = []
-    private var rows: RowOutput
+    var rows: RowOutput
     private var ready: [RoutedElement] = []
     private var readyBytes = 0
 
     package private(set) var sentWatermark = WatermarkTracker.none
     private var hasSentIdle = false
-    private var buffer = ByteBuffer()
+    var buffer = ByteBuffer()
 
     /// Scratch space for building the aggregate states of records that are sent individually.
-    private var scratch: SliceBox
-    private var scratchCount = 0
-    private static let scratchLimit = 1_024
+    var scratch: SliceBox
+    var scratchCount = 0
+    static let scratchLimit = 1_024
 
     package internal(set) var metrics = StreamMapMetrics()
     var examples = RejectedExamples()
@@ -154,7 +154,7 @@ package struct StreamMapStage: ~Copyable {
         var left = Self.recordsPerStep
         if self.probe.isDue(pairs: self.metrics.pairs), try !self.examineRecords(&left) { return false }
         while left > 0 {
-            let isDecoded = self.takePlainRecords(&left)
+            let isDecoded = self.windows.isOfRecords ? try self.takeKnownRecords(&left) : self.takePlainRecords(&left)
             guard left > 0 else { break }
             left -= 1
             guard try isDecoded ? self.processDecoded() : self.nextRecord() else {
@@ -260,7 +260,8 @@ package struct StreamMapStage: ~Copyable {
     }
 
     /// Resets the per-record limits for the next record, keeping the values that were already decoded from it.
-    private mutating func beginDecoded() {
+    @inline(__always)
+    mutating func beginDecoded() {
         self.machine.beginCalls()
         self.machine.host.beginRecord()
         self.context.mark()
@@ -296,7 +297,8 @@ package struct StreamMapStage: ~Copyable {
         self.span = grid.span(of: time)
     }
 
-    private mutating func endRecord(_ box: SplitDecoder, time: Int64) {
+    @inline(__always)
+    mutating func endRecord(_ box: SplitDecoder, time: Int64) {
         let first = self.machine.host.markCount
         let count = self.machine.host.pairs.count
         guard count > first else { return self.metrics.steps.filtered += 1 }
@@ -327,52 +329,13 @@ package struct StreamMapStage: ~Copyable {
         return (self.windows.isAggregated ? self.span.firstWindowEnd - 1 : time) <= self.sentWatermark
     }
 
-    /// Sends a key-value pair downstream as an individual record, without pre-aggregation.
-    private mutating func ship(_ index: Int, time: Int64, record: Bytes?) {
-        let (key, longKey) = unsafe self.machine.host.key(index)
-        if self.scratchCount == Self.scratchLimit {
-            self.scratch = SliceBox(self.windows.layout)
-            self.scratchCount = 0
-        }
-        self.scratchCount += 1
-        let states = unsafe self.scratch.table.states(of: KeyWords(integer: Int64(self.scratchCount)), longKey: nil)
-        unsafe self.add(index, time: time, to: states)
-        self.buffer.removeAll()
-        self.buffer.append(littleEndian: time)
-        self.buffer.append(littleEndian: UInt32(0))
-        unsafe self.scratch.table.encode(states, into: &self.buffer)
-        self.buffer.replace(at: 8, littleEndian: UInt32(self.buffer.count - TimedRow.headerBytes))
-        if let record { self.buffer.append(record) }
-        // A late record must not overtake earlier data for its key.
-        if self.openForm != .timed { self.flushRows(as: .timed) }
-        unsafe self.append(key, longKey)
-    }
-
     /// The kind of content in the batches that are being filled.
-    private enum OpenForm: Equatable {
+    enum OpenForm: Equatable {
         case timed
         case slice(Int64)
     }
 
-    private var openForm = OpenForm.timed
-
-    private mutating func append(_ key: KeyWords, _ longKey: UnsafeRawPointer?) {
-        let target = unsafe self.rows.append(
-            key,
-            hash: key.hash,
-            longKey: longKey,
-            payloadBytes: self.buffer.count,
-            form: .states
-        )
-        unsafe target.copyMemory(from: self.buffer.bytes.start, byteCount: self.buffer.count)
-    }
-
-    private mutating func add(_ index: Int, time: Int64, to states: UnsafeMutablePointer<UInt64>) {
-        for column in self.windows.layout.columns {
-            let (value, encoding) = self.machine.host.value(index, column: column.aggregate.column ?? 0)
-            unsafe self.scratch.table.add(value, encoding, time: time, to: states, column: column)
-        }
-    }
+    private(set) var openForm = OpenForm.timed
 
     // MARK: Slices
 
@@ -406,7 +369,7 @@ package struct StreamMapStage: ~Copyable {
     }
 
     /// Sends the partially filled batches and sets the content kind for subsequent batches.
-    private mutating func flushRows(as form: OpenForm, recordCounts: [Int] = []) {
+    mutating func flushRows(as form: OpenForm, recordCounts: [Int] = []) {
         self.rows.flush()
         // The first batch of a slice carries all the records that were merged for its destination.
         var merged = recordCounts

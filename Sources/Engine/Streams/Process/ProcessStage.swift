@@ -82,7 +82,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     /// The number of records processed.
     ///
     /// `nilKeyCount` is the number of records with a nil key, if the policy is ``NilKeyPolicy/report``.
-    package private(set) var takenCount = 0
+    package var takenCount = 0
     package internal(set) var nilKeyCount = 0
 
     /// The named timers of the key that is being processed.

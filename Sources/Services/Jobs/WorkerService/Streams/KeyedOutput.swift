@@ -7,6 +7,9 @@ protocol KeyedOutput: AnyObject {
     /// Starts processing records, which must remain unchanged until ``step()`` returns false.
     func begin(_ records: EmittedRecords) throws(EngineError)
 
+    /// Writes records that a source has formatted, which happens only if this output is a sink.
+    func write(_ records: FormattedRecords) throws(EngineError)
+
     /// Processes some of the records, and returns false when all are done.
     func step() throws(EngineError) -> Bool
 
@@ -43,6 +46,10 @@ protocol KeyedOutput: AnyObject {
     /// The number of records that were rejected because a function applied to the output failed.
     var rejectedCount: Int { get }
     var rejectedExamples: [RejectedRecord] { get }
+}
+
+extension KeyedOutput {
+    func write(_ records: FormattedRecords) throws(EngineError) { preconditionFailure("the output must be a sink") }
 }
 
 /// An output that passes records to another stage.
@@ -110,6 +117,7 @@ final class SinkOutput: KeyedOutput {
     }
 
     func begin(_ records: EmittedRecords) throws(EngineError) { try self.stage.write(records) }
+    func write(_ records: FormattedRecords) throws(EngineError) { try self.stage.write(records) }
 
     func step() -> Bool { false }
     func pass(_ watermark: Int64, isIdle: Bool) {}

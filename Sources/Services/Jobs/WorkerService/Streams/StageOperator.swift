@@ -1,4 +1,5 @@
 internal import Engine
+internal import WireFormat
 
 /// The processing logic of one kind of stage downstream of the source.
 ///
@@ -132,9 +133,12 @@ struct KeyedOperator: StageOperator, ~Copyable {
         return true
     }
 
-    mutating func take(_ arrival: AlignedInput.Arrival, isIdle: Bool) {
+    mutating func take(_ arrival: AlignedInput.Arrival, isIdle: Bool) throws(EngineError) {
         switch arrival {
-        case .timed(let batch, _): self.stage.receive(batch)
+        case .timed(let batch, _):
+            guard let records = FormattedRecords(batch) else { return self.stage.receive(batch) }
+            self.stage.takenCount += batch.rowCount
+            try self.output.write(records)
         case .time(let watermark):
             self.stage.advance(to: watermark)
             self.isTimePending = true

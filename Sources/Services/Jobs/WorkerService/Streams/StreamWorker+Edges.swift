@@ -68,7 +68,14 @@ extension StreamWorker {
         // In a dataflow, the side outputs are the sinks, and downstream stages write to them.
         let sides = self.stream.isDataflow ? [] : self.endpoints.sides
         let forms = sides.map(\.sink.recordForm)
-        var stage = self.stream.makeMapStage(source: number, tables: tables, sideForms: forms, deadLetters: deadLetters)
+        let direct = self.stream.unchangedJSONEdge(after: number).flatMap(self.sink(of:))
+        var stage = self.stream.makeMapStage(
+            source: number,
+            tables: tables,
+            sideForms: forms,
+            formatsRecords: direct?.sink.recordForm == .lines,
+            deadLetters: deadLetters
+        )
         self.prepare(&stage, on: self.stream.graph.outputs(of: .source(number))[0])
         for (side, block) in stage.sideBlocks.enumerated() {
             let content = self.stream.content(ofSide: side)
