@@ -6,6 +6,8 @@ import struct
 import subprocess
 import sys
 
+from limits import WAIT_SECONDS
+
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 BROKER = ROOT / ".build" / "test-broker"
 NAME = pathlib.Path(sys.argv[0]).name
@@ -19,7 +21,7 @@ def ask(address, attempt, kind, version, body):
     """A request of the Kafka protocol about one topic, whose answer is its name and an error."""
     request = struct.pack(">hhi", kind, version, 1) + text("chaos") + body
     host, port = address.rsplit(":", 1)
-    with socket.create_connection((host, int(port)), timeout=10) as connection:
+    with socket.create_connection((host, int(port)), timeout=WAIT_SECONDS) as connection:
         connection.sendall(struct.pack(">i", len(request)) + request)
         header = connection.recv(4)
         if len(header) < 4:

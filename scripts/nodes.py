@@ -10,13 +10,17 @@ import signal
 import subprocess
 import time
 
-READY_LIMIT_SECONDS = 30
+from limits import WAIT_SECONDS
+
 SQL = ("--sql", "127.0.0.1:0")
 VICTIMS = ["the worker", "its node", "the manager", "all nodes"]
 
 
 class Node:
     """One `weir node`, which keeps its data directory and its ports when it is killed and started again."""
+
+    # The clients of the chaos scripts must give up on a paused node. The end-to-end tests raise this default.
+    request_seconds = 10
 
     def __init__(self, weir, directory, join=None, options=(), machine=None, slow_disk=None):
         """`machine`: a network and a number, where it doesn't run on this one; `slow_disk`: what `build_slow_disk` gave."""
@@ -45,7 +49,7 @@ class Node:
             self.process = subprocess.Popen([*command, *self.options], stdout=subprocess.PIPE, stderr=log, env=environment)
 
     def wait_until_ready(self):
-        ready, _, _ = select.select([self.process.stdout], [], [], READY_LIMIT_SECONDS)
+        ready, _, _ = select.select([self.process.stdout], [], [], WAIT_SECONDS)
         words = self.process.stdout.readline().decode().split() if ready else []
         if not words or words[0] != "ready":
             raise RuntimeError(f"{self.directory}: it doesn't become ready; see {self.directory}.log")
@@ -95,9 +99,9 @@ class Node:
         else:
             path.unlink()
 
-    def request(self, method, path, body=None, headers=None, timeout=10):
+    def request(self, method, path, body=None, headers=None, timeout=None):
         """A status and a body; OSError or HTTPException where there is no answer."""
-        connection = http.client.HTTPConnection(self.http, timeout=timeout)
+        connection = http.client.HTTPConnection(self.http, timeout=timeout or self.request_seconds)
         try:
             connection.request(method, path, body, headers or {})
             response = connection.getresponse()
@@ -161,7 +165,7 @@ def leader(nodes):
     return None
 
 
-def wait_until(is_true, what, limit=30):
+def wait_until(is_true, what, limit=WAIT_SECONDS):
     end = time.monotonic() + limit
     while time.monotonic() < end:
         if is_true():
@@ -245,7 +249,7 @@ def job_of(nodes, identifier):
     """Returns a job as the first node that responds describes it, or None."""
     for node in nodes:
         try:
-            status, answer = node.request("GET", f"/v1/jobs/{identifier}", timeout=10)
+            status, answer = node.request("GET", f"/v1/jobs/{identifier}")
         except OSError:
             continue
         if status == 200:

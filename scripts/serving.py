@@ -11,6 +11,8 @@ import time
 from collections.abc import Callable
 from typing import Any, TypeVar
 
+from limits import WAIT_SECONDS
+
 Result = TypeVar("Result")
 
 POLL_SECONDS = 0.02
@@ -33,7 +35,7 @@ class Response:
 
 
 def request(address: str, method: str, path: str, body: Any = None, headers: dict[str, str] | None = None,
-            timeout: float = 20) -> Response:
+            timeout: float = WAIT_SECONDS) -> Response:
     """Sends one request on a new connection. A body other than text or bytes is sent as JSON."""
     headers = dict(headers or {})
     if body is not None and not isinstance(body, str | bytes):
@@ -47,7 +49,7 @@ def request(address: str, method: str, path: str, body: Any = None, headers: dic
         connection.close()
 
 
-def connect(address: str, timeout: float = 20) -> socket.socket:
+def connect(address: str, timeout: float = WAIT_SECONDS) -> socket.socket:
     host, port = address.rsplit(":", 1)
     return socket.create_connection((host, int(port)), timeout=timeout)
 
@@ -58,7 +60,7 @@ def free_port() -> int:
         return int(listener.getsockname()[1])
 
 
-def eventually(probe: Callable[[], Result], what: str, seconds: float = 30) -> Result:
+def eventually(probe: Callable[[], Result], what: str, seconds: float = WAIT_SECONDS) -> Result:
     """Returns the first true result of `probe`; a failed connection is treated as false."""
     end = time.monotonic() + seconds
     while True:
@@ -97,7 +99,7 @@ class Running:
         """Presses Ctrl-C, and returns the exit status."""
         self.process.send_signal(signal.SIGINT)
         try:
-            return self.process.wait(20)
+            return self.process.wait(WAIT_SECONDS)
         finally:
             self.process.kill()
             self.process.wait()

@@ -83,7 +83,7 @@ struct ReleasedNodesTests {
     }
 
     private static func wait(for what: String, _ node: ClusterNode, _ isTrue: () async -> Bool) async throws {
-        for _ in 0..<1_200 {
+        for _ in 0..<TestCluster.checkLimit {
             if await isTrue() { return }
             await node.waitForChange(of: "", milliseconds: 50)
         }

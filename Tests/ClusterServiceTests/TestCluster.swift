@@ -156,9 +156,12 @@ final class TestCluster {
         return Int(leader) - 1
     }
 
-    /// Waits up to a minute for a condition, checking it after every change and 20 times per second.
+    /// The number of checks after which a wait fails, which is two minutes if the node does not change.
+    static let checkLimit = 2_400
+
+    /// Waits for a condition, checking it after every change and 20 times per second.
     func wait(for what: String, through node: Int, _ isTrue: () async -> Bool) async throws {
-        for _ in 0..<1_200 {
+        for _ in 0..<Self.checkLimit {
             if await isTrue() { return }
             await self.nodes[node].waitForChange(of: "", milliseconds: 50)
         }

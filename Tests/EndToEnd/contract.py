@@ -12,6 +12,7 @@ import subprocess
 
 import harness
 import nodes
+from limits import WAIT_SECONDS
 
 IS_FULL = os.environ.get("WEIR_CONTRACT") == "full"
 ROWS = [(number, f"é 'a' \"b\", {number % 7}") for number in range(1, 26)]
@@ -78,7 +79,8 @@ class Contract(harness.WithCluster):
 
     def command(self, *arguments, statuses=(0,), **variables):
         environment = os.environ | {"WEIR_SERVER": self.nodes[0].http} | variables
-        done = subprocess.run([harness.WEIR, *arguments], cwd=self.directory, env=environment, capture_output=True, text=True, timeout=120)
+        done = subprocess.run([harness.WEIR, *arguments], cwd=self.directory, env=environment, capture_output=True, text=True,
+                              timeout=WAIT_SECONDS)
         self.assertIn(done.returncode, statuses, done.stdout + done.stderr)
         return done
 

@@ -8,10 +8,13 @@ import unittest
 
 import nodes
 import serving
+from limits import WAIT_SECONDS
 
 WEIR = os.environ["WEIR"]
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
+
+nodes.Node.request_seconds = WAIT_SECONDS
 
 
 class WithDirectory(unittest.TestCase):
@@ -28,7 +31,7 @@ class WithDirectory(unittest.TestCase):
 
     def run_program(self, text, *options, command="run"):
         return subprocess.run([WEIR, command, self.write("program.fl", text), *options], cwd=self.directory, capture_output=True,
-                              text=True, timeout=60)
+                              text=True, timeout=WAIT_SECONDS)
 
     def printed(self, text, *options):
         done = self.run_program(text, *options)
@@ -59,7 +62,8 @@ class WithCluster(WithDirectory):
         return next(node for node in self.nodes if node.process.poll() is None)
 
     def weir(self, *arguments, check=True):
-        done = subprocess.run([WEIR, *map(str, arguments), "--server", self.alive().http], capture_output=True, text=True, timeout=90)
+        done = subprocess.run([WEIR, *map(str, arguments), "--server", self.alive().http], capture_output=True, text=True,
+                              timeout=WAIT_SECONDS)
         if check:
             self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         return done

@@ -10,6 +10,7 @@ from unittest import mock
 import harness
 import iceberg_catalog
 import s3server
+from limits import WAIT_SECONDS
 
 
 def table(columns="", options="", name="shop.t", alias="t"):
@@ -37,7 +38,7 @@ class WithCatalog(unittest.TestCase):
         return process
 
     def finish(self, process, statuses=(0,)):
-        output, errors = process.communicate(timeout=200)
+        output, errors = process.communicate(timeout=WAIT_SECONDS)
         self.assertIn(process.returncode, statuses, output + errors)
         return errors if process.returncode else output
 

@@ -4,9 +4,11 @@ import ctypes
 import json
 from ctypes import c_char_p, c_int64, c_size_t, c_void_p
 
+from limits import WAIT_SECONDS
+
 LIBRARY = ctypes.CDLL("librdkafka.so.1")
 COPY_PAYLOAD = 2
-TIMEOUT_MILLISECONDS = 60_000
+TIMEOUT_MILLISECONDS = 1000 * WAIT_SECONDS
 
 # The tags of the arguments of rd_kafka_producev.
 TOPIC, PARTITION, VALUE, FLAGS, TIMESTAMP = 1, 3, 4, 7, 8

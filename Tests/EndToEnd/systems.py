@@ -11,6 +11,7 @@ import nodes
 import postgres_server
 import schema_registry
 import test_backups
+from limits import WAIT_SECONDS
 
 full_only = test_backups.full_only
 
@@ -65,7 +66,7 @@ class WithSystems(test_backups.WithBucket):
 
     def attempt(self, *arguments, **variables):
         environment = os.environ | {"WEIR_SERVER": self.nodes[0].http if self.nodes else self.catalog.url} | variables
-        return subprocess.run([harness.WEIR, *arguments], capture_output=True, text=True, timeout=120, env=environment)
+        return subprocess.run([harness.WEIR, *arguments], capture_output=True, text=True, timeout=WAIT_SECONDS, env=environment)
 
     def table(self, system, name="t"):
         return f"CREATE TABLE {name} (id BIGINT) WITH ({self.tables[system]});"

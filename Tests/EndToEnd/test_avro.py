@@ -15,6 +15,7 @@ import harness
 import nodes
 import schema_registry
 import serving
+from limits import WAIT_SECONDS
 
 FIXTURES = harness.HERE / "avro"
 RECORDED = json.loads((FIXTURES / "messages.json").read_text())
@@ -80,7 +81,7 @@ class WithFixtures(harness.WithDirectory):
 
     def run_sql(self, text, *options):
         command = [harness.WEIR, "run", self.write("job.sql", text), *options]
-        return subprocess.run(command, cwd=self.directory, capture_output=True, text=True, timeout=90)
+        return subprocess.run(command, cwd=self.directory, capture_output=True, text=True, timeout=WAIT_SECONDS)
 
     def rows(self, query, before="", *options):
         """Returns the sum of the printed changes."""
@@ -97,7 +98,8 @@ class WithFixtures(harness.WithDirectory):
         return self.losses(job, *options)
 
     def losses(self, job, *options):
-        done = subprocess.run([harness.WEIR, "run", job, *options], cwd=self.directory, capture_output=True, text=True, timeout=90)
+        done = subprocess.run([harness.WEIR, "run", job, *options], cwd=self.directory, capture_output=True, text=True,
+                              timeout=WAIT_SECONDS)
         self.assertEqual(done.returncode, 0, done.stderr)
         self.output = done.stdout
         return sorted(map("".join, re.findall(r"the column '(\w+)' of .* the source (:\w+)", done.stderr)))
@@ -456,10 +458,11 @@ class AvroTopics(WithFixtures):
         def outcome(text):
             # The command line would first open the table with the user's own permissions.
             job = serving.request(node.http, "POST", "/v1/jobs", {"source": text, "name": "job.sql"}).json
-            return json.dumps(serving.request(node.http, "GET", f"/v1/jobs/{job['id']}?wait=25s").json if "id" in job else job)
+            return json.dumps(serving.request(node.http, "GET", f"/v1/jobs/{job['id']}?wait=60s").json if "id" in job else job)
 
         options = ["--server", node.http, "--mode", "batch", "--format", "csv"]
-        printed = subprocess.check_output([harness.WEIR, "sql", *options, self.table("clicks") + "SELECT sum(id) AS n FROM t"], timeout=90)
+        printed = subprocess.check_output([harness.WEIR, "sql", *options, self.table("clicks") + "SELECT sum(id) AS n FROM t"],
+                                          timeout=WAIT_SECONDS)
         self.assertEqual(printed, b"n\n6\n")
         self.assertIn("the node's own files", outcome(self.table("clicks", schema=home / "node-1/identity.json") + "FROM t"))
         self.registry = self.enterContext(schema_registry.Registry(RECORDED["schemas"]))

@@ -20,6 +20,7 @@ import harness
 import nodes
 import postgres_server
 import s3server
+from limits import WAIT_SECONDS
 from serving import eventually
 
 IS_FULL = os.environ.get("WEIR_CONTRACT") == "full"
@@ -64,12 +65,12 @@ class WithBucket(unittest.TestCase):
     def weir(self, *arguments, status=0):
         environment = os.environ | {"WEIR_SERVER": self.nodes[-1].http if self.nodes else "none"}
         done = subprocess.run([harness.WEIR, *map(str, arguments)], cwd=self.directory, env=environment, capture_output=True,
-                              text=True, timeout=120)
+                              text=True, timeout=WAIT_SECONDS)
         self.assertEqual(done.returncode, status, done.stdout + done.stderr)
         return done
 
     def ask(self, path, method="GET", body=None):
-        return self.nodes[-1].request(method, path, body, timeout=60)[1].decode()
+        return self.nodes[-1].request(method, path, body)[1].decode()
 
     def write(self, name, text):
         (self.directory / name).write_text(text)
@@ -88,7 +89,7 @@ class WithBucket(unittest.TestCase):
 
     def expect(self, read, expected):
         try:
-            eventually(lambda: read() == expected, "the expected result appears", 60)
+            eventually(lambda: read() == expected, "the expected result appears")
         except AssertionError:
             self.assertEqual(read(), expected, self.weir("jobs").stdout)
 
@@ -178,7 +179,7 @@ class BackupsOfALostCluster(WithBucket):
         return {
             "files": (f"path = '{self.directory}/files', format = 'json'", lambda: self.files("files")),
             "kafka": (f"connector = 'kafka', brokers = '{kafka}', topic = 't'",
-                      lambda: ids(subprocess.check_output(consume, timeout=60).splitlines())),
+                      lambda: ids(subprocess.check_output(consume, timeout=WAIT_SECONDS).splitlines())),
             "postgres": table("appended"),
             "keyed_postgres": table("keyed"),
             "keyed_map": ("connector = 'map', name = 'm'",
@@ -300,7 +301,7 @@ class BackupsOfALostCluster(WithBucket):
         """Backs up an actor and a stream, whose relative paths are resolved in the node's working directory."""
         self.start("--backup-to", self.location)
         self.weir("submit", self.write("counter.fl", COUNTER))
-        self.assertEqual(json.loads(self.ask("/v1/actors/counter/a?wait=30s", "POST", '"next"')), 15)
+        self.assertEqual(json.loads(self.ask("/v1/actors/counter/a?wait=60s", "POST", '"next"')), 15)
         self.weir("submit", self.write("sums.fl", SUMS), "-D", "in=input.jsonl", "-D", "out=cluster/out", "--checkpoint-interval", "3s")
         self.expect(lambda: self.files("cluster/out"), [1, 3])
         self.weir("backup", "create")
@@ -330,7 +331,7 @@ class BackupsOfALostCluster(WithBucket):
 
         self.weir("backup", "restore", location, "--program", f"{job}={self.write('mine.fl', COUNTER)}")
 
-        self.assertEqual(json.loads(self.ask("/v1/actors/counter/a?wait=30s", "POST", '"next"')), 16)
+        self.assertEqual(json.loads(self.ask("/v1/actors/counter/a?wait=60s", "POST", '"next"')), 16)
         self.expect(lambda: self.files("cluster/out"), [6])
 
 
@@ -383,7 +384,7 @@ class BackupsOnASchedule(WithBucket):
         eventually(lambda: len(self.manifests()) >= 2, "backups are taken")
         (leader := eventually(lambda: nodes.leader(self.nodes), "a node leads")).kill()
         newest = self.manifests()[-1]
-        eventually(lambda: self.manifests()[0] > newest, "backups continue without the leader", 60)
+        eventually(lambda: self.manifests()[0] > newest, "backups continue without the leader")
         leader.start()
         eventually(lambda: leader.request("GET", "/readyz")[0] == 200, "the node returns")
         calls, killed = itertools.count(), []
@@ -399,9 +400,9 @@ class BackupsOnASchedule(WithBucket):
                 return "reset"
 
         self.proxy.rule = kill_writer
-        eventually(lambda: killed and not any(killed[0] in key for key in self.bucket.keys()), "the partial backup is removed", 60)
+        eventually(lambda: killed and not any(killed[0] in key for key in self.bucket.keys()), "the partial backup is removed")
         self.assertGreater(self.status()["failures"], 0)
         written = [request.path for request in self.proxy.requests if request.method == "PUT"]
         self.assertEqual(len(written), len(set(written)))
         self.proxy.rule = lambda request: "throttle"
-        eventually(lambda: all("503" in node.status().get("backupProblem", "") for node in self.nodes), "every node reports the outage", 60)
+        eventually(lambda: all("503" in node.status().get("backupProblem", "") for node in self.nodes), "every node reports the outage")

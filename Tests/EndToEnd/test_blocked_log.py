@@ -6,6 +6,7 @@ import subprocess
 
 import harness
 import serving
+from limits import WAIT_SECONDS
 
 LINES = 8000
 
@@ -16,7 +17,7 @@ class BlockedLog(harness.WithDirectory):
             return serving.request(self.address, method, path, body)
 
     def weir(self, *arguments):
-        return subprocess.check_output([harness.WEIR, *arguments, "--server", self.address], text=True, timeout=90)
+        return subprocess.check_output([harness.WEIR, *arguments, "--server", self.address], text=True, timeout=WAIT_SECONDS)
 
     def setUp(self):
         reading, writing = os.pipe()
@@ -44,4 +45,4 @@ class BlockedLog(harness.WithDirectory):
 
     def test_the_node_stops_on_request(self):
         self.node.terminate()
-        self.assertEqual(self.node.wait(30), 0)
+        self.assertEqual(self.node.wait(WAIT_SECONDS), 0)

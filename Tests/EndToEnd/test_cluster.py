@@ -10,6 +10,7 @@ import threading
 import harness
 import nodes
 import serving
+from limits import WAIT_SECONDS
 
 BACKEND = """
 (define runs (distributed-map "runs"))
@@ -96,7 +97,7 @@ class Cluster(harness.WithCluster):
         trace = "0af7651916cd43dd8448eb211c80319c"
         serving.request(front, "GET", "/tally", headers={"traceparent": f"00-{trace}-b7ad6b7169203331-01"})
         names = ("front GET /tally", "backend tally", "tally add")
-        serving.eventually(lambda: all(name in self.weir("trace", trace, check=False).stdout for name in names), "all spans arrive", 10)
+        serving.eventually(lambda: all(name in self.weir("trace", trace, check=False).stdout for name in names), "all spans arrive")
 
     def test_a_second_program_cannot_take_the_name_of_a_service(self):
         self.submit("backend.fl", BACKEND)
@@ -162,7 +163,7 @@ class Cluster(harness.WithCluster):
         addresses = self.addresses("versioned")
 
         def load(number):
-            connection, seen = http.client.HTTPConnection(addresses[number % 3], timeout=30), collections.Counter()
+            connection, seen = http.client.HTTPConnection(addresses[number % 3], timeout=WAIT_SECONDS), collections.Counter()
             while not done.is_set():
                 connection.request("GET", f"/key-{number}")
                 response = connection.getresponse()

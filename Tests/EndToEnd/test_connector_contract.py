@@ -11,6 +11,7 @@ import unittest
 import broker
 import contract
 import harness
+from limits import WAIT_SECONDS
 
 CUSTOM = unittest.skipUnless(harness.WEIR.endswith("customweir"), "`make test-custom` runs it with Tests/CustomWeir")
 
@@ -65,7 +66,7 @@ class KafkaContract(contract.Contract):
 
     def read(self, name, is_keyed=False):
         command = ["kcat", "-C", "-b", self.address, "-t", name, "-e", "-q", "-X", "fetch.wait.max.ms=10", "-f", r"%k|%s\n"]
-        pairs = [line.split("|") for line in subprocess.check_output(command, text=True, timeout=60).splitlines()]
+        pairs = [line.split("|") for line in subprocess.check_output(command, text=True, timeout=WAIT_SECONDS).splitlines()]
         return contract.parsed(value for _, value in (dict(pairs).items() if is_keyed else pairs) if value)
 
 
@@ -171,7 +172,7 @@ class CustomTypedContract(contract.Contract):
 class ConnectorOptions(harness.WithDirectory):
     def output(self, command, name, text):
         arguments = [harness.WEIR, command, self.write(name, text)]
-        done = subprocess.run(arguments, cwd=self.directory, capture_output=True, text=True, timeout=60)
+        done = subprocess.run(arguments, cwd=self.directory, capture_output=True, text=True, timeout=WAIT_SECONDS)
         return done.returncode, done.stdout + done.stderr
 
     def test_all_options_accept_the_same_durations(self):

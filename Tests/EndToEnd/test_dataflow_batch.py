@@ -6,6 +6,7 @@ import subprocess
 from collections import defaultdict
 
 from harness import WEIR, WithCluster, WithDirectory
+from limits import WAIT_SECONDS
 
 SHOP = """
   (source orders (distributed-files "{0}/orders/*.jsonl"))
@@ -89,7 +90,8 @@ def records_in(folder):
 
 class WithPrograms(WithDirectory):
     def weir(self, *arguments, code=0):
-        done = subprocess.run([WEIR, *map(str, arguments)], cwd=self.directory, capture_output=True, text=True, timeout=60, input="")
+        done = subprocess.run([WEIR, *map(str, arguments)], cwd=self.directory, capture_output=True, text=True,
+                              timeout=WAIT_SECONDS, input="")
         self.assertEqual(done.returncode, code, done.stdout + done.stderr)
         return done
 

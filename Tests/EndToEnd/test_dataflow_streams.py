@@ -13,6 +13,7 @@ import tempfile
 
 import harness
 import serving
+from limits import WAIT_SECONDS
 
 ARCHIVE = harness.ROOT / "Tests/Released/stream-graphs/data.tar.xz"
 START, MINUTE, HOUR = 1_700_000_000_000, 60_000, 3_600_000
@@ -115,7 +116,7 @@ def written(folder, sink):
 
 
 def run(folder, *options, command="run"):
-    return subprocess.run([harness.WEIR, command, "job.fl", *options], cwd=folder, capture_output=True, text=True, timeout=60)
+    return subprocess.run([harness.WEIR, command, "job.fl", *options], cwd=folder, capture_output=True, text=True, timeout=WAIT_SECONDS)
 
 
 def differences(folder, orders, refunds):
@@ -254,7 +255,8 @@ class DataflowStreams(harness.WithDirectory):
         append(self.folder, self.orders[:100], self.refunds[:10])
         self.assertIn("  best/top(window-end)\n    from sums/window(shop) ", self.succeed(command="explain").stdout)
         self.succeed("--state", "state")
-        why = subprocess.run([harness.WEIR, "why", "state", "--json"], cwd=self.folder, capture_output=True, text=True, timeout=60)
+        why = subprocess.run([harness.WEIR, "why", "state", "--json"], cwd=self.folder, capture_output=True, text=True,
+                             timeout=WAIT_SECONDS)
         self.assertIn("best/top(window-end)", why.stdout, why.stderr)
 
 

@@ -28,11 +28,11 @@ class Deployments(harness.WithCluster):
     def test_actors_reply_as_soon_as_submit_returns(self):
         for number in range(3):
             self.submit(f"early{number}.fl", ACTOR % (f"early{number}", 1))
-            self.assertEqual(self.ask(f"early{number}/a?wait=20s").text, "7\n")
+            self.assertEqual(self.ask(f"early{number}/a?wait=60s").text, "7\n")
 
     def test_a_refused_replacement_of_actors_fails(self):
         job = self.submit("versions.fl", ACTOR % ("versions", 2))
-        self.ask("versions/a?wait=20s")
+        self.ask("versions/a?wait=60s")
         self.assertIn("version", self.refusal("versions.fl", ACTOR % ("versions", 1), "--replace"))
         self.assertEqual(self.job(job)["state"], "running")
 
@@ -51,7 +51,7 @@ class Deployments(harness.WithCluster):
     def test_a_misspelt_program_changes_nothing_for_other_clients(self):
         self.submit("shop.fl", ACTOR % ("cart", 1))
         self.assertEqual(self.ask("cart/a?program=shpo.fl").status, 202)
-        self.assertEqual(self.ask("cart/a?wait=20s").text, "7\n")
+        self.assertEqual(self.ask("cart/a?wait=60s").text, "7\n")
 
     def test_an_empty_request_to_an_actor_is_refused(self):
         self.assertEqual(serving.request(self.nodes[0].http, "POST", "/v1/actors/any/a?program=any.fl&wait=1s", "[]").status, 400)

@@ -9,6 +9,7 @@ import time
 import harness
 import serving
 import test_sql_stream_model as model
+from limits import WAIT_SECONDS
 
 START = 1_699_999_200_000
 TIMED = "(id INT, ts TIMESTAMP, WATERMARK FOR ts AS ts)"
@@ -46,7 +47,7 @@ class WithEvents(harness.WithDirectory):
     def run_job(self, text, *options, seed=None):
         delays = {} if seed is None else {"WEIR_DELAY_SEED": str(seed)}
         return subprocess.run(self.command(text, *options), cwd=self.folder, env=os.environ | delays, capture_output=True, text=True,
-                              timeout=120)
+                              timeout=WAIT_SECONDS)
 
     def start(self, text, *options):
         command = self.command(text, "--state", "state", "--checkpoint-interval", "200ms", "--drain", *options)
@@ -67,7 +68,7 @@ class WithEvents(harness.WithDirectory):
     def drain(self):
         self.settle()
         self.process.terminate()
-        return json.loads(self.process.communicate(timeout=60)[0])["jobs"][0]
+        return json.loads(self.process.communicate(timeout=WAIT_SECONDS)[0])["jobs"][0]
 
     def values(self, field, name="out"):
         return sorted(json.loads(line)[field] for part in (self.folder / name).glob("part-*") for line in part.read_text().splitlines())

@@ -8,6 +8,7 @@ import time
 
 import harness
 import serving
+from limits import WAIT_SECONDS
 
 STATE = ["--state", "state", "--resume", "--checkpoint-interval", "30ms"]
 AWKWARD = [None, "", "/", "..", "../../up", "=", "a=b", "%", "%2F", "NULL", "null", "__HIVE_DEFAULT_PARTITION__", " ", "a+b", "*",
@@ -20,7 +21,8 @@ class WithFiles(harness.WithDirectory):
         self.root.mkdir()
 
     def weir(self, *arguments, code=0, **options):
-        done = subprocess.run([harness.WEIR, *arguments], cwd=self.root, capture_output=True, text=True, timeout=60, check=False, **options)
+        done = subprocess.run([harness.WEIR, *arguments], cwd=self.root, capture_output=True, text=True,
+                              timeout=WAIT_SECONDS, check=False, **options)
         self.assertEqual(done.returncode, code, done.stderr)
         return done
 

@@ -6,6 +6,7 @@ from unittest import mock
 
 import nodes
 import systems
+from limits import WAIT_SECONDS
 from serving import eventually
 from systems import FOLLOWED, batch, full_only, stream
 
@@ -173,7 +174,7 @@ class FinishedJobs(systems.WithSystems):
         self.write("other.jsonl", '{"id": 7}\n')
         text = awaited("one", self.calls["directory"]) + awaited("two", QUEUE) + awaited("three", QUEUE, "other.jsonl")
         job = json.loads(self.ask("/v1/jobs", "POST", json.dumps({"source": text})))["id"]
-        self.nodes[0].process.wait(60)
+        self.nodes[0].process.wait(WAIT_SECONDS)
         os.remove("old.jsonl")
         self.restart()
         self.weir("job", job, "--wait")

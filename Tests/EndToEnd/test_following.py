@@ -11,6 +11,7 @@ import unittest
 
 import serving
 from harness import ROOT, WEIR
+from limits import WAIT_SECONDS
 
 OVERSIZED = b"x" * (17 << 20)
 
@@ -52,7 +53,7 @@ class InDirectory(unittest.TestCase):
 
     def run_program(self, program, *options, code=0, stdin=b""):
         (self.directory / "job.fl").write_text(program)
-        done = subprocess.run([WEIR, "run", "job.fl", *options], cwd=self.directory, input=stdin, capture_output=True, timeout=60,
+        done = subprocess.run([WEIR, "run", "job.fl", *options], cwd=self.directory, input=stdin, capture_output=True, timeout=WAIT_SECONDS,
                               check=False)
         self.stderr = done.stderr.decode()
         self.assertEqual(done.returncode, code, self.stderr)

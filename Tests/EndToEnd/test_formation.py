@@ -8,6 +8,7 @@ import unittest
 import nodes
 import serving
 from harness import WEIR, WithDirectory
+from limits import WAIT_SECONDS
 
 
 def get(node, path):
@@ -19,7 +20,7 @@ def get(node, path):
 
 
 def wait_for(node, text):
-    nodes.wait_until(lambda: text in get(node, "/readyz"), f"/readyz reports '{text}'", 90)
+    nodes.wait_until(lambda: text in get(node, "/readyz"), f"/readyz reports '{text}'")
 
 
 class Formation(WithDirectory):
@@ -44,7 +45,7 @@ class Formation(WithDirectory):
         return peers
 
     def refusal(self, *options):
-        done = subprocess.run([WEIR, "node", *options], cwd=self.directory, capture_output=True, text=True, timeout=60)
+        done = subprocess.run([WEIR, "node", *options], cwd=self.directory, capture_output=True, text=True, timeout=WAIT_SECONDS)
         self.assertIn(done.returncode, (1, 2))
         return done.stderr
 
@@ -70,7 +71,7 @@ class Formation(WithDirectory):
 
         self.assertEqual([get(first, path)[:3] for path in ("/healthz", "/v1/nodes", "/v1/maps/m/k")], ["200", "503", "503"])
         first.process.terminate()
-        self.assertEqual(first.process.wait(60), 0)
+        self.assertEqual(first.process.wait(WAIT_SECONDS), 0)
 
     def test_a_node_without_the_secret_needs_a_token(self):
         first, = self.peers("s" * 32)

@@ -16,6 +16,7 @@ import zlib
 import harness
 import nodes
 import serving
+from limits import WAIT_SECONDS
 
 SUM = ":reduce (lambda (key values) (emit key (sum values)))"
 MAX = ":reduce (lambda (key values) (emit key (max values)))"
@@ -49,7 +50,7 @@ class Formats(unittest.TestCase):
     def weir(self, program, *options, piped="", command="run"):
         self.write("job.fl", program)
         done = subprocess.run([harness.WEIR, command, "job.fl", *options], cwd=self.directory, input=piped.encode(),
-                              capture_output=True, timeout=60)
+                              capture_output=True, timeout=WAIT_SECONDS)
         done.output, done.stderr_text = done.stdout.decode(), done.stderr.decode()
         done.lines = sorted(done.output.split("\n")[:-1])
         done.warnings = [line for line in done.stderr_text.splitlines() if line.startswith("warning")]

@@ -10,6 +10,7 @@ import harness
 import nodes
 import pgwire
 import test_view_jobs
+from limits import WAIT_SECONDS
 from postgres_server import Server
 from test_views import FULL
 
@@ -198,7 +199,8 @@ class JobNames(WithHealth):
 
     def test_the_sql_port_is_recognised_as_the_wrong_one(self):
         for command in ["jobs"], ["sql", "--remote", "SELECT 1"], ["sql", "CREATE VIEW one AS SELECT 1"]:
-            done = subprocess.run([self.alive().weir, *command, "--server", self.alive().sql], capture_output=True, text=True, timeout=120)
+            done = subprocess.run([self.alive().weir, *command, "--server", self.alive().sql], capture_output=True, text=True,
+                                  timeout=WAIT_SECONDS)
             self.assertIn("does not serve HTTP", done.stderr)
 
 
@@ -232,7 +234,7 @@ class LongHealth(WithHealth):
           "$0" jobs; kill $all; wait"""
 
         done = subprocess.run(["unshare", "-rn", "sh", "-c", script, self.alive().weir], cwd=self.directory,
-                              capture_output=True, text=True, timeout=120)
+                              capture_output=True, text=True, timeout=WAIT_SECONDS)
 
         self.assertRegex(done.stdout, r"ready http://127.0.0.1:8401 .*\nready http.*\nno jobs", done.stderr)
 

@@ -15,6 +15,7 @@ import harness
 import nodes
 import serving
 import test_sql
+from limits import WAIT_SECONDS
 
 ORIGIN = "https://a.example"
 SERVICES = f"""
@@ -229,5 +230,5 @@ class TerminalRules(harness.WithDirectory):
         terminal = self.open()
         terminal.enter("SELECT 1;")
         terminal.process.terminate()
-        self.assertEqual(terminal.process.wait(30), -signal.SIGTERM)
+        self.assertEqual(terminal.process.wait(WAIT_SECONDS), -signal.SIGTERM)
         self.assertTrue(termios.tcgetattr(terminal.descriptor)[3] & termios.ECHO)

@@ -18,6 +18,7 @@ import nodes
 import s3server
 from iceberg_catalog import error
 from lake import table
+from limits import WAIT_SECONDS
 from serving import eventually
 
 ARCHIVE = harness.ROOT / "Tests/Released/iceberg-sink/checkpoint.tar.xz"
@@ -49,7 +50,7 @@ class IcebergCommits(lake.WithCatalog):
     def test_a_fresh_run_ignores_the_marker_of_an_old_run(self):
         self.stream(1)
         self.stream(2)
-        self.assertIn("appears twice", self.job(STREAM, "--state", "other", *IDLE).communicate(timeout=200)[1])
+        self.assertIn("appears twice", self.job(STREAM, "--state", "other", *IDLE).communicate(timeout=WAIT_SECONDS)[1])
         self.assertEqual(self.ids(), [1, 1, 2, 2])
 
     def test_a_commit_with_an_unknown_outcome_takes_effect_once(self):
@@ -69,7 +70,7 @@ class IcebergCommits(lake.WithCatalog):
         self.assertEqual(len(list(self.folder.rglob("*.parquet"))), 4)
 
     def test_concurrent_writers_lose_no_commit(self):
-        barrier = threading.Barrier(3, timeout=120)
+        barrier = threading.Barrier(3, timeout=WAIT_SECONDS)
         self.once(*3 * [lambda commit: (barrier.wait(), commit())[1]])
         for name in ["shop.t", "./folder"]:
             text = table("id BIGINT", "'properties.commit.manifest.min-count-to-merge' = '3'", name)
@@ -210,8 +211,8 @@ class IcebergTables(lake.WithCatalog):
         for text, folder in [(sql, "a"), (lisp, "b")]:
             proxy.requests.clear()
             job = self.job(text, *STATE, "--checkpoint-interval", "10ms")
-            eventually(lambda folder=folder: any(self.folder.glob(f"{folder}/part-*")), "some rows are written", 60)
-            eventually(lambda: any(request.path == last for request in proxy.requests), "the last file stalls", 60)
+            eventually(lambda folder=folder: any(self.folder.glob(f"{folder}/part-*")), "some rows are written")
+            eventually(lambda: any(request.path == last for request in proxy.requests), "the last file stalls")
             job.kill()
         proxy.rule = lambda request: None
         self.insert(-1)
@@ -225,7 +226,7 @@ class IcebergTables(lake.WithCatalog):
         (self.folder / "in.jsonl").write_text('{"id": 2}\n')
         for text in [table() + "INSERT INTO t FROM 'in.jsonl';",
                      """(define-dataflow d (source s (distributed-files "in.jsonl" :format 'json)) (sink s (iceberg-table "shop.t")))"""]:
-            self.assertIn("keeps its rows", self.job(text, "--overwrite").communicate(timeout=200)[1])
+            self.assertIn("keeps its rows", self.job(text, "--overwrite").communicate(timeout=WAIT_SECONDS)[1])
 
     def test_a_filter_skips_manifests_and_files(self):
         self.insert("0), (1", options="partition_by = 'id'")

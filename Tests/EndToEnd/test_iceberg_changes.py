@@ -6,6 +6,7 @@ import lake
 import s3server
 from iceberg_catalog import error
 from lake import table
+from limits import WAIT_SECONDS
 from serving import eventually
 
 INPUT = "CREATE TABLE input (id BIGINT, v BIGINT) WITH (path = 'input.jsonl', follow = true);"
@@ -24,7 +25,7 @@ class IcebergChanges(lake.WithCatalog):
             file.write(json.dumps({"id": number, "v": value}) + "\n")
 
     def await_snapshots(self, count):
-        eventually(lambda: len(self.catalog.tables.get("shop.t", {}).get("snapshots", [])) == count, "the stream commits", 90)
+        eventually(lambda: len(self.catalog.tables.get("shop.t", {}).get("snapshots", [])) == count, "the stream commits")
 
     def running(self):
         self.add(1)
@@ -115,7 +116,7 @@ class IcebergChanges(lake.WithCatalog):
 
     def test_a_rollback_that_expiry_hides_is_reported_until_its_property_is_removed(self):
         def resume():
-            return self.job(STREAM, *STATE, "--until-idle", "200ms", "--quiet").communicate(timeout=200)[1]
+            return self.job(STREAM, *STATE, "--until-idle", "200ms", "--quiet").communicate(timeout=WAIT_SECONDS)[1]
 
         self.rows(table("id BIGINT, v BIGINT") + "INSERT INTO t VALUES (0, 0)")
         self.add(1)

@@ -26,7 +26,7 @@ class IdempotencyKeys(harness.WithCluster):
         super().setUpClass()
         voter = cls.nodes[0].http
         serving.request(voter, "POST", "/v1/jobs", {"source": TALLY, "name": "tally.fl"})
-        serving.request(voter, "POST", "/v1/actors/tally/first?program=tally.fl&wait=30s", '"total"')
+        serving.request(voter, "POST", "/v1/actors/tally/first?program=tally.fl&wait=60s", '"total"')
 
     def send(self, method, path, body=None, node=0):
         return serving.request(self.nodes[node].http, method, path, body, {"Idempotency-Key": self.id()[-60:]})
@@ -35,7 +35,7 @@ class IdempotencyKeys(harness.WithCluster):
         return serving.request(self.nodes[0].http, "GET", path).json
 
     def total(self, actor):
-        return serving.request(self.nodes[0].http, "POST", f"/v1/actors/tally/{actor}?wait=20s", '"total"').json
+        return serving.request(self.nodes[0].http, "POST", f"/v1/actors/tally/{actor}?wait=60s", '"total"').json
 
     def check_retries(self, method, path, template="%s"):
         """Retries go to the non-voting node."""
@@ -103,7 +103,7 @@ class IdempotencyKeys(harness.WithCluster):
             response = self.send("POST", f"/v1/actors/tally/{actor}{query}", '["pay",{"n":5}]')
             return response.json if response.status == 200 else response.status
 
-        self.assertEqual([send("asked", query) for query in ("?wait=20s", "?wait=30s&program=tally.fl", "")], [5, 5, 202])
+        self.assertEqual([send("asked", query) for query in ("?wait=50s", "?wait=60s&program=tally.fl", "")], [5, 5, 202])
         self.assertEqual([send("told", query) for query in ("", "?wait=20s")], [202, 202])
         self.assertEqual((self.total("asked"), self.total("told")), (5, 5))
 

@@ -102,7 +102,7 @@ class OnThreeNodes(WithHome, harness.WithCluster):
               (window (tumbling-window "1 min") (group-by :ts (aggregate :n (count)))))""")
 
         for command, text in [("why", "(* 1000"), ("why", "dropped all 9 records"), ("logs", "(* 1000")]:
-            serving.eventually(lambda: text in self.weir(command, job).stdout, f"weir {command} prints {text}", 30)  # noqa: B023
+            serving.eventually(lambda: text in self.weir(command, job).stdout, f"weir {command} prints {text}")  # noqa: B023
 
 
 class ChainedStreams(harness.WithDirectory):

@@ -6,6 +6,7 @@ import subprocess
 import broker
 import harness
 import nodes
+from limits import WAIT_SECONDS
 from serving import eventually
 from test_sql_stream_tables import ONCE, WithTopics, lines
 
@@ -15,7 +16,7 @@ START = 1_700_000_000_000
 class WithCommands(WithTopics):
     def command(self, *arguments, code=0):
         done = subprocess.run([harness.WEIR, *arguments, "-D", f"kafka.brokers={self.address}"], cwd=self.directory, text=True,
-                              capture_output=True, timeout=90, env={**os.environ, "WEIR_SERVER": self.address})
+                              capture_output=True, timeout=WAIT_SECONDS, env={**os.environ, "WEIR_SERVER": self.address})
         self.assertEqual(done.returncode, code, done.stderr)
         self.errors = " ".join(done.stderr.split())
         return done.stdout
@@ -223,9 +224,9 @@ class OnNode(WithCommands, harness.WithCluster):
             SELECT count(*) FROM range(1000000000000) r(i) JOIN 'size.csv' ON i = n WHERE n > 0"""
         size = self.write("size.csv", "n\n1\n")
         job = self.submit("once.sql", text.replace("size.csv", str(size)))
-        eventually(lambda: len(self.messages("once")) == 2, "two statements have committed", 60)
+        eventually(lambda: len(self.messages("once")) == 2, "two statements have committed")
         self.nodes[0].kill()
         self.write("size.csv", "n\n0\n")
         self.nodes[0].start()
-        eventually(lambda: self.job(job).get("state") == "finished", "the job finishes", 60)
+        eventually(lambda: self.job(job).get("state") == "finished", "the job finishes")
         self.assertEqual(self.messages("once", "%s"), ['{"n":1}'] * 2)

@@ -8,6 +8,7 @@ import subprocess
 
 import broker
 import topic_streams
+from limits import WAIT_SECONDS
 
 COPY = '(define-stream-processor copy :source (kafka-topic {}) :sink (kafka-topic "out") (filter :n))'
 
@@ -21,7 +22,8 @@ class KafkaFootprint(topic_streams.WithTopics):
 
     def ask(self, kind, version, body=b""):
         request = struct.pack(">hhi", kind, version, 1) + broker.text("test") + body
-        with socket.create_connection(tuple(self.address.split(":")), timeout=30) as connection, connection.makefile("rb") as replies:
+        with socket.create_connection(tuple(self.address.split(":")),
+                                      timeout=WAIT_SECONDS) as connection, connection.makefile("rb") as replies:
             connection.sendall(struct.pack(">i", len(request)) + request)
             return io.BytesIO(replies.read(int.from_bytes(replies.read(4)))[4:])
 
@@ -50,7 +52,7 @@ class KafkaFootprint(topic_streams.WithTopics):
 
     def consume(self, group):
         command = ["kcat", "-b", self.address, "-X", "auto.offset.reset=earliest", "-e", "-q", "-G", group, "a"]
-        subprocess.run(command, check=True, capture_output=True, timeout=60)
+        subprocess.run(command, check=True, capture_output=True, timeout=WAIT_SECONDS)
         self.send("a", [{"n": 3}])
 
     def test_a_stream_changes_only_its_output_and_its_marker(self):

@@ -9,6 +9,11 @@ import broker
 import harness
 import nodes
 import serving
+from limits import WAIT_SECONDS
+
+# These limits are assertions: a stream that blocked on an unreachable broker would exceed them.
+STATUS_SECONDS = 10
+STOP_SECONDS = 40
 
 
 class KafkaOperations(harness.WithDirectory):
@@ -38,8 +43,8 @@ class KafkaOperations(harness.WithDirectory):
         self.addCleanup(process.kill)
         return process
 
-    def ended(self, process, code=0):
-        text = " ".join(process.communicate(timeout=40)[0].split())
+    def ended(self, process, code=0, seconds=WAIT_SECONDS):
+        text = " ".join(process.communicate(timeout=seconds)[0].split())
         self.assertEqual(process.returncode, code, text)
         return text
 
@@ -98,10 +103,10 @@ class KafkaOperations(harness.WithDirectory):
         time.sleep(32)
 
         before = self.status()
-        serving.eventually(lambda: self.status() != before, "the status changes", 10)
+        serving.eventually(lambda: self.status() != before, "the status changes", STATUS_SECONDS)
         process.terminate()
 
-        self.ended(process)
+        self.ended(process, seconds=STOP_SECONDS)
 
     def test_a_stream_stops_while_its_sink_is_down_and_loses_nothing(self):
         for is_exact in ("true", "false"):
@@ -117,7 +122,7 @@ class KafkaOperations(harness.WithDirectory):
 
                 process.terminate()
 
-                self.assertIn("pending output is written when the stream resumes", self.ended(process, 143))
+                self.assertIn("pending output is written when the stream resumes", self.ended(process, 143, STOP_SECONDS))
                 self.broker.start_again()
                 target.start_again()
                 self.finish(sink=sink)
@@ -148,6 +153,6 @@ class KafkaOperations(harness.WithDirectory):
                               [self.write("option.fl", lisp % f':properties {{"{name}" "{link}"}}')],
                               [self.write("default.fl", lisp % ""), "-D", f"kafka.{name}={link}"]):
                 command = [harness.WEIR, "submit", *arguments, "-D", f"kafka.brokers={self.broker.address}", "--wait"]
-                done = subprocess.run([*command, "--server", node.http], capture_output=True, text=True, timeout=30)
+                done = subprocess.run([*command, "--server", node.http], capture_output=True, text=True, timeout=WAIT_SECONDS)
                 self.assertNotEqual(done.returncode, 0)
                 self.assertIn(words, " ".join((done.stdout + done.stderr).split()))

@@ -50,7 +50,7 @@ class KafkaOutages(harness.WithCluster):
             self.produce(2)
             self.producer.flush()
             self.produce(1.2, "unchecked")
-            serving.eventually(lambda: self.produce(0.5, "last") or all(self.count(name, "last") for name in names), "windows close", 90)
+            serving.eventually(lambda: self.produce(0.5, "last") or all(self.count(name, "last") for name in names), "windows close")
             self.assertEqual({name: self.count(name, "checked") for name in names}, dict.fromkeys(names, self.sent))
 
     def produce(self, seconds, kind="checked"):

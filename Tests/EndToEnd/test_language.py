@@ -9,6 +9,7 @@ import subprocess
 
 import harness
 import serving
+from limits import WAIT_SECONDS
 
 LIBRARY = """
 (define add (fnil + 0))
@@ -172,7 +173,7 @@ class Imports(harness.WithDirectory):
             cwd=self.directory,
             capture_output=True,
             text=True,
-            timeout=60,
+            timeout=WAIT_SECONDS,
         )
         self.assertEqual(done.stdout.strip(), SUMMARY, done.stderr)
 

@@ -12,6 +12,7 @@ import broker
 import harness
 import nodes
 import serving
+from limits import WAIT_SECONDS
 
 
 class ConcurrentPrograms(harness.WithCluster):
@@ -114,7 +115,7 @@ class KafkaFencing(harness.WithDirectory):
 
     def committed(self):
         command = ["kcat", "-C", "-b", self.address, "-t", "out", "-e", "-q", "-X", "fetch.wait.max.ms=10"]
-        return [int(line) for line in subprocess.check_output(command, timeout=30).split()]
+        return [int(line) for line in subprocess.check_output(command, timeout=WAIT_SECONDS).split()]
 
     def test_a_second_run_fences_the_first(self):
         options = ["-D", f"kafka.brokers={self.address}", "--checkpoint-interval", "100ms", "--resume",
@@ -130,4 +131,4 @@ class KafkaFencing(harness.WithDirectory):
             self.printed(self.PROGRAM, *options, "--state", "second", "--until-idle", "200ms")
         finally:
             first.process.send_signal(signal.SIGCONT)
-        self.assertEqual((first.process.wait(30), self.committed()), (1, [1, 2]), first.log)
+        self.assertEqual((first.process.wait(WAIT_SECONDS), self.committed()), (1, [1, 2]), first.log)

@@ -14,6 +14,7 @@ import unittest
 import harness
 import nodes
 import postgres_server
+from limits import WAIT_SECONDS
 from serving import eventually
 
 ARCHIVE = harness.ROOT / "Tests/Released/postgres-sink/checkpoint.tar.xz"
@@ -54,7 +55,7 @@ class Base(unittest.TestCase):
         return process
 
     def finish(self, process, *codes):
-        output = process.communicate(timeout=120)[0]
+        output = process.communicate(timeout=WAIT_SECONDS)[0]
         self.assertIn(process.returncode, codes or [0], process.log())
         return output
 
@@ -75,7 +76,7 @@ class Base(unittest.TestCase):
 
     def expect(self, name, expected):
         with contextlib.suppress(AssertionError):
-            eventually(lambda: rows(name) == expected, "the rows arrive", 60)
+            eventually(lambda: rows(name) == expected, "the rows arrive")
         self.assertEqual(rows(name), expected)
 
     @contextlib.contextmanager
@@ -84,7 +85,7 @@ class Base(unittest.TestCase):
         with subprocess.Popen(pg.command("psql", "-qXAt"), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as session:
             print(f"BEGIN; {lock}; SELECT 1;", file=session.stdin, flush=True)
             session.stdout.readline()
-            yield lambda: eventually(lambda: pg.sql("SELECT 1 FROM pg_locks WHERE NOT granted"), "the job waits", 60)
+            yield lambda: eventually(lambda: pg.sql("SELECT 1 FROM pg_locks WHERE NOT granted"), "the job waits")
             session.communicate(f"{then}; COMMIT;")
 
 
@@ -292,9 +293,9 @@ class Sinks(Base):
         self.expect("t", ["0|2", "1|4"])
         pg.kill()
         self.add({"k": 0, "v": -2})
-        eventually(lambda: "waiting for PostgreSQL" in job.log(), "the job reports the outage", 60)
+        eventually(lambda: "waiting for PostgreSQL" in job.log(), "the job reports the outage")
         batch = self.start(table("log") + "FROM log")
-        eventually(lambda: "waiting for PostgreSQL" in batch.log(), "the query reports the outage", 60)
+        eventually(lambda: "waiting for PostgreSQL" in batch.log(), "the query reports the outage")
         pg.start()
         self.finish(batch)
         self.expect("t", ["1|4"])
@@ -383,7 +384,7 @@ class OnNode(Base, harness.WithCluster):
             self.assertEqual(rows("t"), ["1", "1"])
             self.nodes[0].kill()
         self.nodes[0].start()
-        eventually(lambda: self.job(job).get("state") == "finished", "the job finishes", 60)
+        eventually(lambda: self.job(job).get("state") == "finished", "the job finishes")
         self.assertEqual([rows("t"), rows("u")], [["1", "1"], ["1"]])
         self.assertNotIn("sesame", json.dumps(self.job(job)) + pathlib.Path(f"{self.nodes[0].directory}.log").read_text())
 

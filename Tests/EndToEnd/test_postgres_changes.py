@@ -14,6 +14,7 @@ import unittest
 
 import harness
 import serving
+from limits import WAIT_SECONDS
 from postgres_server import Server
 
 RELEASED = harness.ROOT / "Tests/Released/postgres-changes/data.tar.xz"
@@ -53,7 +54,7 @@ class WithDatabase(harness.WithDirectory):
         return self.server.sql(script)
 
     def weir(self, *arguments):
-        return subprocess.run([harness.WEIR, *arguments], cwd=self.directory, capture_output=True, text=True, timeout=60,
+        return subprocess.run([harness.WEIR, *arguments], cwd=self.directory, capture_output=True, text=True, timeout=WAIT_SECONDS,
                               env=os.environ | {"WEIR_SERVER": f"127.0.0.1:{self.server.port}"})
 
     def start(self, program, *options, state=STATE, user="postgres", url=None):
@@ -71,10 +72,10 @@ class WithDatabase(harness.WithDirectory):
             self.assertIsNone(self.job.process.poll(), self.job.log)
             return probe()
 
-        return serving.eventually(check, what, 60)
+        return serving.eventually(check, what)
 
     def fails(self, text):
-        self.assertIn(self.job.process.wait(60), (1, 2), self.job.log)
+        self.assertIn(self.job.process.wait(WAIT_SECONDS), (1, 2), self.job.log)
         self.assertIn(text, self.job.log)
 
     def records(self):
@@ -233,7 +234,7 @@ class ChangeResults(WithDatabase):
             (flow counts t (window (tumbling-window "1 min") (group-by :table (aggregate :n (count)))))
             (sink counts (distributed-path "out" :format 'json)))""", "--until-idle", "100ms", "--drain", state=[])
 
-        self.assertEqual(self.job.process.wait(60), 0, self.job.log)
+        self.assertEqual(self.job.process.wait(WAIT_SECONDS), 0, self.job.log)
         self.assertEqual(sum(record["n"] for record in self.records()), 5_000)
 
     def test_an_incompatible_column_stops_the_job_until_it_is_restored(self):
@@ -333,7 +334,7 @@ class ChangeSlots(WithDatabase):
 
         blocked = f"""SELECT 1 FROM pg_stat_replication JOIN pg_stat_activity USING (pid)
                       WHERE wait_event = 'WalSenderWriteData' AND reply_time > timestamptz '{now}' + '2 s'"""
-        serving.eventually(lambda: self.sql(blocked), "the blocked server receives a status", 60)
+        serving.eventually(lambda: self.sql(blocked), "the blocked server receives a status")
 
     def test_an_interrupted_snapshot_starts_again_and_retains_nothing(self):
         self.sql(ITEMS)

@@ -131,7 +131,7 @@ class PostgresEffects(Base):
         source.sql("CREATE TABLE t (k int); CREATE PUBLICATION everything FOR ALL TABLES")
         subscriber.sql(f"CREATE TABLE t (k int); CREATE SUBSCRIPTION copy CONNECTION '{source.url()}' "
                        "PUBLICATION everything WITH (slot_name = 'other')")
-        eventually(lambda: source.sql("SELECT 1 FROM pg_stat_replication WHERE application_name = 'copy'"), "it subscribes", 60)
+        eventually(lambda: source.sql("SELECT 1 FROM pg_stat_replication WHERE application_name = 'copy'"), "it subscribes")
         self.url, insert = source.url(), table("t") + "INSERT INTO t VALUES (1)"
 
         create = self.failure(insert).split("then here, run ")[1].splitlines()[0]
@@ -139,7 +139,7 @@ class PostgresEffects(Base):
             server.sql(create)
         self.run_job(insert)
 
-        eventually(lambda: subscriber.sql("TABLE t") == ["1"], "the row is replicated", 60)
+        eventually(lambda: subscriber.sql("TABLE t") == ["1"], "the row is replicated")
 
     def test_declared_columns_and_arrays_of_other_types_cause_a_warning(self):
         pg.sql("""CREATE TYPE size AS ENUM ('small', 'large'); CREATE TABLE s (n inet, e size, a inet[]);

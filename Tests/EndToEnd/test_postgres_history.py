@@ -7,6 +7,7 @@ import harness
 import nodes
 import pgwire
 import test_postgres_changes as capture
+from limits import WAIT_SECONDS
 from postgres_server import VERSION, Server
 from serving import eventually
 from test_postgres import FOLLOWED, table
@@ -104,7 +105,7 @@ class PostgresRestores(capture.WithDatabase):
         client.run(capture.source(options=f", url = '{self.server.url()}'") + definition)
 
         self.sql("BEGIN; ALTER TABLE t DROP v; ALTER TABLE t RENAME w TO v; COMMIT")
-        eventually(lambda: client.run("FROM total") and "replaced by another column" in str(client.notices), "reads warn", 60)
+        eventually(lambda: client.run("FROM total") and "replaced by another column" in str(client.notices), "reads warn")
         client.run(definition)
 
         self.assertEqual(client.run("SELECT v::TEXT AS v FROM total"), client.run("SELECT '14' AS v"))
@@ -168,11 +169,11 @@ class PostgresStandbys(capture.WithDatabase):
         self.start_servers(VERSION)
         source = f"url = '{self.url}?target_session_attrs=prefer-standby', query = 'SELECT pg_is_in_recovery()::int AS id, 0 AS v'"
         self.start(table("q", "", source) + table("u") + "INSERT INTO u FROM q", state=[])
-        self.assertEqual(self.job.process.wait(60), 0, self.job.log)
+        self.assertEqual(self.job.process.wait(WAIT_SECONDS), 0, self.job.log)
         self.assertEqual(self.sql("TABLE u"), ["1|0"])
 
         self.start(table("u") + "INSERT INTO u VALUES (2, 2)", state=[], url=self.standby.url())
         self.until(lambda: "the server is a standby" in self.job.log, "the job waits")
         self.promote()
 
-        self.assertEqual(self.job.process.wait(60), 0, self.job.log)
+        self.assertEqual(self.job.process.wait(WAIT_SECONDS), 0, self.job.log)

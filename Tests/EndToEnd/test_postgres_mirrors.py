@@ -72,7 +72,7 @@ class Copies(Base):
             INSERT INTO s VALUES ('null', '[{THIRD}]', '{{"null"}}', '[null, "{THIRD}", 0.30000000000000004]');
             INSERT INTO s DEFAULT VALUES; CREATE TABLE t (LIKE s INCLUDING ALL)""")
         job = self.start(RECORDS, *STATE)
-        eventually(lambda: rows("t"), "the rows arrive", 60)
+        eventually(lambda: rows("t"), "the rows arrive")
         self.assertNotIn("NaN", job.log())
         for log in (job.log(), self.run_job(copy())):
             for pattern in ('"a".*null becomes nil', "column .b. .*a float", '"c".*null becomes nil'):
@@ -106,7 +106,7 @@ class Copies(Base):
 class Mirrors(Base):
     def mirror(self, text, *options):
         job = self.start(text, *RESUME, *options)
-        eventually(lambda: job.poll() is not None or rows("t") == rows("s"), "the rows arrive", 60)
+        eventually(lambda: job.poll() is not None or rows("t") == rows("s"), "the rows arrive")
         self.assertIsNone(job.poll(), job.log())
         return job
 
@@ -116,7 +116,7 @@ class Mirrors(Base):
 
     def reports(self, job, *texts):
         for text in texts:
-            eventually(lambda text=text: text in job.log() or job.poll() is not None, f"the job reports '{text}'", 60)
+            eventually(lambda text=text: text in job.log() or job.poll() is not None, f"the job reports '{text}'")
             self.assertIn(text, job.log())
 
     def test_state_is_neither_dropped_nor_added_after_the_snapshot(self):
@@ -207,9 +207,9 @@ class MirrorOnNode(Base, harness.WithCluster):
     def test_a_cancelled_job_keeps_its_slot_and_its_fingerprint(self):
         pg.sql(ITEMS)
         job = self.submit("mirror.sql", MIRROR, f"-Dpostgres.url={self.url}")
-        eventually(lambda: "slot retains" in self.weir("why", job).stdout, "the slot is reported", 60)
+        eventually(lambda: "slot retains" in self.weir("why", job).stdout, "the slot is reported")
         self.assertIn("slot still retains the log", self.weir("cancel", job).stderr)
         self.weir("job", job, "--wait", check=False)
         pg.sql("ALTER TABLE s ALTER v TYPE int USING v * 2")
         job = self.submit("mirror.sql", MIRROR, f"-Dpostgres.url={self.url}", "--from", job)
-        eventually(lambda: "rewrote the column v" in self.weir("why", job).stdout, "the change is reported", 60)
+        eventually(lambda: "rewrote the column v" in self.weir("why", job).stdout, "the change is reported")

@@ -145,7 +145,7 @@ class PunctualRecords(topic_streams.WithTopics):
 
     def feed_until_counted(self, **topics):
         sent = self.sent
-        serving.eventually(lambda: self.feed(1, **topics) or min(map(self.counted, self.jobs)) > sent, "windows close", 90)
+        serving.eventually(lambda: self.feed(1, **topics) or min(map(self.counted, self.jobs)) > sent, "windows close")
 
     def check_counts(self):
         for name, job in self.jobs.items():
@@ -173,7 +173,7 @@ class PunctualRecords(topic_streams.WithTopics):
         self.send("raw", events(1))
         self.wait_for_input("count", 1)
         broker.grow_topic(self.address, "raw", 2)
-        serving.eventually(lambda: "the new partition raw/1" in job.log.read_text(), "the job warns", 60)
+        serving.eventually(lambda: "the new partition raw/1" in job.log.read_text(), "the job warns")
 
     def test_windows_close_after_a_topic_of_a_pattern_is_deleted(self):
         self.create(in_a=1, in_b=1)
@@ -193,13 +193,13 @@ class PunctualRecords(topic_streams.WithTopics):
         job = self.start("copy", text, "--state", "copy", "--checkpoint-interval", "10ms")
         self.sent = 0
         self.feed(0.3, in_a=1, **doomed)
-        serving.eventually(lambda: len(self.read("clean")) == self.sent, "all topics are copied", 60)
+        serving.eventually(lambda: len(self.read("clean")) == self.sent, "all topics are copied")
 
         for topic in doomed:
             broker.delete_topic(self.address, topic)
             self.feed(0.3, in_a=1)
 
-        serving.eventually(lambda: job.poll() or len(self.read("clean")) == self.sent, "the other topic is copied", 60)
+        serving.eventually(lambda: job.poll() or len(self.read("clean")) == self.sent, "the other topic is copied")
         self.assertIsNone(job.poll(), job.log.read_text())
 
     def test_a_fast_clock_makes_no_record_late(self):

@@ -6,6 +6,7 @@ import subprocess
 import broker
 import harness
 import serving
+from limits import WAIT_SECONDS
 
 START = 1_700_000_040_000
 STATE = ["--state", "state", "--resume"]
@@ -30,7 +31,7 @@ def counts(graph):
 
 
 def weir(folder, *arguments):
-    done = subprocess.run([harness.WEIR, *arguments], cwd=folder, capture_output=True, text=True, timeout=60)
+    done = subprocess.run([harness.WEIR, *arguments], cwd=folder, capture_output=True, text=True, timeout=WAIT_SECONDS)
     assert done.returncode == 0, done.stderr
     return done.stdout
 

@@ -15,6 +15,7 @@ import tempfile
 
 import harness
 import serving
+from limits import WAIT_SECONDS
 
 RELEASE = harness.ROOT / "Tests/Released/5b432a24"
 STATE = ["--state", "state", "--resume"]
@@ -75,7 +76,7 @@ def append(folder, numbers):
 
 
 def weir(folder, *arguments):
-    done = subprocess.run([harness.WEIR, *arguments], cwd=folder, capture_output=True, text=True, timeout=120)
+    done = subprocess.run([harness.WEIR, *arguments], cwd=folder, capture_output=True, text=True, timeout=WAIT_SECONDS)
     assert done.returncode == 0, done.stdout + done.stderr[-3000:]
     return done.stderr
 

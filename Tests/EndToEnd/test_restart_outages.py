@@ -20,7 +20,7 @@ class RestartOutages(systems.WithSystems):
         self.start("--slots", "8")
         self.feed_next()
         jobs = [self.submit(self.write(name, text), *IMPATIENT) for name, text in programs.items()]
-        eventually(lambda: all(self.job(job).get("checkpoints") for job in jobs), "the streams take checkpoints", 60)
+        eventually(lambda: all(self.job(job).get("checkpoints") for job in jobs), "the streams take checkpoints")
         self.nodes[0].kill()
         fail()
         self.nodes[0].start()
@@ -87,10 +87,10 @@ class RestartOutages(systems.WithSystems):
         self.addCleanup(self.broker.process.send_signal, signal.SIGCONT)
         self.feed_next()
 
-        eventually(lambda: "Kafka topic t is unreachable" in self.why(job), "the status names the broker", 120)
+        eventually(lambda: "Kafka topic t is unreachable" in self.why(job), "the status names the broker")
         self.broker.process.send_signal(signal.SIGCONT)
         self.expect(lambda: self.rows("topic"), [1, 2])
-        eventually(lambda: "unreachable" not in self.why(job), "the problem ends", 120)
+        eventually(lambda: "unreachable" not in self.why(job), "the problem ends")
 
     def test_a_job_continues_after_its_sink_was_restored_if_duplicates_are_allowed(self):
         self.start()

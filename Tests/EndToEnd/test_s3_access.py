@@ -14,6 +14,7 @@ import harness
 import nodes
 import s3server
 import serving
+from limits import WAIT_SECONDS
 
 ROWS = "n\n" + "".join(f"{n}\n" for n in range(1000))
 SUM = "499500"
@@ -39,7 +40,7 @@ class WithBucket(harness.WithDirectory):
     def query(self, *options, url=None, **variables):
         text = f"SELECT sum(n) FROM '{url or self.bucket.url('a.csv')}'"
         done = subprocess.run([harness.WEIR, "sql", text, *options], env=self.environment(**variables), capture_output=True,
-                              text=True, timeout=120)
+                              text=True, timeout=WAIT_SECONDS)
         self.assertNotIn(s3server.SECRET, done.stderr)
         return done.stdout + done.stderr
 
@@ -165,7 +166,7 @@ class S3Credentials(WithBucket):
         agent = self.fake(lambda _: token.write_text("second") and (200, json.dumps(self.issue())))
         self.follow("renewed", AWS_CONTAINER_CREDENTIALS_FULL_URI=agent.endpoint, AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=token,
                     **self.NO_KEYS)
-        serving.eventually(lambda: "2" in self.used, "the second credentials are used", 90)
+        serving.eventually(lambda: "2" in self.used, "the second credentials are used")
         self.assertEqual([request.headers["authorization"] for request in agent.requests[:2]], ["first", "second"])
 
     def test_an_instance_uses_a_session_with_its_metadata_service(self):
@@ -238,7 +239,7 @@ class S3OnNodes(WithBucket):
         self.addCleanup(node.stop)
 
         def weir(*arguments):
-            done = subprocess.run([harness.WEIR, *arguments, "--server", node.http], capture_output=True, text=True, timeout=120,
+            done = subprocess.run([harness.WEIR, *arguments, "--server", node.http], capture_output=True, text=True, timeout=WAIT_SECONDS,
                                   env=self.environment())
             self.assertNotIn(s3server.SECRET, done.stdout + done.stderr)
             return done.stdout + done.stderr
@@ -263,9 +264,9 @@ class S3OnNodes(WithBucket):
         job = weir("submit", program).split()[0]
         serving.eventually(lambda: time.sleep(0.2) or "503" in weir("why", job), "weir why shows the manager's retries")
         self.proxy.rule = lambda _: "error" if nodes.workers_of([node]) else None
-        serving.eventually(lambda: time.sleep(0.2) or "InternalError" in weir("why", job), "weir why shows the worker's retries", 60)
+        serving.eventually(lambda: time.sleep(0.2) or "InternalError" in weir("why", job), "weir why shows the worker's retries")
         self.proxy.rule = lambda _: None
-        serving.eventually(lambda: nodes.job_of([node], job)["state"] == "finished", "the job finishes", 60)
+        serving.eventually(lambda: nodes.job_of([node], job)["state"] == "finished", "the job finishes")
 
     def test_a_stream_is_recognised_although_its_check_times_out(self):
         node, _ = self.start("slow-check", "--lend-s3-credentials")

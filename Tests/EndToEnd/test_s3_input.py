@@ -17,6 +17,7 @@ import harness
 import nodes
 import s3server
 import serving
+from limits import WAIT_SECONDS
 
 IS_FULL = os.environ.get("WEIR_CONTRACT") == "full"
 FULL = unittest.skipUnless(IS_FULL, "WEIR_CONTRACT=full runs it")
@@ -41,7 +42,7 @@ class WithBucket(harness.WithDirectory):
 
     def weir(self, *arguments, statuses=(0,)):
         done = subprocess.run([harness.WEIR, *arguments], cwd=self.folder, env=self.environment, capture_output=True, text=True,
-                              errors="replace", timeout=180)
+                              errors="replace", timeout=WAIT_SECONDS)
         self.assertIn(done.returncode, statuses, done.stdout + done.stderr)
         self.errors = done.stderr
         return done.stdout
@@ -146,7 +147,7 @@ class S3InputBatch(WithBucket):
                 self.bucket.put(f"{name}/{number:02}.{name}", content)
             for language in ["sql", "lisp"]:
                 # The reply for one file waits until two later files have been requested.
-                barrier = threading.Barrier(3, timeout=60)
+                barrier = threading.Barrier(3, timeout=WAIT_SECONDS)
                 self.proxy.rule = lambda r, barrier=barrier: [barrier.wait(), None][1] if re.search(r"/0[234]\.", r.path) else None
                 if language == "sql":
                     self.assertEqual(self.sql(f"SELECT sum(id) FROM '{self.url(name)}'"), ["40"])
@@ -156,7 +157,7 @@ class S3InputBatch(WithBucket):
 
     def test_an_object_that_changes_fails_the_job(self):
         def replace(request):
-            if start_of(request) > 0 and lock.acquire(timeout=60):
+            if start_of(request) > 0 and lock.acquire(timeout=WAIT_SECONDS):
                 self.bucket.put("a.txt", "b\n" * 100_000)
                 lock.release()
 
@@ -219,12 +220,12 @@ class S3InputStreams(WithBucket):
             try:
                 yield
                 process.send_signal(end)
-                self.errors = process.communicate(timeout=60)[1]
+                self.errors = process.communicate(timeout=WAIT_SECONDS)[1]
             finally:
                 process.kill()
 
     def wait_for(self, ids):
-        serving.eventually(lambda: len(self.ids()) >= len(ids), "the rows arrive", 60)
+        serving.eventually(lambda: len(self.ids()) >= len(ids), "the rows arrive")
         self.assertEqual(self.ids(), list(ids))
 
     def test_a_followed_prefix_is_read_exactly_once_across_restarts(self):
@@ -236,7 +237,7 @@ class S3InputStreams(WithBucket):
         self.bucket.put("in/z é.csv.gz", gzip.compress(table(range(600, 1200)), 0))
         self.proxy.rule = lambda request: "stall" if start_of(request) > 1_000_000 else None
         with self.running(program, "--memory", "32MiB", end=signal.SIGKILL):
-            serving.eventually(lambda: {0, 600} <= set(self.ids()), "a checkpoint completes while both reads stall", 60)
+            serving.eventually(lambda: {0, 600} <= set(self.ids()), "a checkpoint completes while both reads stall")
         self.assertFalse({599, 1199} & set(self.ids()))
         self.proxy.rule = lambda _: None
         with self.running(program, *WORKERS):
@@ -303,7 +304,7 @@ class S3InputStreams(WithBucket):
           :time :id :sink (distributed-path "out" :format 'json) (map (lambda (row) {{:id (get row :id)}})))""")
         self.proxy.rule = lambda request: "stall" if start_of(request) > 1_000_000 else None
         with self.running(program):
-            serving.eventually(self.ids, "a checkpoint completes", 60)
+            serving.eventually(self.ids, "a checkpoint completes")
         self.assertNotIn(999, self.ids())
         self.proxy.rule = lambda _: None
         self.bucket.put("a.jsonl", content.replace("xx", "yy"))
@@ -329,7 +330,7 @@ class S3InputStreams(WithBucket):
             self.bucket.put(f"in/{name}", "word")
         self.proxy.rule = lambda request: "stall" if request.path.endswith("/c") else None
         with self.running(harness.ROOT / "jobs/word-count/job.fl", "-D", f"input={self.url('in')}", "-D", "output=out", is_stream=False):
-            serving.eventually(lambda: any(request.path.endswith("/c") for request in self.reads()), "the read starts", 60)
+            serving.eventually(lambda: any(request.path.endswith("/c") for request in self.reads()), "the read starts")
         self.assertIn("cancel", self.errors)
 
 

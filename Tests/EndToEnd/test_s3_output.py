@@ -16,6 +16,7 @@ import contract
 import harness
 import nodes
 import s3server
+from limits import WAIT_SECONDS
 
 FULL = unittest.skipUnless(contract.IS_FULL, "`make verify-part-s3-output` runs it")
 NUMBERS = itertools.count()
@@ -58,7 +59,7 @@ class WithBucket(harness.WithDirectory):
         return process
 
     def ended(self, process, status=0):
-        output, errors = process.communicate(timeout=120)
+        output, errors = process.communicate(timeout=WAIT_SECONDS)
         self.assertEqual(process.returncode, status, output + errors)
         return errors if status else output
 
@@ -101,7 +102,7 @@ class WithBucket(harness.WithDirectory):
         return self.call(*self.running(options, state), "--until-idle", "200ms", *more, status=status)
 
     def await_rows(self):
-        nodes.wait_until(lambda: len(self.stored()) >= self.count, "the rows are published", 90)
+        nodes.wait_until(lambda: len(self.stored()) >= self.count, "the rows are published")
         self.assertEqual(self.stored(), list(range(self.count)))
 
     def stall(self, matches):
@@ -112,7 +113,7 @@ class WithBucket(harness.WithDirectory):
 
     def kill_at(self, matches, *arguments):
         reached, process = self.stall(matches), self.start(*arguments)
-        nodes.wait_until(lambda: reached.is_set() or process.poll() is not None, "the request is sent", 90)
+        nodes.wait_until(lambda: reached.is_set() or process.poll() is not None, "the request is sent")
         process.kill()
         self.ended(process, -signal.SIGKILL)
         self.heal()
@@ -280,10 +281,10 @@ class S3StreamOutput(WithBucket):
           (window (tumbling-window "1 h") (group-by :id (aggregate :n (count)))))"""), "--state", self.name,
             "--checkpoint-interval", "100ms")
         nodes.wait_until(
-            lambda: process.poll() is not None or any("counts/1970-01-01/part-" in name for name in self.names()), "a window ends", 90)
+            lambda: process.poll() is not None or any("counts/1970-01-01/part-" in name for name in self.names()), "a window ends")
         with (self.directory / "times.jsonl").open("a") as file:
             file.write('{"id": 77}\nbroken\n')
-        nodes.wait_until(lambda: process.poll() is not None or sum("/part-" in name for name in self.names()) == 3, "both are written", 90)
+        nodes.wait_until(lambda: process.poll() is not None or sum("/part-" in name for name in self.names()) == 3, "both are written")
         process.terminate()
         self.ended(process)
         contents = {name.split("/")[0]: self.bucket.get(f"{self.prefix}/{name}") for name in self.names() if "/part-" in name}
@@ -298,9 +299,10 @@ class S3StreamOutput(WithBucket):
             shutil.copytree(self.directory / f"{self.name}-state", self.directory / f"{self.name}-{copy}")
         self.feed(3)
         reached, released = threading.Event(), threading.Event()
-        self.proxy.rule = lambda request: (reached.set(), released.wait(90), None)[2] if request.query == {"uploads": ""} else None
+        self.proxy.rule = lambda request: (
+            (reached.set(), released.wait(WAIT_SECONDS), None)[2] if request.query == {"uploads": ""} else None)
         zombie = self.start(*self.running(), "--until-idle", "200ms")
-        self.assertTrue(reached.wait(90))
+        self.assertTrue(reached.wait(WAIT_SECONDS))
         self.heal()
         self.catch_up(state="copy")
         released.set()
@@ -322,7 +324,7 @@ class S3StreamOutput(WithBucket):
             process = self.start(*self.running(options), "--checkpoint-interval", "100ms", "--parallelism", "1")
             for _ in range(2):
                 self.feed(3)
-                nodes.wait_until(lambda: sum(name.endswith(".pending") for name in self.names()) == self.count, "parts are pending", 90)
+                nodes.wait_until(lambda: sum(name.endswith(".pending") for name in self.names()) == self.count, "parts are pending")
             self.assertEqual(self.parts(), [])
             process.kill()
             process.wait()
@@ -335,7 +337,7 @@ class S3StreamOutput(WithBucket):
         self.feed(3)
         self.proxy.rule = lambda _: "throttle" if any(map(is_completion, self.proxy.requests)) else None
         process = self.start(*self.running(), "--checkpoint-interval", "100ms")
-        nodes.wait_until(lambda: "SlowDown" in self.start("why", f"{self.name}-state").communicate()[0], "the retries are shown", 90)
+        nodes.wait_until(lambda: "SlowDown" in self.start("why", f"{self.name}-state").communicate()[0], "the retries are shown")
         process.terminate()
         self.assertIn("written when the stream resumes", self.ended(process, 1))
         self.heal()
@@ -364,7 +366,7 @@ class S3ClusterOutput(WithBucket, harness.WithCluster):
         for victim, matches in [("the worker", is_part), ("the manager", is_completion)]:
             reached = self.stall(matches)
             self.feed(10)
-            self.assertTrue(reached.wait(90))
+            self.assertTrue(reached.wait(WAIT_SECONDS))
             self.heal()
             for worker in nodes.workers_of(self.nodes):
                 os.kill(worker, signal.SIGKILL)
@@ -380,7 +382,7 @@ class S3ClusterOutput(WithBucket, harness.WithCluster):
         self.feed(10)
         self.prefix, self.url = self.prefix + "-next", self.url + "-next"
         self.submit("job.sql", self.stream(), "--from", self.directory / "saved", "--checkpoint-interval", "300ms")
-        nodes.wait_until(lambda: len(self.stored()) >= 10, "the rows after the savepoint are published", 90)
+        nodes.wait_until(lambda: len(self.stored()) >= 10, "the rows after the savepoint are published")
         self.assertEqual(self.stored(), list(range(40, 50)))
 
     def test_a_batch_job_that_runs_again_replaces_what_it_had_committed(self):
@@ -388,10 +390,10 @@ class S3ClusterOutput(WithBucket, harness.WithCluster):
         reached = self.stall(lambda request: "-last/" in request.path)
         text = self.copying(3, 6, ", APPEND") + self.copying(0, 3, url=f"{self.url}-new") + self.copying(0, 1, url=f"{self.url}-last")
         job = self.submit("batch.sql", text)
-        self.assertTrue(reached.wait(90))
+        self.assertTrue(reached.wait(WAIT_SECONDS))
         self.heal()
         nodes.kill(self.nodes, job, "the manager", random.Random(0))
-        nodes.wait_until(lambda: (nodes.job_of(self.nodes, job) or {}).get("state") in ("finished", "failed"), "the job ends", 90)
+        nodes.wait_until(lambda: (nodes.job_of(self.nodes, job) or {}).get("state") in ("finished", "failed"), "the job ends")
         self.assertEqual(self.job(job)["state"], "finished", self.job(job))
         self.assertEqual([self.stored(), self.ids(url=f"{self.url}-new")], [list(range(6)), [0, 1, 2]])
         self.assertIn("in a bucket", self.weir("results", job, check=False).stderr)

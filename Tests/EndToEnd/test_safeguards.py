@@ -22,6 +22,7 @@ from collections.abc import Callable
 import broker
 import harness
 import serving
+from limits import WAIT_SECONDS
 
 TIME = 1_700_000_000_000
 RECORDS = {
@@ -222,7 +223,8 @@ class Safeguards(harness.WithCluster):
     def command(self, *arguments):
         # SQL accesses maps through a node even under `weir run`.
         environment = os.environ | {"WEIR_SERVER": self.alive().http}
-        return subprocess.run([harness.WEIR, *arguments], cwd=self.folder, env=environment, capture_output=True, text=True, timeout=60)
+        return subprocess.run([harness.WEIR, *arguments], cwd=self.folder, env=environment, capture_output=True, text=True,
+                              timeout=WAIT_SECONDS)
 
     def run_locally(self, text, *options, is_stream=True):
         state = ["--state", "state"] if is_stream or MAP in text else []

@@ -72,7 +72,7 @@ class WithPlaces(test_backups.WithBucket):
     def kill_when(self, condition, *arguments):
         with subprocess.Popen([harness.WEIR, *arguments], cwd=self.directory, stderr=subprocess.DEVNULL) as process:
             try:
-                eventually(condition, "the stream reaches the point of its crash", 90)
+                eventually(condition, "the stream reaches the point of its crash")
             finally:
                 process.kill()
         self.assertEqual(process.returncode, -signal.SIGKILL)

@@ -12,6 +12,7 @@ import broker
 import harness
 import nodes
 import serving
+from limits import WAIT_SECONDS
 
 BLOCKS = harness.ROOT / "Tests/FluentSyntaxTests/Fixtures"
 
@@ -34,7 +35,7 @@ class Blocks:
 
     def expect(self, output, *lines):
         try:
-            serving.eventually(lambda: all(line in output() for line in lines), f"the program prints {lines}", 60)
+            serving.eventually(lambda: all(line in output() for line in lines), f"the program prints {lines}")
         except AssertionError as error:
             self.fail(f"{error}\n{output()}")
 
@@ -91,10 +92,10 @@ class Blocks:
         expected = {"user-id": "ann", "count": 3, "unique-pages": 2, "duration": 30}
 
         def has_result():
-            lines = subprocess.run(command, capture_output=True, text=True, timeout=30).stdout.splitlines()
+            lines = subprocess.run(command, capture_output=True, text=True, timeout=WAIT_SECONDS).stdout.splitlines()
             return any(expected.items() <= json.loads(line).items() for line in lines)
 
-        serving.eventually(has_result, "the window's result is in the topic", 60)
+        serving.eventually(has_result, "the window's result is in the topic")
 
     def fill(self, topic, events):
         """Starts a broker with one topic. The events have the same time, and one more, an hour later, closes their windows."""

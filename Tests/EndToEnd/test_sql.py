@@ -17,6 +17,7 @@ import time
 import nodes
 import serving
 from harness import WEIR, WithCluster, WithDirectory
+from limits import WAIT_SECONDS
 
 # This query runs until it is cancelled.
 ENDLESS = "SELECT sum(i % 7) AS total FROM range(1000000000000) AS t(i)"
@@ -45,7 +46,7 @@ class WithShop(WithDirectory):
 
     def weir(self, *arguments, code=0, **options):
         options.setdefault("input", "")
-        done = subprocess.run([WEIR, *arguments], cwd=self.directory, capture_output=True, text=True, timeout=60, **options)
+        done = subprocess.run([WEIR, *arguments], cwd=self.directory, capture_output=True, text=True, timeout=WAIT_SECONDS, **options)
         self.assertEqual(done.returncode, code, done.stdout + done.stderr)
         return done
 
@@ -171,7 +172,7 @@ class Command(WithShop):
             process.stdout.readline()
             process.stdout.close()
 
-            self.assertEqual((process.wait(30), process.stderr.read()), (141, b""))
+            self.assertEqual((process.wait(WAIT_SECONDS), process.stderr.read()), (141, b""))
 
     def test_a_copy_to_an_unknown_extension_is_refused(self):
         done = subprocess.run([WEIR, "sql", "COPY (SELECT 1) TO 'a.xlsx'"], cwd=self.directory, capture_output=True, text=True)
@@ -189,7 +190,7 @@ class Command(WithShop):
             nodes.wait_until(lambda: self.names_in("left"), "the copy starts")
             process.send_signal(signal.SIGINT)
 
-            self.assertEqual(process.wait(30), 130)
+            self.assertEqual(process.wait(WAIT_SECONDS), 130)
         self.assertEqual(self.names_in("left"), [])
 
     def test_an_insertion_does_not_replace_a_file(self):
@@ -271,7 +272,7 @@ class Terminal:
     def type(self, keys, until):
         """Sends keys, and returns the output up to a match of the pattern."""
         os.write(self.descriptor, keys.encode())
-        output, end = b"", time.monotonic() + 30
+        output, end = b"", time.monotonic() + WAIT_SECONDS
         while not re.search(until, output.decode(errors="replace"), re.DOTALL):
             if not select.select([self.descriptor], [], [], max(0, end - time.monotonic()))[0]:
                 raise AssertionError(f"no {until!r} in {output!r}")
@@ -310,7 +311,7 @@ class Prompt(WithDirectory):
         terminal.enter(".format json")
         self.assertRegex(terminal.enter("SELECT 2 AS b;"), r'(?s)\{"b":2\}.*time: ')
         os.write(terminal.descriptor, b"\x04")
-        self.assertEqual(terminal.process.wait(30), 0)
+        self.assertEqual(terminal.process.wait(WAIT_SECONDS), 0)
 
     def test_psql_commands_are_answered_immediately(self):
         terminal = self.open()
@@ -323,7 +324,7 @@ class Prompt(WithDirectory):
         terminal.type("SELECT length('\n\\q\n') AS\nexit\n;\n", until=r"\nexit\r\n4\r.*weir> ")
         for ending, keys in ((terminal, b"SELECT\n\\q\n"), (self.open(), b" EXIT \n")):
             os.write(ending.descriptor, keys)
-            self.assertEqual(ending.process.wait(30), 0)
+            self.assertEqual(ending.process.wait(WAIT_SECONDS), 0)
 
     def test_tab_completes_names_and_paths(self):
         self.write("airports.csv", "Höhe in m,code\n7,JFK\n")
@@ -408,7 +409,7 @@ class Cluster(WithCluster):
 
         (output,) = self.directory.glob("[123]/by_user")
         check = f"SELECT count(*), count(DISTINCT user_id) FROM '{output}'"
-        done = subprocess.run([WEIR, "sql", check, "--format", "csv"], capture_output=True, text=True, timeout=60)
+        done = subprocess.run([WEIR, "sql", check, "--format", "csv"], capture_output=True, text=True, timeout=WAIT_SECONDS)
         self.assertEqual(done.stdout.splitlines()[1:], ["3000,31"], done.stderr)
 
     def test_invalid_statements_are_refused(self):

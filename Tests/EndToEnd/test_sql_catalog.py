@@ -14,6 +14,7 @@ import librdkafka
 import nodes
 import pgwire
 import serving
+from limits import WAIT_SECONDS
 from postgres_server import Server
 
 IS_FULL = os.environ.get("WEIR_CONTRACT") == "full"
@@ -124,7 +125,8 @@ class Catalog(WithCatalog):
                      "CREATE MATERIALIZED VIEW v AS FROM read_csv('orders.csv')", saying="absolute")
         self.refuses("54000", f"CREATE VIEW {'n' * 256} AS SELECT 1",
                      *(f"CREATE {kind} v AS SELECT '{'x' * (256 << 10)}' AS a" for kind in ("VIEW", "TEMP VIEW")))
-        local = subprocess.run([harness.WEIR, "sql", f"CREATE SECRET s AS '{PASSWORD}'"], capture_output=True, text=True, timeout=60)
+        local = subprocess.run([harness.WEIR, "sql", f"CREATE SECRET s AS '{PASSWORD}'"], capture_output=True, text=True,
+                               timeout=WAIT_SECONDS)
         self.assertIn("weir node --sql", local.stderr)
         self.assertNotIn(PASSWORD, local.stderr)
 
@@ -368,7 +370,7 @@ class CatalogOnCluster(WithCatalog):
                 self.assertIn(error.sqlstate, ("55000", "57P03"), error)
                 return False
 
-        nodes.wait_until(matches, f"{query} returns {expected}", limit=120)
+        nodes.wait_until(matches, f"{query} returns {expected}")
 
     def check_secrets_are_hidden(self):
         for job in self.ask("read", "GET", "/v1/jobs").json:
@@ -392,7 +394,7 @@ class CatalogOnCluster(WithCatalog):
         self.weir("data", "save", saved)
         self.assertNotIn("sql-secret", saved.read_text())
         self.sql.run("DROP MATERIALIZED VIEW looked_up, followed")
-        nodes.wait_until(lambda: not self.database.sql("SELECT 1 FROM pg_replication_slots"), "the slot is dropped", limit=120)
+        nodes.wait_until(lambda: not self.database.sql("SELECT 1 FROM pg_replication_slots"), "the slot is dropped")
         self.nodes = [nodes.Node(harness.WEIR, self.directory / "restored", options=OPTIONS).start()]
         self.addCleanup(self.nodes[0].stop)
         self.weir("data", "restore", saved)
@@ -409,14 +411,14 @@ class CatalogOnCluster(WithCatalog):
             (flow both (join (sales :customer) (named :id)) (map (lambda (row) {{:name (get row :name) :total (get row :total)}})))
             (sink both (distributed-path "{self.directory}/lisp" :format 'json)))""", "--checkpoint-interval", "200ms")
         lines = ['{"name":"Ada","total":5}', '{"name":"Ada","total":6}']
-        nodes.wait_until(lambda: self.output("sql") == self.output("lisp") == lines[:1], "both streams write", limit=120)
+        nodes.wait_until(lambda: self.output("sql") == self.output("lisp") == lines[:1], "both streams write")
         self.database.sql(f"ALTER ROLE shop PASSWORD '{PASSWORD}-new'")
         self.addCleanup(self.database.sql, f"ALTER ROLE shop PASSWORD '{PASSWORD}'")
         self.assertNotIn(PASSWORD, str(self.sql.error("SELECT * FROM named")))
         self.sql.run(f"CREATE OR REPLACE SECRET db AS '{PASSWORD}-new'; DROP VIEW named")
         self.restart()
         self.sell("streamed", 6)
-        nodes.wait_until(lambda: self.output("sql") == self.output("lisp") == lines, "both streams resume", limit=120)
+        nodes.wait_until(lambda: self.output("sql") == self.output("lisp") == lines, "both streams resume")
         self.assertIn("Ada", self.weir("submit", self.write("batch.sql", "SELECT * FROM customers"), "--wait").stdout)
         self.check_secrets_are_hidden()
 

@@ -48,7 +48,7 @@ class SQLConnections(WithConnections):
     def await_metric(self, name, value):
         """The metrics are reported periodically, so the value may be an earlier one."""
         pattern = re.compile(rf"^weir_sql_{name}\S* {value}$", re.MULTILINE)
-        nodes.wait_until(lambda: pattern.search(self.node.request("GET", "/metrics")[1].decode()), f"{name} is {value}", 120)
+        nodes.wait_until(lambda: pattern.search(self.node.request("GET", "/metrics")[1].decode()), f"{name} is {value}")
 
     def occupy(self, count):
         connections = [self.connect() for _ in range(count)]

@@ -17,24 +17,24 @@ import harness
 import nodes
 import pgwire
 import serving
+from limits import WAIT_SECONDS
 
 ENDLESS = "SELECT max(i % 7) FROM range(100000000000000) t(i)"
 LARGE = "SELECT i, repeat('x', 100000) AS x FROM range({}) t(i)"
 TOKENS = {name: name.ljust(20, "-") for name in ("admin", "read")}
-SECONDS = 120
 full = unittest.skipUnless(os.environ.get("WEIR_CONTRACT") == "full", "set WEIR_CONTRACT=full")
 
 
 def ask(node, method, path, body=None, role="admin", **headers):
-    return serving.request(node.http, method, path, body, {"Authorization": f"Bearer {TOKENS[role]}", **headers}, SECONDS)
+    return serving.request(node.http, method, path, body, {"Authorization": f"Bearer {TOKENS[role]}", **headers})
 
 
 def await_metric(node, name, value):
-    serving.eventually(lambda: f"\nweir_sql_{name} {value}\n" in ask(node, "GET", "/metrics").text, f"{name} is {value}", SECONDS)
+    serving.eventually(lambda: f"\nweir_sql_{name} {value}\n" in ask(node, "GET", "/metrics").text, f"{name} is {value}")
 
 
 def begin(node, sql):
-    connection = http.client.HTTPConnection(node.http, timeout=SECONDS)
+    connection = http.client.HTTPConnection(node.http, timeout=WAIT_SECONDS)
     connection.request("POST", "/v1/sql?format=csv", sql, {"Authorization": f"Bearer {TOKENS['admin']}"})
     return connection
 
@@ -79,7 +79,7 @@ class SQLOverHTTP(harness.WithCluster):
 
     def command(self, *arguments, code=0):
         done = subprocess.run([harness.WEIR, *arguments], env=self.environment, cwd=self.path.parent, capture_output=True, text=True,
-                              timeout=SECONDS)
+                              timeout=WAIT_SECONDS)
         self.assertEqual(done.returncode, code, done.stderr)
         return done.stderr if code else done.stdout
 
@@ -196,7 +196,7 @@ class SQLOverHTTP(harness.WithCluster):
         self.sql("CREATE SECRET login AS 'battery staple'")
         options = f"connector = 'postgres', url = 'postgresql://{self.node.http}/d', table_name = 't', password = SECRET login"
         done = subprocess.run([harness.WEIR, "sql", "--server", self.node.http, f"CREATE TABLE p (a INT) WITH ({options}); FROM p"],
-                              env=self.environment, capture_output=True, text=True, timeout=SECONDS)
+                              env=self.environment, capture_output=True, text=True, timeout=WAIT_SECONDS)
         # Only the node has this guard, and it applies after the secret has been resolved.
         self.assertIn("--allow-hosts", done.stderr)
 
@@ -215,7 +215,7 @@ class SQLOverHTTP(harness.WithCluster):
             os.write(terminal, line.encode())
             seen = b""
             while not re.search(expected.encode() + rb"[\s\S]*weir> ", seen):
-                self.assertTrue(select.select([terminal], [], [], SECONDS)[0], seen)
+                self.assertTrue(select.select([terminal], [], [], WAIT_SECONDS)[0], seen)
                 seen += os.read(terminal, 4096)
 
         enter("", "")
@@ -240,9 +240,9 @@ class SQLOverHTTP(harness.WithCluster):
               :endpoints [(GET "/:name" (lambda (req) (view-lookup "revenue" {:customer (param req :name)})))])"""
         ask(self.node, "POST", "/v1/jobs", {"source": source})
         found = serving.eventually(lambda: re.search(r'"address":"([^"]+)"', ask(self.node, "GET", "/v1/services").text),
-                                   "it listens", SECONDS)
+                                   "it listens")
         address = found[1].removeprefix("http://")
-        serving.eventually(lambda: serving.request(address, "GET", "/Ada").status != 503, "the service has started", SECONDS)
+        serving.eventually(lambda: serving.request(address, "GET", "/Ada").status != 503, "the service has started")
         self.assertEqual(serving.request(address, "GET", "/Ada").json, [{"customer": "Ada", "total": 3.75}])
         self.assertEqual(serving.request(address, "GET", "/A'da").json, [])
 
@@ -254,7 +254,7 @@ class SQLProcess(harness.WithDirectory):
         return node
 
     def connect(self, node, **options):
-        return self.enterContext(serving.eventually(lambda: pgwire.Connection(node.sql_port, **options), "it listens", SECONDS))
+        return self.enterContext(serving.eventually(lambda: pgwire.Connection(node.sql_port, **options), "it listens"))
 
     def test_the_process_is_restarted_and_ends_with_its_node(self):
         node = self.start("restarted")
@@ -274,7 +274,7 @@ class SQLProcess(harness.WithDirectory):
         self.assertEqual(self.connect(node).value("SELECT 1"), "1")
         child = node.sql_process()
         node.kill()
-        serving.eventually(lambda: has_ended(child), "the SQL process ends", SECONDS)
+        serving.eventually(lambda: has_ended(child), "the SQL process ends")
 
     def test_a_cancel_request_is_forwarded_to_its_node(self):
         first = self.start("first")
@@ -294,7 +294,7 @@ class SQLProcess(harness.WithDirectory):
             cases = (("0.0.0.0:0", "not secured"), ("5401", "HOST:PORT"), (f"127.0.0.1:{taken.getsockname()[1]}", "already in use"))
             for address, message in cases:
                 done = subprocess.run([harness.WEIR, "node", "--data", self.directory / "refused"], capture_output=True, text=True,
-                                      env=os.environ | {"WEIR_NODE_SQL": address}, timeout=SECONDS)
+                                      env=os.environ | {"WEIR_NODE_SQL": address}, timeout=WAIT_SECONDS)
                 self.assertIn(message, done.stderr)
                 self.assertEqual((done.stdout, done.returncode > 0), ("", True))
 
@@ -365,7 +365,7 @@ class LiveDemo(unittest.TestCase):
                 with pgwire.Connection(port) as connection:
                     query = "SELECT orders FROM revenue WHERE product = 'tea'"
                     first = int(connection.value(query))
-                    serving.eventually(lambda: int(connection.value(query)) > first, "orders arrive", SECONDS)
+                    serving.eventually(lambda: int(connection.value(query)) > first, "orders arrive")
             finally:
                 demo.terminate()
         self.assertEqual(demo.returncode, 0)

@@ -8,6 +8,7 @@ import tempfile
 import unittest
 
 import harness
+from limits import WAIT_SECONDS
 
 
 class Regressions(unittest.TestCase):
@@ -30,7 +31,7 @@ class Regressions(unittest.TestCase):
                 query, *parts = re.split(r"(?m)^---- ?(\w*)$\n?", block)
                 command = [harness.WEIR, "sql", "--format", "csv", *options, "--", prelude + query]
                 with self.subTest(query):
-                    done = subprocess.run(command, cwd=directory, capture_output=True, text=True, timeout=120)
+                    done = subprocess.run(command, cwd=directory, capture_output=True, text=True, timeout=WAIT_SECONDS)
                     self.compare(done, {name: text.splitlines() for name, text in zip(parts[::2], parts[1::2], strict=True)})
 
     def compare(self, done, sections):

@@ -14,6 +14,7 @@ import tempfile
 import time
 
 import harness
+from limits import WAIT_SECONDS
 
 ARCHIVE = harness.ROOT / "Tests/Released/sql-streams/data.tar.xz"
 START, HOUR = 1_700_000_000_000, 3_600_000
@@ -140,7 +141,7 @@ class World:
         return ["--parallelism", str(parallelism), *extra]
 
     def weir(self, *arguments):
-        done = subprocess.run([harness.WEIR, *arguments], cwd=self.folder, capture_output=True, text=True, timeout=120)
+        done = subprocess.run([harness.WEIR, *arguments], cwd=self.folder, capture_output=True, text=True, timeout=WAIT_SECONDS)
         assert done.returncode == 0, f"{arguments}: {done.stderr[-1000:]}"
 
     def kill(self):

@@ -7,6 +7,7 @@ import tempfile
 import broker
 import harness
 import serving
+from limits import WAIT_SECONDS
 
 ONCE = ["--until-idle", "500ms", "--drain"]
 
@@ -39,7 +40,7 @@ class WithTopics(harness.WithDirectory):
 class Formats(WithTopics):
     def run_sql(self, text, *options):
         command = [harness.WEIR, "run", self.write("job.sql", text), *ONCE, *options]
-        return subprocess.run(command, cwd=self.directory, capture_output=True, text=True, timeout=60)
+        return subprocess.run(command, cwd=self.directory, capture_output=True, text=True, timeout=WAIT_SECONDS)
 
     def rows(self, columns, options, query="SELECT * FROM t"):
         """Returns the sum of the printed changes, as sorted lists of values."""
@@ -205,7 +206,7 @@ class LiveResults(WithTopics, harness.WithCluster):
                 topic = [row for _, row in sorted(self.latest("published").items()) if row]
                 return [json.loads(line) for line in printed.splitlines()] == topic == list(rows)
 
-            serving.eventually(read, f"the results are {rows}", seconds=60)
+            serving.eventually(read, f"the results are {rows}")
 
         self.produce("shops", '1|{"id":1,"region":"east"}\n2|{"id":2,"region":"west"}\n', "-K", "|")
         self.produce("orders", lines({"shop": 1, "cents": 5}, {"shop": 2, "cents": 7}))

@@ -10,6 +10,7 @@ import time
 
 import harness
 import test_sql_stream_model as model
+from limits import WAIT_SECONDS
 
 FOLLOW = "CREATE TABLE {0} {1} WITH (path = '{0}.jsonl', follow = true{2});\n"
 CHANGES = ", format = 'debezium-json'"
@@ -102,14 +103,14 @@ class StreamTime(harness.WithDirectory):
 
     def catch_up(self, text, *options):
         command = [*self.command(text), "--until-idle", "300ms", *options]
-        done = subprocess.run(command, cwd=self.folder, capture_output=True, text=True, timeout=120)
+        done = subprocess.run(command, cwd=self.folder, capture_output=True, text=True, timeout=WAIT_SECONDS)
         self.assertEqual(done.returncode, 0, done.stderr)
         return done.stderr
 
     def first_output(self, text):
         """Returns the first rows that a stream writes while it is still running."""
         with subprocess.Popen([*self.command(text), "--quiet"], cwd=self.folder, stderr=subprocess.DEVNULL) as process:
-            deadline = time.monotonic() + 120
+            deadline = time.monotonic() + WAIT_SECONDS
             while not written(self.folder / "out") and process.poll() is None and time.monotonic() < deadline:
                 time.sleep(0.1)
             process.kill()

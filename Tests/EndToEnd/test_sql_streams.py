@@ -16,6 +16,7 @@ import unittest
 import broker
 import harness
 import serving
+from limits import WAIT_SECONDS
 
 Order = dict[str, int | str]
 STATE = ["--state", "state", "--resume", "--checkpoint-interval", "50ms"]
@@ -69,7 +70,7 @@ class WithOrders(unittest.TestCase):
         (self.root / "shop.sql").write_text(self.text(follows, text))
 
     def command(self, *arguments: str, status: int = 0) -> subprocess.CompletedProcess[str]:
-        done = subprocess.run([harness.WEIR, *arguments], cwd=self.root, capture_output=True, text=True, timeout=60, check=False)
+        done = subprocess.run([harness.WEIR, *arguments], cwd=self.root, capture_output=True, text=True, timeout=WAIT_SECONDS, check=False)
         self.assertEqual(done.returncode, status, done.stderr)
         return done
 
@@ -194,7 +195,7 @@ class StreamingSQLOverFiles(WithOrders):
         def wait_for(text: bytes) -> None:
             start = len(screen)
             while text not in screen[start:]:
-                self.assertTrue(select.select([terminal], [], [], 20)[0] and len(screen) < 100_000, screen)
+                self.assertTrue(select.select([terminal], [], [], WAIT_SECONDS)[0] and len(screen) < 100_000, screen)
                 screen.extend(os.read(terminal, 65_536))
 
         wait_for(b"weir> ")

@@ -10,6 +10,7 @@ import unittest
 import broker
 import harness
 import serving
+from limits import WAIT_SECONDS
 
 STATE = ["--state", "state", "--resume"]
 ORDERS = """CREATE TABLE orders (shop TEXT, cents BIGINT, at TIMESTAMP, WATERMARK FOR at AS at - INTERVAL 1 SECOND)
@@ -32,7 +33,7 @@ class WithJob(unittest.TestCase):
                 print(json.dumps({"shop": shop, "cents": cents, "at": f"2024-01-01 00:{minute:02}:00"}), file=file)
 
     def command(self, *arguments: str, status: int = 0) -> str:
-        done = subprocess.run([harness.WEIR, *arguments], cwd=self.root, capture_output=True, text=True, timeout=60)
+        done = subprocess.run([harness.WEIR, *arguments], cwd=self.root, capture_output=True, text=True, timeout=WAIT_SECONDS)
         self.assertEqual(done.returncode, status, done.stdout + done.stderr)
         return done.stdout + done.stderr
 

@@ -7,6 +7,7 @@ import subprocess
 import harness
 import nodes
 import serving
+from limits import WAIT_SECONDS
 
 QUERY = """CREATE TABLE t (k TEXT) WITH (path = 'in.jsonl', follow = true);
 CREATE TABLE m (k TEXT PRIMARY KEY, n BIGINT) WITH (connector = 'map', name = 'm');
@@ -26,11 +27,11 @@ class StaleState(harness.WithDirectory):
                 file.write(f'{{"k": "{key}"}}\n')
             serving.eventually(lambda: serving.request(node.http, "GET", f"/v1/maps/m/{key}").status == 200, f"{key} arrives")
 
-        subprocess.run([*command, "state", "--until-idle", "300ms"], check=True, timeout=60, **options)
+        subprocess.run([*command, "state", "--until-idle", "300ms"], check=True, timeout=WAIT_SECONDS, **options)
         shutil.copytree(self.directory / "state", self.directory / "stale")
         self.addCleanup(self.enterContext(subprocess.Popen([*command, "state"], **options)).kill)
         deliver("b")
 
-        self.assertEqual(subprocess.run([*command, "stale"], timeout=60, **options).returncode, 1)
+        self.assertEqual(subprocess.run([*command, "stale"], timeout=WAIT_SECONDS, **options).returncode, 1)
 
         deliver("c")

@@ -7,6 +7,7 @@ import subprocess
 import harness
 import nodes
 import serving
+from limits import WAIT_SECONDS
 
 WORDS, _, COUNTER = re.findall(r"```lisp\n(.*?)```", (harness.ROOT / "docs/start.md").read_text(), re.DOTALL)
 
@@ -15,7 +16,7 @@ class Tutorial(harness.WithCluster):
     def command(self, *arguments):
         """Runs a command with all nodes in WEIR_SERVER, as the tutorial does."""
         environment = os.environ | {"WEIR_SERVER": ",".join(node.http for node in self.nodes)}
-        done = subprocess.run([harness.WEIR, *map(str, arguments)], env=environment, capture_output=True, text=True, timeout=90)
+        done = subprocess.run([harness.WEIR, *map(str, arguments)], env=environment, capture_output=True, text=True, timeout=WAIT_SECONDS)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         return done.stdout
 
@@ -65,7 +66,7 @@ class SecuredNode(harness.WithCluster):
         third.begin()
         self.addCleanup(third.stop)
 
-        self.assertNotEqual(third.process.wait(30), 0)
+        self.assertNotEqual(third.process.wait(WAIT_SECONDS), 0)
         self.assertEqual(len(first.status()["nodes"]), 2)
         serving.eventually(lambda: re.search(rb'weir_gossip_signatures_total\{result="valid"\} [1-9]', first.request("GET", "/metrics")[1]),
                            "a signature is verified")

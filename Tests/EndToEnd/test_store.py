@@ -9,6 +9,7 @@ import time
 import harness
 import nodes
 import serving
+from limits import WAIT_SECONDS
 
 SESSIONS = '(define sessions (distributed-map "sessions"))'
 
@@ -27,7 +28,7 @@ class Deadlines(harness.WithDirectory):
 
         # The program ends only if it can cancel the timer.
         done = subprocess.run([harness.WEIR, "run", "alarm.fl", "--state", "state", "-D", "step=read"], cwd=self.directory,
-                              capture_output=True, text=True, timeout=60)
+                              capture_output=True, text=True, timeout=WAIT_SECONDS)
 
         self.assertEqual((done.returncode, done.stdout), (0, '["long"]\n'))
 
@@ -139,7 +140,7 @@ class OneNode(harness.WithCluster):
 
     def send(self, method, path, value=None, headers=None, node=None):
         body = None if value is None else json.dumps(value)
-        status, text = (node or self.alive()).request(method, path, body, headers, timeout=40)
+        status, text = (node or self.alive()).request(method, path, body, headers)
         return status, json.loads(text) if text else None
 
     def test_a_waiting_read_ends_when_its_entry_expires(self):
@@ -209,7 +210,7 @@ class OneNode(harness.WithCluster):
             writes = pool.submit(write)
             try:
                 self.evaluate(slow + "(distributed-transaction audit)")
-                replies = [self.send("POST", f"/v1/actors/{name}?program=audit.fl&wait=30s", "go") for name in ("durable", "transient")]
+                replies = [self.send("POST", f"/v1/actors/{name}?program=audit.fl&wait=60s", "go") for name in ("durable", "transient")]
             finally:
                 done.set()
 

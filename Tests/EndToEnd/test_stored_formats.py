@@ -7,6 +7,7 @@ import tempfile
 import broker
 import harness
 import nodes
+from limits import WAIT_SECONDS
 
 ARCHIVE = harness.ROOT / "Tests/Released/timers-and-headers/data.tar.xz"
 STATE = ["--state", "state", "--resume", "--until-idle", "300ms"]
@@ -26,7 +27,7 @@ def put(node, value):
 
 
 def run(directory, *arguments, **options):
-    return subprocess.run([harness.WEIR, "run", *arguments], cwd=directory, capture_output=True, text=True, timeout=60, **options)
+    return subprocess.run([harness.WEIR, "run", *arguments], cwd=directory, capture_output=True, text=True, timeout=WAIT_SECONDS, **options)
 
 
 class StoredFormats(harness.WithDirectory):

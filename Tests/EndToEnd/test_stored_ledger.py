@@ -5,6 +5,7 @@ import tarfile
 import tempfile
 
 import harness
+from limits import WAIT_SECONDS
 from systems import FOLLOWED, batch, stream
 
 ARCHIVE = harness.ROOT / "Tests/Released/batch-ledger/data.tar.xz"
@@ -12,7 +13,7 @@ ARCHIVE = harness.ROOT / "Tests/Released/batch-ledger/data.tar.xz"
 
 def run(folder):
     command = [harness.WEIR, "run", f"job.{folder.name}", "--state", "state", "--resume", "--until-idle", "200ms"]
-    return subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=60)
+    return subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=WAIT_SECONDS)
 
 
 class StoredLedger(harness.WithDirectory):

@@ -5,6 +5,7 @@ import tarfile
 import tempfile
 
 import harness
+from limits import WAIT_SECONDS
 from systems import FOLLOWED
 
 ARCHIVE = harness.ROOT / "Tests/Released/stored-warnings/data.tar.xz"
@@ -12,7 +13,7 @@ ARCHIVE = harness.ROOT / "Tests/Released/stored-warnings/data.tar.xz"
 
 def run(folder):
     command = [harness.WEIR, "run", "job.sql", "--state", "state", "--resume", "--until-idle", "200ms"]
-    subprocess.run(command, cwd=folder, capture_output=True, timeout=60, check=True)
+    subprocess.run(command, cwd=folder, capture_output=True, timeout=WAIT_SECONDS, check=True)
     return subprocess.check_output([harness.WEIR, "why", "state", "--json"], cwd=folder, text=True)
 
 

@@ -14,6 +14,7 @@ import time
 import harness
 import nodes
 import serving
+from limits import WAIT_SECONDS
 
 ARCHIVES = harness.ROOT / "Tests/Released/joins"
 START = 1_700_000_000_000
@@ -31,7 +32,7 @@ def append(folder, side, events, padding=""):
 
 def run(folder, *options):
     command = [harness.WEIR, "run", "join.fl", "--state", "state", "--resume", "--until-idle", "100ms", *map(str, options)]
-    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=120)
+    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=WAIT_SECONDS)
     assert done.returncode == 0, done.stderr
     return done.stderr
 
@@ -40,7 +41,7 @@ def kill_at_second_checkpoint(folder, *options):
     """There is no --until-idle, because it could end the stream before a slow first checkpoint is complete."""
     command = [harness.WEIR, "run", "join.fl", "--state", "state", "--resume", "--checkpoint-interval", "10ms", *options]
     environment = os.environ | {"WEIR_FAILPOINT": "manifest-written:2"}
-    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=120, env=environment)
+    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=WAIT_SECONDS, env=environment)
     assert done.returncode == -signal.SIGKILL, done.stderr
 
 

@@ -7,6 +7,7 @@ import subprocess
 
 import harness
 import serving
+from limits import WAIT_SECONDS
 
 SEED, COUNT = 40, 60_000
 START, SLIDE, SIZE = 1_700_000_040_000, 10_000, 30_000
@@ -57,7 +58,7 @@ class StreamParallelism(harness.WithDirectory):
                     serving.eventually(lambda sink=sink: parts(sink), f"{sink} has committed records")
                 finally:
                     process.kill()
-        subprocess.run([*command, "--until-idle", "200ms", "--drain"], cwd=folder, check=True, timeout=60)
+        subprocess.run([*command, "--until-idle", "200ms", "--drain"], cwd=folder, check=True, timeout=WAIT_SECONDS)
         for part in parts("windows"):
             ends = [line.rpartition(":")[2] for line in part]
             self.assertTrue(ends == sorted(ends), "a subtask emits its windows in the order of their ends")

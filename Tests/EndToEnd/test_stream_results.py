@@ -7,6 +7,7 @@ import subprocess
 
 import harness
 import serving
+from limits import WAIT_SECONDS
 from test_sql_stream_tables import WithTopics, lines
 
 UNCHANGED = "__debezium_unavailable_value"
@@ -23,7 +24,7 @@ class WithResults(WithTopics):
         self.name = self.id().split(".test_")[1]
 
     def local(self, *arguments, status=0):
-        done = subprocess.run([harness.WEIR, *arguments], cwd=self.directory, capture_output=True, text=True, timeout=60)
+        done = subprocess.run([harness.WEIR, *arguments], cwd=self.directory, capture_output=True, text=True, timeout=WAIT_SECONDS)
         self.assertEqual(done.returncode, status, done.stdout + done.stderr)
         return done
 

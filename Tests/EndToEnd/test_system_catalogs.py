@@ -5,6 +5,7 @@ import harness
 import nodes
 import pgwire
 import postgres_server
+from limits import WAIT_SECONDS
 
 PSQL = postgres_server.PROGRAMS / "psql"
 CHAR, NAME, BIGINT, SMALLINT, TEXT, OID, TEXT_ARRAY, OID_ARRAY = 18, 19, 20, 21, 25, 26, 1009, 1028
@@ -32,7 +33,7 @@ class SystemCatalogs(harness.WithDirectory):
         commands = [f"--command=\\{name}" for name in ["d", "d orders", "df", "dx", "dT"]]
         address = f"postgresql://weir@127.0.0.1:{self.node.sql_port}/weir"
         done = subprocess.run([PSQL, "-XAtw", *commands, address], env=postgres_server.ENVIRONMENT,
-                              capture_output=True, text=True, timeout=240)
+                              capture_output=True, text=True, timeout=WAIT_SECONDS)
         self.assertEqual(done.stderr, "")
         self.assertEqual(done.stdout.splitlines(), [
             "public|ids|materialized view|weir", "public|orders|table|weir", "public|types|view|weir",

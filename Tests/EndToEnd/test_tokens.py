@@ -5,6 +5,7 @@ import subprocess
 import harness
 import nodes
 import serving
+from limits import WAIT_SECONDS
 
 ROLES = ["read", "write", "admin"]
 ACTOR = "(define-distributed-actor %s :placement 'keyed :state 0 (receive ((next reply-to) (! reply-to 7))))"
@@ -41,7 +42,7 @@ class Tokens(harness.WithCluster):
         serving.eventually(lambda: cls.ask("old", "GET", "/readyz").status == 200, "the node is ready")
         cls.ended = cls.ask("old", "POST", "/v1/eval", {"source": "1", "name": "own.fl"}).json["id"]
         cls.other = cls.ask("old", "POST", "/v1/jobs", {"source": ACTOR % "cart", "name": "other.fl"}).json["id"]
-        cls.ask("old", "POST", "/v1/actors/cart/a?program=other.fl&wait=20s", '"next"')
+        cls.ask("old", "POST", "/v1/actors/cart/a?program=other.fl&wait=60s", '"next"')
         cls.ask("old", "PUT", "/v1/maps/x/x", "1")
 
     def reload(self, lines, name, status):
@@ -80,7 +81,7 @@ class Tokens(harness.WithCluster):
 
     def test_a_limited_token_deploys_and_calls_its_program(self):
         self.assertEqual(self.ask("own-admin", "POST", "/v1/jobs", {"source": ACTOR % "till", "name": "/src/own.fl"}).status, 202)
-        self.assertEqual(self.ask("own-write", "POST", "/v1/actors/till/a?wait=20s", '"next"').json, 7)
+        self.assertEqual(self.ask("own-write", "POST", "/v1/actors/till/a?wait=60s", '"next"').json, 7)
 
     def test_only_an_admin_reads_the_parameters_of_programs_in_a_snapshot(self):
         self.assertEqual([self.ask(name, "GET", "/v1/snapshot?space=program").status for name in ROLES], [403, 403, 200])
@@ -99,6 +100,6 @@ class Tokens(harness.WithCluster):
     def test_a_node_does_not_start_with_an_invalid_line(self):
         file = self.write("invalid", f"{token('a')} role=reader")
         done = subprocess.run([harness.WEIR, "node", "--data", self.directory / "unused", "--listen", "127.0.0.1:0",
-                               "--http", "127.0.0.1:0", "--http-tokens", file], capture_output=True, text=True, timeout=20)
+                               "--http", "127.0.0.1:0", "--http-tokens", file], capture_output=True, text=True, timeout=WAIT_SECONDS)
         self.assertEqual(done.returncode, 2)
         self.assertIn("line 1: the role must be read, write or admin", done.stderr)

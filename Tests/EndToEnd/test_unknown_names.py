@@ -8,6 +8,7 @@ import harness
 import nodes
 import pgwire
 import serving
+from limits import WAIT_SECONDS
 
 WRONG = "misspelt"
 BATCH = "(define-mapreduce job :input {} :output {} :map (lambda (k v) (emit 1 1)) :reduce (lambda (k v) (emit k 1)))"
@@ -90,7 +91,7 @@ class UnknownNames(harness.WithDirectory):
         arguments = [str(part).replace("ADDRESS", cls.address).replace("NODE", cls.node.http) for part in arguments]
         return subprocess.run([harness.WEIR, *arguments], cwd=cls.directory,
                               env=os.environ | {"WEIR_SERVER": cls.node.http} | variables, input="", capture_output=True, text=True,
-                              timeout=60)
+                              timeout=WAIT_SECONDS)
 
     def reports(self, *arguments, **variables):
         with self.subTest(arguments):

@@ -164,7 +164,7 @@ class LongViewsOfSources(WithViewJobs):
         for _ in range(7):
             producer.send("t", 0, {"v": 1})
         producer.flush()
-        nodes.wait_until(lambda: self.rows("fast") == ["7"], "the records are visible", 60)
+        nodes.wait_until(lambda: self.rows("fast") == ["7"], "the records are visible")
 
         self.topic("newest", mock.address, ", 'from' = 'latest'")
         self.assertEqual(self.create("rest", "SELECT count(*) FROM newest"), ["0"])

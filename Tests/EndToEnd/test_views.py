@@ -22,7 +22,7 @@ class WithViews(WithCluster):
         return self.enterContext(pgwire.Connection((node or self.alive()).sql_port))
 
     def until(self, is_true, what):
-        nodes.wait_until(lambda: is_true() or time.sleep(0.1), what, 180)
+        nodes.wait_until(lambda: is_true() or time.sleep(0.1), what)
 
     def follow(self, name, *rows):
         self.append(name, *rows)

@@ -10,6 +10,7 @@ import broker
 import harness
 import librdkafka
 import serving
+from limits import WAIT_SECONDS
 
 
 def now():
@@ -34,7 +35,7 @@ class WithTopics(harness.WithDirectory):
 
     def read(self, topic):
         command = ["kcat", "-C", "-b", self.address, "-t", topic, "-e", "-q"]
-        return [json.loads(line) for line in subprocess.check_output(command, timeout=60).splitlines()]
+        return [json.loads(line) for line in subprocess.check_output(command, timeout=WAIT_SECONDS).splitlines()]
 
     def start(self, name, text, *options):
         program = self.folder / (name + (".fl" if text.startswith("(") else ".sql"))
@@ -47,7 +48,7 @@ class WithTopics(harness.WithDirectory):
         return process
 
     def ended(self, process):
-        self.assertEqual(process.wait(120), 0, process.log.read_text())
+        self.assertEqual(process.wait(WAIT_SECONDS), 0, process.log.read_text())
         return " ".join(process.log.read_text().split())
 
     def finish(self, name, text, *options):
@@ -57,4 +58,4 @@ class WithTopics(harness.WithDirectory):
         def has_read():
             return any(f"\n{field} {count}\n" in path.read_text() for path in self.folder.glob(f"{name}/*/status"))
 
-        serving.eventually(has_read, f"{name} reads {count} records", 120)
+        serving.eventually(has_read, f"{name} reads {count} records")

@@ -19,7 +19,7 @@ final class WeirProcess {
     }
 
     /// A timeout far above what any of these runs needs, even on a busy machine.
-    private static let secondsLimit = 120
+    static let secondsLimit = 120
 
     private let process = Process()
     private let ended = DispatchSemaphore(value: 0)

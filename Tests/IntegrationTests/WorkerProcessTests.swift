@@ -83,7 +83,7 @@ import Testing
         process.send(SIGKILL)
         _ = try process.wait()
 
-        let deadline = ContinuousClock.now + .seconds(20)
+        let deadline = ContinuousClock.now + .seconds(WeirProcess.secondsLimit)
         while workers.contains(where: { kill($0, 0) == 0 }), ContinuousClock.now < deadline { poll(nil, 0, 2) }
         #expect(workers.allSatisfy { kill($0, 0) != 0 })
     }

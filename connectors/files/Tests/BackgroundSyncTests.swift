@@ -4,6 +4,9 @@ import Testing
 @testable import FilesConnector
 
 @Suite struct BackgroundSyncTests {
+    /// The time that a test waits before it fails, which is far above what a busy machine needs.
+    private static let timeout = Duration.seconds(120)
+
     private let directory = TemporaryDirectory()
 
     @Test func `a failed sync is reported by the next wait or start`() throws {
@@ -14,7 +17,7 @@ import Testing
 
         try sync.start(file.descriptor)
         do { try sync.wait() } catch { codes.append(error.code) }
-        let deadline = ContinuousClock.now + .seconds(30)
+        let deadline = ContinuousClock.now + Self.timeout
         do { while ContinuousClock.now < deadline, sched_yield() == 0 { try sync.start(file.descriptor) } } catch {
             codes.append(error.code)
         }

@@ -107,7 +107,7 @@ import Testing
             closed.signal()
         }
 
-        #expect(closed.wait(milliseconds: 10_000))
+        #expect(closed.wait(milliseconds: StreamDriver.timeoutMilliseconds))
     }
 
     @Test func `a reader warns while the brokers are down, and resumes when they return`() throws {

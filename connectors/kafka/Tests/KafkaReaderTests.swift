@@ -276,7 +276,9 @@ import Testing
         try self.client.produce(self.topic, TestRecord.numbered(0..<1))
         // A late report of the end may come first.
         block.removeAll()
-        while block.count == 0, bell.wait(milliseconds: 20_000) { try reader.poll(into: block) }
+        while block.count == 0, bell.wait(milliseconds: StreamDriver.timeoutMilliseconds) {
+            try reader.poll(into: block)
+        }
 
         #expect(block.count == 1)
     }

@@ -181,7 +181,7 @@ final class WriterDriver {
         while ContinuousClock.now < deadline {
             index += try self.writer.write(block, from: index)
             if index == block.count, try self.writer.flush() { return }
-            guard self.bell.wait(milliseconds: 25_000) else {
+            guard self.bell.wait(milliseconds: StreamDriver.timeoutMilliseconds) else {
                 Issue.record("the waiting writer was not woken; \(index) of \(block.count) records were accepted")
                 return
             }

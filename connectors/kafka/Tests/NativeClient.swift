@@ -8,7 +8,7 @@ final class NativeClient {
         let description: String
     }
 
-    private static let timeoutMilliseconds: Int32 = 20_000
+    private static let timeoutMilliseconds = Int32(StreamDriver.timeoutMilliseconds)
 
     let handle: OpaquePointer
 

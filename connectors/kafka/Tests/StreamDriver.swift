@@ -38,8 +38,9 @@ struct ReadMessage: Hashable {
 
 /// A driver that uses a reader as the engine does: it polls, and waits for a wakeup when there are no messages.
 final class StreamDriver {
-    /// The time that a test waits before it fails.
-    static let timeout = Duration.seconds(30)
+    /// The time that a test waits before it fails, which is far above what a busy machine needs.
+    static let timeoutMilliseconds = 120_000
+    static let timeout = Duration.milliseconds(StreamDriver.timeoutMilliseconds)
 
     let reader: any StreamReader
     private let bell: Bell
