@@ -96,7 +96,7 @@ private struct ModelCluster {
 }
 
 struct ViewReconcilerTests {
-    @Test(arguments: Seeds.first(8))
+    @Test(arguments: Seeds.first(20))
     func `views keep their rows and converge although steps are lost, repeated and delayed`(seed: UInt64) throws {
         var (cluster, random, outdated) = (ModelCluster(), SplitMix64(seed: seed), JobCatalog())
 

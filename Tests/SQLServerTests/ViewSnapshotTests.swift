@@ -171,7 +171,7 @@ private struct ModelRun {
 }
 
 @Suite struct ViewSnapshotTests {
-    @Test(arguments: Seeds.first(1)) func `a view equals a multiset across aborted checkpoints and restarts`(
+    @Test(arguments: Seeds.first(2)) func `a view equals a multiset across aborted checkpoints and restarts`(
         seed: UInt64
     ) throws {
         var run = ModelRun(
