@@ -14,7 +14,6 @@ import harness
 import nodes
 from limits import WAIT_SECONDS
 
-IS_FULL = os.environ.get("WEIR_CONTRACT") == "full"
 ROWS = [(number, f"é 'a' \"b\", {number % 7}") for number in range(1, 26)]
 PLACES = ["local", "workers", "cluster"]
 ROLES = frozenset({"batch source", "stream source", "lookup", "batch sink", "stream sink"})
@@ -107,7 +106,7 @@ class Contract(harness.WithCluster):
         turns = itertools.cycle(reversed(self.places))
         for role in roles:
             for language in self.languages(role):
-                for place in self.places if IS_FULL else [next(turns)]:
+                for place in self.places if harness.IS_FULL else [next(turns)]:
                     yield language, role.split()[0], place
 
     def new_output(self):
@@ -194,10 +193,10 @@ class Contract(harness.WithCluster):
                 yield step, name, text, options
             else:
                 count = log.stat().st_size
-                steps += range(1, count + 1) if IS_FULL else {max(count * 2 // 3, 1), max(count - 2, 1)}
+                steps += range(1, count + 1) if harness.IS_FULL else {max(count * 2 // 3, 1), max(count - 2, 1)}
 
     def test_a_killed_stream_delivers_every_row(self):
-        for language in self.languages("stream sink")[: None if IS_FULL else 1]:
+        for language in self.languages("stream sink")[: None if harness.IS_FULL else 1]:
             for step, name, text, options in self.killed_tables(language, "stream"):
                 with self.subTest(language=language, step=step):
                     self.run_job(text, "stream", *options)
@@ -205,7 +204,7 @@ class Contract(harness.WithCluster):
                     self.assertEqual(rows if self.is_exactly_once else sorted(set(rows)), ROWS)
 
     def test_a_killed_batch_job_commits_all_rows_or_none(self):
-        for language in self.languages("batch sink")[: None if IS_FULL else 1]:
+        for language in self.languages("batch sink")[: None if harness.IS_FULL else 1]:
             for step, name, _, _ in self.killed_tables(language, "batch"):
                 with self.subTest(language=language, step=step):
                     self.assertIn(self.committed(name), ([], ROWS))

@@ -7,12 +7,17 @@ import tempfile
 import unittest
 
 import nodes
+import reporting
 import serving
 from limits import WAIT_SECONDS
 
 WEIR = os.environ["WEIR"]
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
+IS_FULL = os.environ.get("WEIR_CONTRACT") == "full"
+
+# A step of `make verify-full` must select each test that has this decorator, or that command fails.
+long_test = unittest.skipUnless(IS_FULL, reporting.LONG)
 
 nodes.Node.request_seconds = WAIT_SECONDS
 

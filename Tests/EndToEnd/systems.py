@@ -13,8 +13,6 @@ import schema_registry
 import test_backups
 from limits import WAIT_SECONDS
 
-full_only = test_backups.full_only
-
 
 class WithSystems(test_backups.WithBucket):
     def setUp(self):

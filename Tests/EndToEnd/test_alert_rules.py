@@ -4,6 +4,7 @@ import re
 import shutil
 import socket
 import subprocess
+import unittest
 
 import nodes
 import test_views
@@ -11,7 +12,7 @@ from harness import WEIR
 from postgres_server import Server
 
 RULES = pathlib.Path(__file__).parents[2] / "packaging/prometheus/alerts.yml"
-PROMTOOL = shutil.which(RULES.parents[2] / ".build/promtool/promtool") or "promtool"
+PROMTOOL = shutil.which(RULES.parents[2] / ".build/promtool/promtool") or shutil.which("promtool")
 
 
 class AlertRules(test_views.WithViews):
@@ -19,6 +20,7 @@ class AlertRules(test_views.WithViews):
     def start_nodes(cls):
         return []
 
+    @unittest.skipUnless(PROMTOOL, "promtool is not installed; run scripts/setup --alerts")
     def test_each_alert_fires_when_it_should(self):
         tests = RULES.with_name("alerts.test.yml")
 

@@ -23,8 +23,6 @@ import s3server
 from limits import WAIT_SECONDS
 from serving import eventually
 
-IS_FULL = os.environ.get("WEIR_CONTRACT") == "full"
-full_only = unittest.skipUnless(IS_FULL, "runs with WEIR_CONTRACT=full")
 RECORDED = harness.ROOT / "Tests/Released/backups/format-1.tar.xz"
 DENIED = (403, b"<Error><Code>AccessDenied</Code><Message>Access Denied</Message></Error>")
 SUMS = """(define-stream-processor sums
@@ -150,7 +148,7 @@ class BackupsOfOneStream(WithBucket):
         self.expect(lambda: self.files("new"), [6])
         self.assertEqual(json.loads(self.ask("/v1/maps/m/k")), 7)
 
-    @full_only
+    @harness.long_test
     def test_a_large_snapshot_moves_in_parts(self):
         self.start()
         values = [random.Random(seed).randbytes(250_000).hex() for seed in range(30)]
@@ -193,7 +191,7 @@ class BackupsOfALostCluster(WithBucket):
         for name in sinks:
             query = "SELECT id // 100, sum(id) FROM input GROUP BY 1" if name.startswith("keyed") else "FROM input"
             text += f"INSERT INTO {name} {query};"
-        options = ["--checkpoint-interval", "300ms", "-D", "postgres.password=hunter2", "--workers", 1 + IS_FULL]
+        options = ["--checkpoint-interval", "300ms", "-D", "postgres.password=hunter2", "--workers", 1 + harness.IS_FULL]
         return self.weir("submit", self.write("all.sql", text), *options).stdout.strip()
 
     def expect_rows(self, sinks, rows):
@@ -202,7 +200,7 @@ class BackupsOfALostCluster(WithBucket):
 
     def start_nodes(self):
         self.start("--backup-to", self.location, "--backup-retention", "1", "--allow-hosts", "127.0.0.1", "--lend-s3-credentials",
-                   count=3 if IS_FULL else 1)
+                   count=3 if harness.IS_FULL else 1)
 
     def test_each_sink_repeats_only_the_output_after_the_backup(self):
         sinks = self.sinks()
@@ -230,12 +228,12 @@ class BackupsOfALostCluster(WithBucket):
         self.assertIn("already running", self.weir(*restore, status=2).stderr)
         self.weir("backup", "create")
         self.assertEqual({key: self.bucket.get(key) for key in saved}, saved)
-        if IS_FULL:
+        if harness.IS_FULL:
             nodes.kill(self.nodes, None, "all nodes", random.Random(1))
             self.feed(5)
             self.expect_rows(sinks, [1, 2, 3, 3, 4, 5])
 
-    @full_only
+    @harness.long_test
     def test_output_that_was_undelivered_at_the_backup_is_delivered_once(self):
         sinks = self.sinks()
         self.start_nodes()
@@ -312,7 +310,7 @@ class BackupsOfALostCluster(WithBucket):
         self.addCleanup(os.chdir, os.getcwd())
         os.chdir(self.directory)
         self.feed(1, 2)
-        if not RECORDED.exists() and IS_FULL:
+        if not RECORDED.exists() and harness.IS_FULL:
             self.record()
             subprocess.run(["tar", "-cJf", RECORDED, "--owner=0", "--group=0", "copy"], check=True)
         with tarfile.open(RECORDED) as archive:
@@ -347,7 +345,7 @@ class BackupsOnASchedule(WithBucket):
         self.assertIn("nothing to back up", self.weir("backup", "create").stderr)
         series = self.status()["series"]
         others = {f"{self.prefix}2/{series}/backup-00000001/x", f"{self.prefix}/{series}2/backup-00000001/x", f"{self.prefix}/{series}/x"}
-        for key in [*others, *(f"{self.prefix}/{series}/backup-00000001/{number}" for number in range(1_100 if IS_FULL else 1))]:
+        for key in [*others, *(f"{self.prefix}/{series}/backup-00000001/{number}" for number in range(1_100 if harness.IS_FULL else 1))]:
             self.bucket.put(key, "x")
         self.ask("/v1/maps/m/k", "PUT", "1")
         urls = [self.weir("backup", "create").stdout.strip() for _ in range(3)]
@@ -377,7 +375,7 @@ class BackupsOnASchedule(WithBucket):
         for suffix, message in [("/x", "limited to one program"), ("2/x", "--lend-s3-credentials")]:
             self.assertIn(message, self.weir("submit", *self.sums("out"), "--from", self.location + suffix, status=1).stderr)
 
-    @full_only
+    @harness.long_test
     def test_one_node_takes_each_backup_while_nodes_are_lost(self):
         self.start("--backup-to", self.location, "--backup-interval", "1s", "--backup-retention", "2", count=3)
         self.ask("/v1/maps/m/k", "PUT", "1")

@@ -11,9 +11,10 @@ import unittest
 import broker
 import contract
 import harness
+import reporting
 from limits import WAIT_SECONDS
 
-CUSTOM = unittest.skipUnless(harness.WEIR.endswith("customweir"), "`make test-custom` runs it with Tests/CustomWeir")
+CUSTOM = unittest.skipUnless(harness.WEIR.endswith("customweir"), reporting.NOT_CUSTOM)
 
 
 class JSONFileContract(contract.Contract):

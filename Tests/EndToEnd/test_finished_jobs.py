@@ -4,11 +4,12 @@ import os
 import shutil
 from unittest import mock
 
+import harness
 import nodes
 import systems
 from limits import WAIT_SECONDS
 from serving import eventually
-from systems import FOLLOWED, batch, full_only, stream
+from systems import FOLLOWED, batch, stream
 
 RESUME = ["--state", "state", "--resume", "--until-idle", "200ms"]
 QUEUE = '(distributed-queue "q")'
@@ -60,7 +61,7 @@ class FinishedJobs(systems.WithSystems):
     def test_a_script_that_is_killed_after_each_commit_writes_once(self):
         self.kill_after_each_commit(self.script(), 2)
 
-    @full_only
+    @harness.long_test
     def test_inserts_that_start_with_a_stream_are_not_repeated(self):
         inserts = self.table("topic", "a") + self.table("postgres", "b") + "INSERT INTO a VALUES (7); INSERT INTO b FROM 'old.jsonl';"
         script = self.write("job.sql", inserts + FOLLOWED + "COPY (FROM input) TO 'out' (format = 'json')")
@@ -140,26 +141,26 @@ class FinishedJobs(systems.WithSystems):
     def test_a_program_writes_once_throughout_its_life(self):
         self.live(self.program())
 
-    @full_only
+    @harness.long_test
     def test_a_program_with_several_workers_writes_once_throughout_its_life(self):
         self.live(self.program(), "--workers", "2", count=3)
 
-    @full_only
+    @harness.long_test
     def test_a_mixed_program_writes_once_throughout_its_life(self):
         self.live(self.program('(put! (distributed-map "m") "k" 1)'), count=3)
 
-    @full_only
+    @harness.long_test
     def test_a_script_writes_once_throughout_its_life(self):
         self.live(self.script())
 
-    @full_only
+    @harness.long_test
     def test_workers_that_are_killed_before_the_first_checkpoint_write_once(self):
         with mock.patch.dict(os.environ, {"WEIR_FAILPOINT": "batch-committed:2"}):
             self.start()
         self.submit(self.program(), "--restart-delay", "10ms")
         self.check()
 
-    @full_only
+    @harness.long_test
     def test_a_replacement_runs_only_the_renamed_job(self):
         self.start()
         for name in ("first", "second"):

@@ -5,7 +5,9 @@ import socket
 import subprocess
 import unittest
 
+import harness
 import nodes
+import reporting
 import serving
 from harness import WEIR, WithDirectory
 from limits import WAIT_SECONDS
@@ -107,7 +109,7 @@ class Formation(WithDirectory):
             self.assertIn(message, self.refusal(*options))
 
 
-@unittest.skipUnless(os.environ.get("WEIR_CONTRACT") == "full", "starts 33 nodes")
+@harness.long_test
 class LargeCluster(WithDirectory):
     def start(self, weir, number, first=None):
         node = nodes.Node(weir, self.directory / f"{self._testMethodName}-{number}", join=first, options=["--voters", "1"])
@@ -123,12 +125,16 @@ class LargeCluster(WithDirectory):
 
         self.wait_for_lists([first] + [self.start(WEIR, number, first) for number in range(2, 34)])
 
-    @unittest.skipUnless(os.environ.get("WEIR_RELEASED"), "needs the binary of the last release")
+    @unittest.skipUnless(os.environ.get("WEIR_RELEASED"), reporting.NO_RELEASE)
     def test_released_followers_get_the_member_list_once_the_voter_is_upgraded(self):
         released = os.environ["WEIR_RELEASED"]
         first = self.start(released, 1)
         members = [first] + [self.start(released, number, first) for number in range(2, 33)] + [self.start(WEIR, 33, first)]
-        wait_for(members[-1], "voters must be upgraded")
+        # The release that added --peer also removed the limit of 24 followers.
+        if "--peer" in subprocess.check_output([released, "node", "--help"], text=True, timeout=WAIT_SECONDS):
+            self.wait_for_lists(members)
+        else:
+            wait_for(members[-1], "voters must be upgraded")
 
         first.kill()
         first.weir = WEIR

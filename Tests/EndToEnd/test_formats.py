@@ -6,7 +6,6 @@ import lzma
 import os
 import pathlib
 import re
-import shutil
 import subprocess
 import tempfile
 import threading
@@ -380,8 +379,7 @@ class Advice(Formats):
     def test_commands_that_unpack(self):
         text = b"".join(b"%d\n" % number for number in range(500))
         files = [zlib.compress(text), zlib.compress(text, 2), gzip.compress(gzip.compress(text))]
-        if shutil.which("lz4"):
-            files.append(subprocess.run(["lz4", "-l"], input=text, capture_output=True, check=True).stdout)
+        files.append(subprocess.run(["lz4", "-l"], input=text, capture_output=True, check=True).stdout)
         for content in files:
             self.write("packed", content)
             done = self.weir(job('(distributed-files "packed")', "1 1", SUM))
@@ -420,7 +418,6 @@ class Bytes(Formats):
     def test_text_that_starts_like_zlib_is_read(self):
         self.assertEqual(self.read("x^2 ± 1\n".encode()), ["x^2 ± 1"])
 
-    @unittest.skipUnless(shutil.which("lz4"), "needs lz4")
     def test_lz4_may_start_with_a_skippable_frame(self):
         packed = subprocess.run(["lz4"], input=b"a\n", capture_output=True, check=True).stdout
         self.assertEqual(self.read(b"\x50\x2a\x4d\x18\x03\0\0\0abc" + packed), ["a"])

@@ -4,15 +4,14 @@ import re
 import signal
 import subprocess
 import time
-import unittest
 
 import harness
 import nodes
 import pgwire
+import reporting
 import test_view_jobs
 from limits import WAIT_SECONDS
 from postgres_server import Server
-from test_views import FULL
 
 TIMED = "v INT, ts TIMESTAMP, WATERMARK FOR ts AS ts"
 MINUTES = "SELECT window_start, count(v) AS n FROM tumble({}, ts, INTERVAL '1 min') GROUP BY window_start, window_end"
@@ -204,7 +203,7 @@ class JobNames(WithHealth):
             self.assertIn("does not serve HTTP", done.stderr)
 
 
-@unittest.skipUnless(FULL, "set WEIR_CONTRACT=full")
+@harness.long_test
 class LongHealth(WithHealth):
     def test_the_age_of_a_checkpoint_spans_a_restart_during_an_outage(self):
         server = self.enterContext(Server())
@@ -229,6 +228,8 @@ class LongHealth(WithHealth):
 
     def test_commands_find_a_node_that_has_only_a_sql_port(self):
         # A network namespace makes the fixed ports private.
+        if subprocess.run(["unshare", "-rn", "true"], capture_output=True, timeout=WAIT_SECONDS).returncode:
+            self.skipTest(reporting.NO_NAMESPACES)
         script = """ip link set lo up; mkfifo ready
           for n in 1 2; do "$0" node --data fixed$n --sql 127.0.0.1:540$n >ready & all="$all $!"; head -1 ready; done
           "$0" jobs; kill $all; wait"""

@@ -7,7 +7,6 @@ import signal
 import tarfile
 import tempfile
 import threading
-import unittest
 from unittest import mock
 
 import contract
@@ -22,7 +21,6 @@ from limits import WAIT_SECONDS
 from serving import eventually
 
 ARCHIVE = harness.ROOT / "Tests/Released/iceberg-sink/checkpoint.tar.xz"
-FULL = unittest.skipUnless(contract.IS_FULL, "it runs with WEIR_CONTRACT=full")
 INPUT = "CREATE TABLE input (id BIGINT) WITH (path = 'input.jsonl', follow = true);"
 STREAM = INPUT + table("id BIGINT") + "INSERT INTO t FROM input;"
 STATE = ["--state", "state", "--resume"]
@@ -133,7 +131,7 @@ class IcebergCommits(lake.WithCatalog):
         self.finish(self.job(text, *STATE))
         self.assertEqual(self.ids("added IS NULL"), [1, 2])
 
-    @FULL
+    @harness.long_test
     def test_why_names_a_catalog_that_fails(self):
         self.catalog.rule = lambda _: error(500, "out of order")
         self.add(1)
@@ -144,15 +142,20 @@ class IcebergCommits(lake.WithCatalog):
         job.kill()
         self.assertEqual(self.ids(), [1])
 
-    @FULL
+    @harness.long_test
     def test_faults_of_the_bucket_neither_lose_nor_double_rows(self):
         bucket = s3server.bucket()
         self.use(proxy := self.enterContext(s3server.FaultProxy(bucket.server.endpoint)))
-        proxy.rule = lambda request: {0: "lose", 3: "throttle", 5: "cut"}.get(request.number % 7)
+        faults = {0: "lose", 3: "throttle", 5: "cut"}
+        proxy.rule = lambda request: faults.get(request.number % 7)
         self.insert(1, 2, 3, name=(name := bucket.url("a b+%é")))
         self.assertEqual(self.ids(name=name), [1, 2, 3])
+        # A cut has no effect on a response without a body.
+        injected = {(faults.get(request.number % 7), request.method, request.status, request.response_bytes > 0)
+                    for request in proxy.requests}
+        self.assertLessEqual({("lose", "PUT", 200, False), ("throttle", "PUT", 503, True), ("cut", "GET", 200, True)}, injected)
 
-    @FULL
+    @harness.long_test
     def test_workers_use_vended_credentials(self):
         bucket = s3server.bucket()
         self.use(bucket.server)
@@ -297,7 +300,7 @@ class IcebergContract(contract.Contract):
         return f'(iceberg-table "{self.prefix}{name}"{options})'
 
 
-@FULL
+@harness.long_test
 class IcebergBucketContract(IcebergContract):
     """Uses the catalog of SeaweedFS, with signed requests."""
 

@@ -1,17 +1,15 @@
 """Records that are produced in time order do not become late. WEIR_CONTRACT=full adds the slow scenarios."""
 
 import json
-import os
 import time
-import unittest
 
 import broker
+import harness
 import librdkafka
 import serving
 import topic_streams
 from topic_streams import now
 
-slow = unittest.skipUnless(os.environ.get("WEIR_CONTRACT") == "full", "set WEIR_CONTRACT=full")
 TIMED = "ts TIMESTAMPTZ, WATERMARK FOR ts AS ts - INTERVAL '2 s'"
 COPY = '(define-stream-processor copy :source (kafka-topic "raw") :sink {} :time :ts (filter :ts))'
 COUNT = """(define-stream-processor seconds :source (kafka-topic {}) :sink (kafka-topic "fl" :exactly-once false) :time :ts
@@ -212,7 +210,7 @@ class PunctualRecords(topic_streams.WithTopics):
         self.feed(1, raw=1)
         self.check_counts()
 
-    @slow
+    @harness.long_test
     def test_a_partition_with_only_a_fast_clock_makes_no_record_late(self):
         self.create(raw=2)
         self.count("raw")
@@ -230,7 +228,7 @@ class PunctualRecords(topic_streams.WithTopics):
         self.count("raw")
         serving.eventually(lambda: list(map(self.counted, self.jobs)) == [98, 98], "all windows but the last close")
 
-    @slow
+    @harness.long_test
     def test_an_explicit_limit_lets_a_future_time_close_windows(self):
         self.create(raw=1)
         self.count("raw", sql_options=", future_limit = '3 h'")
@@ -238,7 +236,7 @@ class PunctualRecords(topic_streams.WithTopics):
         self.send("raw", events(1, lambda _: now() + 7_200_000))
         serving.eventually(lambda: self.counted("sql") == self.sent, "the windows close")
 
-    @slow
+    @harness.long_test
     def test_a_chain_loses_nothing_through_a_kill_a_rescale_and_an_outage(self):
         self.create(raw=4, clean=4)
         self.count("clean")
@@ -254,7 +252,7 @@ class PunctualRecords(topic_streams.WithTopics):
         self.feed(22, raw=4)
         self.check_counts()
 
-    @slow
+    @harness.long_test
     def test_a_transaction_that_reaches_an_idle_partition_last_is_not_late(self):
         self.create(raw=2)
         self.count("raw")

@@ -3,10 +3,11 @@ import os
 import signal
 import time
 
+import harness
 import nodes
 import systems
 from serving import eventually
-from systems import FOLLOWED, full_only, stream
+from systems import FOLLOWED, stream
 
 IMPATIENT = ["--restarts", "0", "-D", "s3.retry-timeout=1s"]
 
@@ -45,14 +46,14 @@ class RestartOutages(systems.WithSystems):
         self.outlast(self.writers("postgres") | {"c.fl": changes}, self.database.kill, self.database.start, "PostgreSQL", 7)
         self.expect(lambda: self.rows("postgres"), [1, 1, 2, 2])
 
-    @full_only
+    @harness.long_test
     def test_streams_wait_for_a_broker(self):
         programs = self.writers("topic") | {"c.fl": stream(source=self.calls["topic"])}
         programs["d.sql"] = self.table("topic") + "COPY (FROM t) TO 'copy' (format = 'json')"
         self.outlast(programs, self.broker.stop, self.broker.start_again, "Kafka", 70)
         self.expect(lambda: self.files("out"), [1, 1, 2, 2])
 
-    @full_only
+    @harness.long_test
     def test_streams_wait_for_a_bucket(self):
         self.bucket.put("in/a.jsonl", '{"id": 5}\n')
         joined = f"COPY (FROM input JOIN '{self.bucket.url('in/a.jsonl')}' USING (id)) TO 'copy' (format = 'json')"
@@ -61,14 +62,14 @@ class RestartOutages(systems.WithSystems):
                      lambda: setattr(self.proxy, "rule", lambda _: None), "s3://", 15)
         self.expect(lambda: self.rows("bucket"), [1, 2])
 
-    @full_only
+    @harness.long_test
     def test_streams_wait_for_a_catalog(self):
         self.weir("sql", self.table("iceberg") + "INSERT INTO t VALUES (0)")
         self.outlast(self.writers("iceberg"), lambda: setattr(self.catalog, "respond", lambda *_: (0, {})),
                      lambda: delattr(self.catalog, "respond"), self.catalog.url, 15)
         self.expect(lambda: self.rows("iceberg").count(2), 1)
 
-    @full_only
+    @harness.long_test
     def test_streams_wait_for_a_registry(self):
         self.tables["topic"] += f", format = 'avro', registry = '{self.registry.url}'"
         self.weir("sql", self.table("topic") + "INSERT INTO t VALUES (0)")

@@ -11,7 +11,6 @@ import subprocess
 import tarfile
 import tempfile
 import threading
-import unittest
 
 import harness
 import nodes
@@ -19,8 +18,6 @@ import s3server
 import serving
 from limits import WAIT_SECONDS
 
-IS_FULL = os.environ.get("WEIR_CONTRACT") == "full"
-FULL = unittest.skipUnless(IS_FULL, "WEIR_CONTRACT=full runs it")
 WORKERS = ["--processes", "2"]
 
 
@@ -187,7 +184,7 @@ class S3InputBatch(WithBucket):
           :map (lambda (key row) (emit (get row :texd) 1)) :reduce (lambda (key ones) (emit key (sum ones))))"""
         self.assertIn("did you mean 'text'", self.weir("check", self.program(text)) + self.errors)
 
-    @FULL
+    @harness.long_test
     def test_large_files_are_divided_and_survive_faults(self):
         query = "SELECT i AS id, repeat(md5(i::TEXT), 250) || e'\\n\"' AS text FROM range(5000) t(i)"
         self.proxy.rule = lambda request: {3: "cut", 7: "throttle", 11: "reset"}.get(request.number % 23)
@@ -199,7 +196,7 @@ class S3InputBatch(WithBucket):
                 self.assertEqual(rows, [f"5000,{5000 * 8002}"], name)
                 self.assertEqual(self.lisp_ids(f"a.{name}", f":format {option}", *flags), list(range(5000)), name)
 
-    @FULL
+    @harness.long_test
     def test_a_listing_has_several_pages(self):
         for id in range(1_100):
             self.bucket.put(f"in/{id} +.jsonl", lines([id]))

@@ -18,7 +18,6 @@ import nodes
 import s3server
 from limits import WAIT_SECONDS
 
-FULL = unittest.skipUnless(contract.IS_FULL, "`make verify-part-s3-output` runs it")
 NUMBERS = itertools.count()
 
 
@@ -208,7 +207,7 @@ class S3BatchOutput(WithBucket):
         self.assertIn(b"broken", self.bucket.get(f"{self.prefix}/{part}"))
         self.assertEqual(self.uploads(), [])
 
-    @FULL
+    @harness.long_test
     def test_a_thousand_partitions_stay_within_the_memory_bound(self):
         self.feed(100_000)
         for mode in ["batch", "stream"]:
@@ -291,7 +290,7 @@ class S3StreamOutput(WithBucket):
         self.assertIn(b"77", contents["late"])
         self.assertIn(b"broken", contents["bad"])
 
-    @FULL
+    @harness.long_test
     def test_a_newer_run_fences_the_older_one_and_stale_state_is_refused(self):
         self.feed(3)
         self.catch_up()
@@ -316,7 +315,7 @@ class S3StreamOutput(WithBucket):
         self.catch_up("--overwrite", state="fresh")
         self.assertEqual(self.stored(), list(range(6)))
 
-    @FULL
+    @harness.long_test
     def test_rolled_files_survive_a_kill_during_the_merge(self):
         for format, more in [("parquet", ""), ("avro", ""), ("json", ", COMPRESSION zstd")]:
             self.setUp()
@@ -332,7 +331,7 @@ class S3StreamOutput(WithBucket):
             self.catch_up(options=options)
             self.assertEqual([self.ids(format), len(self.names())], [list(range(6)), 4])
 
-    @FULL
+    @harness.long_test
     def test_an_outage_during_a_commit_is_reported_and_the_stream_can_be_stopped(self):
         self.feed(3)
         self.proxy.rule = lambda _: "throttle" if any(map(is_completion, self.proxy.requests)) else None
@@ -345,7 +344,7 @@ class S3StreamOutput(WithBucket):
         self.assertEqual(self.stored(), [0, 1, 2])
 
 
-@FULL
+@harness.long_test
 class S3ClusterOutput(WithBucket, harness.WithCluster):
     @classmethod
     def start_nodes(cls):

@@ -17,7 +17,6 @@ import serving
 from limits import WAIT_SECONDS
 from postgres_server import Server
 
-IS_FULL = os.environ.get("WEIR_CONTRACT") == "full"
 RELEASED = harness.ROOT / "Tests/Released/sql-catalog/data.jsonl"
 PASSWORD = "correct-horse-0815"
 OPTIONS = [*nodes.SQL, "--slots", "8", "--allow-hosts", "127.0.0.1"]
@@ -329,7 +328,7 @@ class Catalog(WithCatalog):
         self.assertEqual(self.output("joined"), [f'{{"n":{20 + len(PASSWORD)}}}'])
 
 
-@unittest.skipUnless(IS_FULL, "set WEIR_CONTRACT=full")
+@harness.long_test
 class CatalogOnCluster(WithCatalog):
     @classmethod
     def start_nodes(cls):

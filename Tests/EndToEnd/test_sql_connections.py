@@ -1,12 +1,10 @@
 """Tests the logins, limits and cancellation of SQL connections. WEIR_CONTRACT=full adds the tests that are slow or large."""
 import contextlib
-import os
 import re
 import select
 import ssl
 import struct
 import subprocess
-import unittest
 
 import harness
 import nodes
@@ -14,7 +12,6 @@ import pgwire
 import postgres_server
 from pgwire import SYNC, bind, execute, message, parse
 
-slow = unittest.skipUnless(os.environ.get("WEIR_CONTRACT") == "full", "WEIR_CONTRACT is not full")
 ENDLESS = "SELECT sum(n % 7) FROM generate_series(1, 1000000000000) t(n)"
 
 
@@ -190,7 +187,7 @@ class SQLConnections(WithConnections):
         nodes.wait_until(lambda: rows.extend(connection.query("FETCH ALL c")) or len(rows) == 2, "the snapshot arrives")
         self.assertEqual(connection.run("FETCH ALL c").tag, "FETCH 0")
 
-    @slow
+    @harness.long_test
     def test_the_progress_of_a_view_is_sent_while_the_client_waits(self):
         connection = self.connect()
         connection.start(f"CREATE MATERIALIZED VIEW endless AS {ENDLESS}")
@@ -199,7 +196,7 @@ class SQLConnections(WithConnections):
         connection.cancel()
         self.fails("57014", connection.results)
 
-    @slow
+    @harness.long_test
     def test_a_login_times_out_even_if_bytes_arrive(self):
         connection = self.connect(None)
         connection.send(struct.pack("!i", 100))
@@ -208,12 +205,12 @@ class SQLConnections(WithConnections):
                 connection.send(b"x")
         self.assertIn("10 s", self.fails("08P01", connection.results).message)
 
-    @slow
+    @harness.long_test
     def test_a_query_leaves_the_queue_after_30_seconds(self):
         self.occupy(4)
         self.fails("53000", self.connect().run, ENDLESS)
 
-    @slow
+    @harness.long_test
     def test_savepoints_and_spilled_results_are_limited(self):
         self.fails("54000", self.connect().run, "BEGIN" + "; SAVEPOINT a" * 4097)
         self.node = self.start("spill")

@@ -1,6 +1,5 @@
 """No statement ends the SQL process. WEIR_CONTRACT=full runs all generated statements instead of a sample."""
 import itertools
-import os
 import random
 import re
 
@@ -9,7 +8,6 @@ import nodes
 import pgwire
 from postgres_server import Server
 
-IS_FULL = os.environ.get("WEIR_CONTRACT") == "full"
 SALES = """CREATE TEMP TABLE sales (shop INT, day INT, total INT);
            INSERT INTO sales VALUES (1, 1, 5), (1, 2, 7), (2, 3, 9), (3, 4, NULL), (NULL, 5, 2), (2, 6, 1)"""
 
@@ -129,7 +127,7 @@ REPETITIONS = [
 
 def sample(statements, count):
     statements = list(statements)
-    return statements if IS_FULL else random.Random(1).sample(statements, min(count, len(statements)))
+    return statements if harness.IS_FULL else random.Random(1).sample(statements, min(count, len(statements)))
 
 
 def expression(generator, depth):
@@ -173,7 +171,7 @@ class SQLCrashes(harness.WithDirectory):
 
     def test_no_combination_of_subqueries_aggregates_and_set_functions_ends_the_process(self):
         self.outcome("SELECT unnest([unnest([1, 2]) IN (SELECT 1)])")
-        for seed in range(4_000 if IS_FULL else 200):
+        for seed in range(4_000 if harness.IS_FULL else 200):
             generator = random.Random(seed)
             self.outcome(generator.choice(CLAUSES).format(x=expression(generator, 3)))
 
@@ -197,7 +195,7 @@ class SQLCrashes(harness.WithDirectory):
             self.outcome(statement)
 
     def test_no_deep_or_long_statement_ends_the_process(self):
-        for (start, before, middle, after), count in itertools.product(REPETITIONS, [60, 250, 5_000] if IS_FULL else [300]):
+        for (start, before, middle, after), count in itertools.product(REPETITIONS, [60, 250, 5_000] if harness.IS_FULL else [300]):
             self.outcome("FROM sales " + start + "".join(before.replace("#", str(n + 1)).replace("@", str(n)) for n in range(count))
                          + middle.replace("#", str(count)) + after * count)
 

@@ -22,7 +22,6 @@ from limits import WAIT_SECONDS
 ENDLESS = "SELECT max(i % 7) FROM range(100000000000000) t(i)"
 LARGE = "SELECT i, repeat('x', 100000) AS x FROM range({}) t(i)"
 TOKENS = {name: name.ljust(20, "-") for name in ("admin", "read")}
-full = unittest.skipUnless(os.environ.get("WEIR_CONTRACT") == "full", "set WEIR_CONTRACT=full")
 
 
 def ask(node, method, path, body=None, role="admin", **headers):
@@ -316,19 +315,19 @@ class SQLProcess(harness.WithDirectory):
         self.assertRaises((pgwire.Error, OSError), old.results)
         self.assertEqual(self.connect(node, **login).value("SELECT current_user"), "ada")
 
-    @full
+    @harness.long_test
     def test_the_size_of_a_response_is_limited(self):
         node = self.start("large")
         response = ask(node, "POST", "/v1/sql", "SELECT i, repeat('x', 1000) AS x FROM range(1100000) t(i)")
         self.assertEqual((response.status, response.json["sqlstate"]), (400, "54000"))
         self.assertEqual(ask(node, "POST", "/v1/sql", "SELECT 1").status, 200)
 
-    @full
+    @harness.long_test
     def test_the_number_of_sessions_is_limited(self):
         node = self.start("sessions")
         self.assertEqual([ask(node, "POST", "/v1/sql/sessions").status for _ in range(257)], [200] * 256 + [429])
 
-    @full
+    @harness.long_test
     def test_a_saturated_stopped_or_killed_process_disturbs_no_job_and_no_leader(self):
         cluster = nodes.start_cluster(harness.WEIR, self.directory / "three", 3, nodes.SQL)
         for node in cluster:

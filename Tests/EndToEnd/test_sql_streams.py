@@ -216,7 +216,6 @@ class StreamingSQLOverFiles(WithOrders):
         self.assertNotIn(b"\x1b[2Jx", screen)
 
 
-@unittest.skipUnless(os.access(broker.BROKER, os.X_OK), "run scripts/setup --test-broker")
 class StreamingSQLOverKafka(WithOrders):
     def test_an_aggregate_of_a_topic_keeps_an_upsert_topic_up_to_date(self) -> None:
         address = self.enterContext(broker.Broker(self.root / "broker")).address

@@ -1,7 +1,6 @@
 """Runs `weir verify` on the sinks of streaming queries, before and after they are damaged."""
 
 import json
-import os
 import pathlib
 import subprocess
 import tempfile
@@ -121,7 +120,6 @@ class VerifyingFiles(WithJob):
         self.assertIn("there is no checkpoint", self.verify(2))
 
 
-@unittest.skipUnless(os.access(broker.BROKER, os.X_OK), "run scripts/setup --test-broker")
 class VerifyingTopics(WithJob):
     def test_an_upsert_topic_is_compared_at_the_offsets_of_the_checkpoint(self) -> None:
         address = self.enterContext(broker.Broker(self.root / "broker")).address
@@ -144,7 +142,6 @@ class VerifyingTopics(WithJob):
         self.assertIn("does not start at the earliest record", self.verify(3))
 
 
-@unittest.skipUnless(os.access(broker.BROKER, os.X_OK), "run scripts/setup --test-broker")
 class VerifyingClusterJobs(harness.WithCluster):
     def verify(self, status: int, *arguments: str) -> str:
         done = self.weir("verify", *arguments, check=False)

@@ -8,6 +8,7 @@ import time
 import unittest.mock
 
 import broker
+import harness
 import librdkafka
 import nodes
 import s3server
@@ -113,7 +114,7 @@ class ViewJobs(WithViewJobs):
         self.refuses("CREATE MATERIALIZED VIEW wrong AS FROM many", "0A000", "state_ttl")
 
 
-@unittest.skipUnless(test_views.FULL, "WEIR_CONTRACT=full runs it")
+@harness.long_test
 class LongViewsOfSources(WithViewJobs):
     @classmethod
     def start_nodes(cls):

@@ -6,14 +6,13 @@ import json
 import os
 import signal
 import time
-import unittest
 
+import harness
 import nodes
 import pgwire
 from harness import WEIR, WithCluster
 from postgres_server import Server
 
-FULL = os.environ.get("WEIR_CONTRACT") == "full"
 ENDLESS = "SELECT count(*) AS n FROM range(1000000000000000) t(i) WHERE i % 7 = 3"
 
 
@@ -159,7 +158,7 @@ class Views(WithViews):
         self.assertEqual(self.sql.value("TABLE entries"), "1")
 
 
-@unittest.skipUnless(FULL, "set WEIR_CONTRACT=full")
+@harness.long_test
 class LongViews(WithViews):
     @classmethod
     def start_nodes(cls):

@@ -57,7 +57,12 @@ import Testing
         try self.expectFailure(["no file matches 'in/books/*.txt'", "'in/books' is not a directory", "check the path"])
     }
 
-    @Test(.enabled(if: FileManager.default.isExecutableFile(atPath: "/usr/bin/setpriv") || geteuid() != 0))
+    @Test(
+        .enabled(
+            if: FileManager.default.isExecutableFile(atPath: "/usr/bin/setpriv") || geteuid() != 0,
+            "setpriv is not installed"
+        )
+    )
     func `a file without read permission is reported`() throws {
         try self.folder.writeWordCount()
         unsafe chmod(self.folder.file("in/text"), 0)

@@ -90,7 +90,12 @@ import Testing
         #expect(Processors.quota(membership: membership) { files[$0] } == count)
     }
 
-    @Test(.enabled(if: (Processors.quota() ?? .max) >= Processors.allowed().count))
+    @Test(
+        .enabled(
+            if: (Processors.quota() ?? .max) >= Processors.allowed().count,
+            "a CPU quota prevents the pinning of threads"
+        )
+    )
     func `each thread is pinned to one processor and has a name`() throws {
         let count = Processors.count
         let seen = Mutex<[Int: String]>([:])
