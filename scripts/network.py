@@ -1,18 +1,26 @@
 """Machines with a network between them, as network namespaces, whose connections can be cut; needs root."""
 import os
 import subprocess
+import sys
+
+import reporting
 
 # Nobody has it: frames to it are lost without a word.
 NOBODY = "02:00:00:00:00:ff"
 
 
 def is_permitted():
-    """Whether machines can be made here: needs root, Debian's iproute2, and no container that forbids it."""
+    """Whether machines can be made here: needs root, Debian's iproute2, and no container that forbids it.
+
+    If not, the caller omits its checks of the network, so this function records a skip.
+    """
     name = f"weir{os.getpid()}-try"
     try:
         made = subprocess.run(["ip", "netns", "add", name], capture_output=True).returncode == 0
     except OSError:
-        return False
+        made = False
+    if not made:
+        reporting.record([reporting.Outcome(f"the network of {os.path.basename(sys.argv[0])}", "skipped", reporting.NO_NAMESPACES)])
     return made and subprocess.run(["ip", "netns", "del", name], capture_output=True).returncode == 0
 
 
@@ -25,7 +33,10 @@ class Network:
 
     def __init__(self, count):
         # Of the range for tests between networks (RFC 2544), another for each process.
-        self.prefix = f"198.18.{os.getpid() % 250 + 1}"
+        # Checks run in parallel, and their process IDs may select the same prefix.
+        used = subprocess.run(["ip", "-oneline", "address"], capture_output=True, text=True).stdout
+        prefixes = [f"198.18.{(os.getpid() + offset) % 250 + 1}" for offset in range(250)]
+        self.prefix = next((prefix for prefix in prefixes if f" {prefix}." not in used), prefixes[0])
         self.name = f"weir{os.getpid()}"
         self.machines = range(1, count + 1)
         self.hardware = {}
