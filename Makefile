@@ -20,16 +20,18 @@ KIND   ?= both
 KILLS  ?= 200
 LIVES  ?= 100
 SOAK_SECONDS ?= 3600
-# The folder of outside test suites, such as TPC-H. The checks that need it are skipped if it does not exist.
+# The folder of outside test suites, such as TPC-H. The checks that need it are reported as skipped if it does not exist.
 SUITES ?= ../shared/suites
+# The previous release, from which `make verify-full` tests a rolling upgrade.
+RELEASED_COMMIT := f216106e
 
 SWIFT_FILES := Sources Tests connectors examples Fuzz Package.swift
 # `weir --version` prints this commit.
 export WEIR_COMMIT := $(shell [[ ! -e .git ]] || git describe --always --dirty --exclude='*')
 
-# `make test` and `make verify` use the test build, which optimises fewer modules. WEIR_BUILD=release overrides that.
+# These three goals use the test build, which optimises fewer modules. WEIR_BUILD=release overrides that.
 ifndef WEIR_BUILD
-WEIR_BUILD := $(if $(filter-out test verify,$(MAKECMDGOALS)),release,test)
+WEIR_BUILD := $(if $(filter-out test test-unit verify,$(MAKECMDGOALS)),release,test)
 endif
 export WEIR_BUILD
 
@@ -37,6 +39,8 @@ OUTPUT := .build-$(WEIR_BUILD)
 BUILD := scripts/swift-build -c release --scratch-path $(OUTPUT)
 WEIR := $(OUTPUT)/release/weir
 SIMULATE := $(OUTPUT)/release/simulate
+# Unlike a line with $(MAKE), a line with this variable does not run under `make -n`.
+SUBMAKE := $(MAKE) --no-print-directory
 
 .DEFAULT_GOAL := help
 .PHONY: bench-postgres
@@ -69,6 +73,14 @@ package: build   ## Build a Debian package and an archive for other systems in .
 	@scripts/setup --package
 	scripts/package $(WEIR) $(OUTPUT)/package
 
+.PHONY: image
+IMAGE ?= localhost/weir:latest
+CONTAINER_TOOL ?= podman
+image: build     ## Build the container image, on Debian 12 (IMAGE=localhost/weir:latest CONTAINER_TOOL=podman)
+	mkdir -p $(OUTPUT)/image
+	strip -o $(OUTPUT)/image/weir $(WEIR)
+	$(CONTAINER_TOOL) build -t $(IMAGE) -f packaging/Containerfile $(OUTPUT)/image
+
 .PHONY: example
 example: setup   ## Build the package in examples/connector (as slow as building Weir) and run its job
 	scripts/check-example
@@ -94,13 +106,34 @@ demo-live: build ## Start a node with generated orders and live views, for psql 
 endif
 
 # `swift test` would re-evaluate the manifests of all packages before it starts the tests.
-TEST = WEIR_TEST_DEPTH=$(DEPTH) scripts/run-tests $(1)/weirPackageTests.xctest '$(FILTER)'
+TEST = WEIR_TEST_DEPTH=$(DEPTH) scripts/run-tests $(ALLOW_EMPTY) $(1)/weirPackageTests.xctest '$(FILTER)'
 
 build-tests: setup
 	$(BUILD) --build-tests
 
-test: test-broker build-tests ## Run the tests (FILTER='part of a test name'; DEPTH=10 for more seeds; WEIR_BUILD=release)
+.PHONY: test-unit test-scripts test-phases
+# A filter may select tests of only one kind. scripts/count-tests fails if it selects none at all.
+test:            ## Run the Swift, end-to-end and SQL tests (FILTER='part of a test name'; DEPTH=10 for more seeds; WEIR_BUILD=release)
+	@scripts/setup
+	@scripts/count-tests --skips $(or $(SKIPS),any) $(SUBMAKE) test-phases $(if $(FILTER),ALLOW_EMPTY=--allow-empty)
+
+# The tests of the binary mostly wait, so the Swift tests are compiled meanwhile. `-o` keeps two builds from running at
+# once. A failed test does not stop the others, but a failed compilation does (exit code 3). `make verify` adds its
+# checks through the three variables.
+BUILT := -o setup -o test-broker -o sql-tools -o build
+test-phases:
+	@scripts/overlap 'test-broker $(DURING_BUILD)' '-o setup build'
+	@status=0; \
+	scripts/overlap '-o setup build-tests' '-k $(BUILT) test-scripts test-end-to-end $(DURING_COMPILATION)' || status=$$?; \
+	((status == 3)) || $(SUBMAKE) -k $(BUILT) -o build-tests -o simulator test-unit test-custom $(AFTER_COMPILATION); \
+	exit $$status
+
+test-unit: test-broker build-tests ## Run only the Swift tests (FILTER, DEPTH and WEIR_BUILD as for test)
 	$(call TEST,$(OUTPUT)/release)
+
+PYTHON_FILTER = $(ALLOW_EMPTY) $(if $(FILTER),-k '$(FILTER)')
+test-scripts:
+	PYTHONPATH=scripts scripts/run-unittests Tests/Scripts $(PYTHON_FILTER)
 
 .PHONY: test-target
 test-target: setup ## Run the tests of one target in an incremental debug build (NAME=RaftCore FILTER='part of a test name')
@@ -113,8 +146,8 @@ test-target: setup ## Run the tests of one target in an incremental debug build 
 demo-shop: build ## Run jobs/shop on three nodes under load (SHOP='--kills 5' kills nodes and checks that the totals balance)
 	@scripts/demo-shop $(WEIR) $(SHOP)
 
-test-end-to-end: build test-broker ## Run the end-to-end tests against the binary (FILTER=CircuitBreakers)
-	scripts/test-end-to-end $(WEIR) $(if $(FILTER),-k '$(FILTER)')
+test-end-to-end: build test-broker ## Run the end-to-end and SQL tests against the release binary (FILTER=CircuitBreakers)
+	scripts/test-end-to-end $(WEIR) $(PYTHON_FILTER)
 
 bench-services: build ## Benchmark services against nginx, Node, etcd and Erlang (FILTER=requests selects rows)
 	@scripts/setup --bench-cluster
@@ -127,24 +160,22 @@ sql-tools:
 
 check-sql: build sql-tools ## Compare SQL results with DuckDB's and PostgreSQL's, and run the suites in SUITES (SQL_SEEDS=0-999 generates more queries)
 	$(SQL_PYTHON) scripts/check-sql $(WEIR) --suites $(SUITES) --switches $(if $(SQL_SEEDS),--seeds $(SQL_SEEDS))
-	$(if $(wildcard $(SUITES)/parquet),$(SQL_PYTHON) scripts/check-parquet $(WEIR) $(SUITES)/parquet)
+	scripts/with-suite check-parquet $(SUITES)/parquet $(SQL_PYTHON) scripts/check-parquet $(WEIR) $(SUITES)/parquet
 
 .PHONY: check-sql-clients bench-views
 bench-views: build test-broker ## Compare a materialized view with PostgreSQL's (FILTER=lookup selects workloads)
 	@scripts/setup --sql-clients
 	.build/sql-clients/bin/python scripts/bench-views $(WEIR) --filter '$(FILTER)'
 
-check-sql-clients: build ## Run psql, JDBC and the Python drivers in SUITES against a table and a view (FILTER=jdbc selects scenarios)
-ifneq ($(wildcard $(SUITES)/pg_clients.py),)
+check-sql-clients: build ## Run psql, JDBC and the Python drivers against a table and a view (FILTER=jdbc selects scenarios)
 	@scripts/setup --sql-clients
-	.build/sql-clients/bin/python scripts/check-sql-clients $(WEIR) --suites $(SUITES) --only $(FILTER)
-endif
+	.build/sql-clients/bin/python scripts/check-sql-clients $(WEIR) --only $(FILTER)
 
 check-sql-memory: build ## Check the peak memory and the results of queries whose data is far larger than --memory
 	scripts/check-sql-memory $(WEIR)
 
 chaos-sql: build sql-tools ## Run the TPC-H queries in SUITES on three nodes, and kill a node during each (QUERIES=03,18 selects some)
-	$(if $(wildcard $(SUITES)/tpch),$(SQL_PYTHON) scripts/chaos-sql $(WEIR) --suites $(SUITES) --queries '$(QUERIES)')
+	scripts/with-suite chaos-sql $(SUITES)/tpch $(SQL_PYTHON) scripts/chaos-sql $(WEIR) --suites $(SUITES) --queries '$(QUERIES)'
 
 chaos-sql-stream: build test-broker ## Kill workers and nodes KILLS=200 times under a SQL stream that maintains a topic and a map
 	scripts/chaos-sql-stream $(WEIR) --kills $(KILLS)
@@ -174,7 +205,7 @@ bench-postgres: build test-broker ## Compare reading, appending and upserting Po
 
 .PHONY: check-iceberg bench-iceberg chaos-iceberg
 check-iceberg: build test-broker sql-tools ## Compare reading and writing Iceberg tables with pyiceberg
-	WEIR=$(abspath $(WEIR)) PYTHONPATH=scripts $(SQL_PYTHON) Tests/EndToEnd/iceberg_peer.py
+	WEIR=$(abspath $(WEIR)) PYTHONPATH=scripts $(SQL_PYTHON) scripts/run-unittests Tests/EndToEnd --pattern iceberg_peer.py
 
 bench-iceberg: build test-broker sql-tools ## Compare reading one partition among 10,000 files with pyiceberg
 	$(SQL_PYTHON) scripts/bench-iceberg $(WEIR)
@@ -205,7 +236,7 @@ demo-postgres: build ## Start PostgreSQL, pgbench and a job, and show the job's 
 demo-stream: build test-broker ## Run the clickstream job between two Kafka topics, and show events produced, windows written and lag
 	scripts/demo-stream $(WEIR)
 
-lint:            ## Check the formatting and style of the Swift files, and run ruff, mypy and shellcheck on the scripts
+lint:            ## Check the formatting and style of the Swift files, and lint the scripts and the workflows
 	@scripts/setup --lint
 	scripts/lint-scripts
 	scripts/generate-message-codecs --check
@@ -217,45 +248,98 @@ layers:          ## Check that imports respect the layers
 # These fuzz targets require a second build of most of Weir, so only `make fuzz` runs them.
 NIGHT_FUZZ := Backups History Messages
 
-# The commit selects the part that `make verify` runs, so successive commits cover all parts and a rerun repeats one.
+# `make verify` runs one of these parts. scripts/parts.py lists the files that select each.
 PARTS := simulation cluster actors data streams savepoints jobs dashboard soak store sql sql-server sql-streams connectors postgres \
 	s3-input s3-output iceberg backups kubernetes views view-failures view-sources
 COMMIT_NUMBER := 0x$(shell git rev-parse --short=7 HEAD 2>/dev/null || echo 0)
-PART ?= $(word $(shell echo $$(($(COMMIT_NUMBER) % $(words $(PARTS)) + 1))),$(PARTS))
 
 .PHONY: verify-full verify-binary verify-simulation build-tests $(PARTS:%=verify-part-%)
 .NOTPARALLEL:
-# The checks of the binary mostly wait, so the tests are compiled meanwhile. `-o` keeps two builds from running at once.
 # The simulations run last, because the simulator is built with the tests.
-verify:          ## Run the CI checks: all tests, 20 s of simulation, and one part of the long checks (PART=actors)
+verify:          ## Run the CI checks: make test, linters, 20 s of simulation, and one part of the long checks (PART=actors)
 	@scripts/setup
-	@scripts/overlap 'test-broker sql-tools lint layers' '-o setup build'
-	@scripts/overlap build-tests '-o build verify-binary $(filter-out verify-part-simulation,verify-part-$(PART))'
-	@$(MAKE) --no-print-directory -o build -o build-tests -o simulator test test-custom verify-simulation \
-		$(filter verify-part-simulation,verify-part-$(PART))
-	@echo 'verify: passed, with the part $(PART) of the long checks'
+	@part=$$(scripts/parts.py --base '$(BASE)' $(if $(PART),--part $(PART))); \
+	if [[ $$part == simulation ]]; then early= late=verify-part-$$part; else early=verify-part-$$part late=; fi; \
+	$(SUBMAKE) test SKIPS=$(or $(SKIPS),change) DURING_BUILD='sql-tools lint layers' \
+		DURING_COMPILATION="verify-binary $$early" AFTER_COMPILATION="verify-simulation $$late"; \
+	echo "verify: passed, with the part $$part of the long checks"
 
-LONG_CHECKS := verify-binary test-jobs check-sql check-sql-clients check-avro check-sql-memory chaos-sql \
-	$(filter-out verify-part-simulation,$(PARTS:%=verify-part-%)) verify-remainder
+# The steps of `make verify-full` (see scripts/run-steps). The parallel steps mostly wait, and the longest come first.
+# The serial steps keep the processors busy or measure the binary. `check-sql` includes the part `sql`.
+REMAINDER := $(addprefix verify-,finished-jobs restart-outages punctual-records postgres-18 view-drivers replacement \
+	sql-process health)
+SERIAL_PARTS := connectors jobs soak
+PARALLEL_STEPS := $(REMAINDER) $(addprefix verify-part-,$(filter-out simulation sql $(SERIAL_PARTS),$(PARTS))) \
+	verify-life verify-compatibility check-sql-clients
+SERIAL_STEPS := test-scripts test-end-to-end test-jobs check-sql check-avro check-sql-memory chaos-sql verify-sql-crashes \
+	verify-changes-memory $(SERIAL_PARTS:%=verify-part-%)
+LAST_STEPS := verify-unit test-custom verify-upgrade verify-part-simulation verify-new-seeds verify-fuzz verify-view-goals
+
+RELEASED := $(abspath $(or $(WEIR_RELEASED),.build-released/$(RELEASED_COMMIT)/weir))
 QUICK_FUZZ := FUZZ_BUILD=debug FUZZ_SKIP='$(NIGHT_FUZZ)'
+LONG_TESTS := WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR)
 
+.PHONY: verify-steps verify-remainder build-released build-fuzz $(filter verify-%,$(PARALLEL_STEPS) $(SERIAL_STEPS) $(LAST_STEPS))
 verify-full: DEPTH = 3
-verify-full:     ## Run all tests and all long checks on the release build
+verify-full:     ## Run all tests, all long checks and a rolling upgrade on the release build; continues after an interruption (JOBS=3)
 	@scripts/setup --sql-clients --browser --kubernetes
-	@scripts/overlap 'test-broker sql-tools lint layers' '-o setup build'
-	@$(QUICK_FUZZ) scripts/overlap 'build-tests fuzz FUZZ_SECONDS=0' '-o build $(LONG_CHECKS)'
-	@$(QUICK_FUZZ) $(MAKE) --no-print-directory -o build -o build-tests -o simulator DEPTH=$(DEPTH) \
-		test test-custom verify-part-simulation verify-new-seeds fuzz
+	@$(if $(WEIR_RELEASED),$(RELEASED) --version,scripts/build-released --check $(RELEASED_COMMIT) $(RELEASED))
+	@scripts/count-tests --skips $(or $(SKIPS),full) $(SUBMAKE) verify-steps DEPTH=$(DEPTH)
 	@echo 'verify-full: passed'
 
-.PHONY: verify-remainder verify-new-seeds
-verify-remainder: build test-broker
-	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k SQLProcess
-	@$(MAKE) --no-print-directory -o build chaos-views KILLS=9
+# A step is repeated if one of these variables has changed.
+STEP_SETTINGS := DEPTH FILTER NAME QUERIES SQL_SEEDS FRESH_SECONDS FUZZ_SECONDS RELEASED WEIR_POSTGRES WEIR_CONTRACT
+verify-steps:
+	@scripts/overlap 'test-broker sql-tools lint layers' '-o setup build'
+	@scripts/run-steps $(OUTPUT)/verify-full $(if $(JOBS),--jobs $(JOBS)) \
+		--settings '$(foreach name,$(STEP_SETTINGS),$(name)=$($(name))) $(wildcard $(SUITES)/*)' \
+		--builds 'build-tests build-released build-fuzz' --parallel '$(PARALLEL_STEPS)' --serial '$(SERIAL_STEPS)' \
+		--last '$(LAST_STEPS)' -- $(BUILT) -o simulator
+
+build-released:
+	$(if $(WEIR_RELEASED),$(RELEASED) --version,scripts/build-released $(RELEASED_COMMIT) $(RELEASED))
+
+build-fuzz: setup
+	$(QUICK_FUZZ) scripts/fuzz 0
+
+verify-fuzz: setup
+	$(QUICK_FUZZ) scripts/fuzz $(FUZZ_SECONDS)
+
+verify-unit: test-broker build-tests build-released
+	WEIR_RELEASED=$(RELEASED) $(call TEST,$(OUTPUT)/release)
+
+verify-upgrade: build build-released
+	scripts/upgrade-cluster $(RELEASED) $(WEIR) --catalog
+	scripts/upgrade-cluster $(RELEASED) $(WEIR) --secured --actors
+	WEIR_RELEASED=$(RELEASED) $(LONG_TESTS) -k LargeCluster.test_released
+
+# Timings vary between machines, so only a threefold miss fails.
+verify-view-goals: build test-broker
+	@scripts/setup --sql-clients
+	.build/sql-clients/bin/python scripts/bench-views $(WEIR) --filter 'visible|topic|idle' --tolerance 3
+
+verify-remainder: $(REMAINDER) verify-sql-crashes verify-changes-memory
+$(REMAINDER) verify-sql-crashes verify-changes-memory: build test-broker
+
+verify-finished-jobs verify-restart-outages verify-punctual-records verify-sql-crashes:
+	$(LONG_TESTS) -k test_$(subst -,_,$(@:verify-%=%))
+
+verify-sql-process:
+	$(LONG_TESTS) -k SQLProcess
+
+verify-health:
+	$(LONG_TESTS) -k LongHealth
+
+verify-postgres-18:
 	WEIR_POSTGRES=18 scripts/test-end-to-end $(WEIR) -k test_postgres
-	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k test_finished_jobs -k test_restart_outages -k test_punctual_records \
-		-k LongHealth -k test_sql_crashes
+
+verify-view-drivers:
+	@$(SUBMAKE) $(BUILT) chaos-views KILLS=9
+
+verify-replacement:
 	scripts/test-replacement $(WEIR)
+
+verify-changes-memory:
 	scripts/bench-postgres-changes $(WEIR) --filter memory
 
 verify-new-seeds: simulator
@@ -265,14 +349,19 @@ verify-new-seeds: simulator
 verify-simulation: simulator
 	scripts/simulate $(SIMULATE) --first $$(($(COMMIT_NUMBER) * 100000)) --seeds 100000 --seconds 20
 
-verify-binary: build test-broker sql-tools
+verify-binary: build test-broker sql-tools verify-life verify-compatibility
 	scripts/test-jobs $(WEIR) --quick
-	scripts/test-end-to-end $(WEIR)
 	$(SQL_PYTHON) scripts/check-sql $(WEIR) --suites $(SUITES) --only 'generated|family-.*|tpch|tpcds' --seeds 6-7
+	$(if $(WEIR_RELEASED),scripts/upgrade-cluster $(WEIR_RELEASED) $(WEIR) --catalog,@$(SKIP_UPGRADE))
+
+SKIP_UPGRADE := PYTHONPATH=scripts python3 -c 'import reporting; reporting.skip("upgrade-cluster", reporting.NO_RELEASE)'
+
+verify-life: build test-broker
 	scripts/chaos-life $(WEIR) 0 8
+
+verify-compatibility: build
 	scripts/check-released $(WEIR)
 	scripts/check-offers $(WEIR)
-	$(if $(WEIR_RELEASED),scripts/upgrade-cluster $(WEIR_RELEASED) $(WEIR) --catalog)
 
 # Each part takes about a minute of processor time in the test build.
 $(PARTS:%=verify-part-%): build test-broker
@@ -287,7 +376,7 @@ verify-part-cluster:
 verify-part-kubernetes:
 	@scripts/setup --kubernetes
 	.build/kubernetes/bin/python scripts/test-kubernetes $(WEIR)
-	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k LargeCluster
+	$(LONG_TESTS) -k LargeCluster
 
 verify-part-actors:
 	scripts/chaos-actors $(WEIR) --faults 5 --tokens 500 --hops 10 --network auto
@@ -306,7 +395,7 @@ verify-part-savepoints:
 	scripts/savepoint-cluster $(WEIR)
 
 verify-part-backups:
-	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k test_backups
+	$(LONG_TESTS) -k test_backups
 
 verify-part-jobs:
 	scripts/rebalance-cluster $(WEIR) --stay 5
@@ -329,24 +418,24 @@ verify-part-views:
 	scripts/chaos-views $(WEIR) --seed 1
 
 verify-part-view-failures:
-	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k test_views.LongViews
+	$(LONG_TESTS) -k test_views.LongViews
 
 verify-part-view-sources:
-	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k LongViewsOfSources
+	$(LONG_TESTS) -k LongViewsOfSources
 
 verify-part-postgres:
 	scripts/chaos-postgres $(WEIR) --seed 1
 
 verify-part-iceberg: check-iceberg
-	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k IcebergCommits
+	$(LONG_TESTS) -k IcebergCommits
 	$(SQL_PYTHON) scripts/chaos-iceberg $(WEIR) --seed 1
 
 verify-part-sql: sql-tools
 	$(SQL_PYTHON) scripts/check-sql $(WEIR) --suites $(SUITES) --only generated
 
 verify-part-sql-server:
-	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k SQLConnections
-	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k CatalogOnCluster
+	$(LONG_TESTS) -k SQLConnections
+	$(LONG_TESTS) -k CatalogOnCluster
 
 verify-part-sql-streams: sql-tools
 	$(SQL_PYTHON) scripts/bench-nexmark $(WEIR) --only check --events 50000
@@ -354,18 +443,18 @@ verify-part-sql-streams: sql-tools
 	scripts/chaos-eventual $(WEIR) --faults 3
 
 verify-part-s3-output:
-	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k S3BatchOutput -k S3StreamOutput -k S3ClusterOutput
+	$(LONG_TESTS) -k S3BatchOutput -k S3StreamOutput -k S3ClusterOutput
 
 verify-part-s3-input: sql-tools
-	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k S3Input
-	$(if $(wildcard $(SUITES)/tpch),$(SQL_PYTHON) scripts/bench-s3 $(WEIR) --suites $(SUITES) --filter cluster --scale 0.01)
+	$(LONG_TESTS) -k S3Input
+	scripts/with-suite bench-s3 $(SUITES)/tpch $(SQL_PYTHON) scripts/bench-s3 $(WEIR) --suites $(SUITES) --filter cluster --scale 0.01
 
 verify-part-connectors:
-	WEIR_CONTRACT=full scripts/test-end-to-end $(WEIR) -k Contract
+	$(LONG_TESTS) -k Contract
 
 .PHONY: test-custom
 test-custom: build-tests ## Run the connector contract against a build of Weir with two custom connectors
-	scripts/test-end-to-end $(OUTPUT)/release/customweir -k 'test_connector_contract.Custom'
+	scripts/test-end-to-end $(OUTPUT)/release/customweir $(ALLOW_EMPTY) -k '*test_connector_contract.Custom*$(if $(FILTER),$(FILTER)*)'
 
 test-jobs: build ## Run the golden jobs with the release binary (NAME=word-count selects one)
 	scripts/test-jobs $(WEIR) $(NAME)
@@ -436,7 +525,7 @@ simulator: setup
 	@$(BUILD) --product simulate
 
 fuzz: setup      ## Fuzz all parsers for FUZZ_SECONDS=60 in total
-	@if [[ -x scripts/fuzz ]]; then scripts/fuzz $(FUZZ_SECONDS); else echo 'fuzz: nothing to fuzz yet'; fi
+	@scripts/fuzz $(FUZZ_SECONDS)
 
 fix:             ## Format the Swift files in place (writes)
 	swift format --in-place --recursive --parallel $(SWIFT_FILES)

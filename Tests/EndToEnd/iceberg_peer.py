@@ -8,7 +8,6 @@ import itertools
 import json
 import pathlib
 import random
-import unittest
 import uuid
 from unittest import mock
 
@@ -277,7 +276,3 @@ class Deletes(lake.WithCatalog):
             self.add(0, 1, 0, [{"id": 1}])
             self.add(content, 2, 0, [{"id": 1}], **changes)
             self.refuses(table() + "FROM t", pattern)
-
-
-if __name__ == "__main__":
-    unittest.main()
