@@ -99,9 +99,9 @@ demo-live: setup
 	@echo "This is an unoptimised build of Weir, so it is slow. Run 'make build' for the optimised binary: $(WEIR)"
 	@scripts/demo-live .build-demo/release/weir
 else
-demo: build      ## Count the words in a set of files (INPUT='/usr/share/common-licenses/*')
+demo: build      ## Run a word count and a window over a Kafka topic on three nodes (INPUT='/usr/share/common-licenses/*')
 	@scripts/demo $(WEIR) '$(INPUT)'
-demo-live: build ## Start a node with generated orders and live views, for psql and the dashboard
+demo-live: build ## Run a node with generated orders and live views until Ctrl-C, for psql and the dashboard
 	@scripts/demo-live $(WEIR)
 endif
 
