@@ -47,7 +47,6 @@ jobs:
     timeout-minutes: 30
     permissions:
       contents: write
-      packages: write
     env:
       GH_TOKEN: ${{ github.token }}
     steps:
@@ -58,13 +57,12 @@ jobs:
         with:
           name: release
           path: .build-release
-      - name: Build and push the image
+      - name: Build the image
         run: |
-          image=ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}
-          make -o build image CONTAINER_TOOL=docker IMAGE="$image"
-          docker run --rm "$image" --version
-          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
-          docker push "$image"
+          version=${GITHUB_REF_NAME#v}
+          make -o build image CONTAINER_TOOL=docker IMAGE="weir:$version"
+          docker run --rm "weir:$version" --version
+          docker save "weir:$version" | gzip >".build-release/package/weir-$version-image.tar.gz"
       - name: Draft the release
         run: |
           awk '/^## / { sections++; next } sections == 1' CHANGELOG.md >"$RUNNER_TEMP/notes.md"
