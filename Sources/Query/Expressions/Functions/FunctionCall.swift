@@ -71,15 +71,14 @@ struct Row {
 
     /// Returns the compiled form of the row's option arguments, such as a pattern.
     ///
-    /// The result of `compile` is cached until a row has different options.
+    /// The result of `compile` is cached.
     func prepared<Prepared: AnyObject>(_ compile: (Row) -> Prepared?) -> Prepared? {
         let call = self.call
-        if let prepared = call.prepared, call.hasConstantOptions || call.hasPreparedOptions(self) {
-            return unsafe unsafeDowncast(prepared, to: Prepared.self)
+        if let known = call.hasConstantOptions ? call.constant : call.prepared.value(for: self) {
+            return unsafe unsafeDowncast(known, to: Prepared.self)
         }
-        let prepared = compile(self)
-        call.prepared = prepared
-        call.preparedOptions = call.options.map { self.text($0).array }
+        guard let prepared = compile(self) else { return nil }
+        if call.hasConstantOptions { call.constant = prepared } else { call.prepared.add(prepared, for: self) }
         return prepared
     }
 }
@@ -100,9 +99,9 @@ final class FunctionCall {
     private(set) var arguments: [Column] = []
     private(set) var count = 0
 
-    fileprivate let options: [Int]
-    fileprivate var prepared: AnyObject?
-    fileprivate var preparedOptions: [[UInt8]] = []
+    private let options: [Int]
+    fileprivate var constant: AnyObject?
+    fileprivate var prepared: PreparedOptions
     private let function: ScalarFunction
     private let addresses: Buffer
     private var error: QueryError?
@@ -114,6 +113,7 @@ final class FunctionCall {
         self.types = expression.arguments.map(\.type)
         self.hasConstantOptions = function.hasConstantOptions(expression.arguments)
         self.options = function.options.filter { $0 < expression.arguments.count }
+        self.prepared = PreparedOptions(positions: self.options)
         self.addresses = Buffer(byteCount: expression.arguments.count * MemoryLayout<Row.Address>.stride)
     }
 
@@ -208,13 +208,6 @@ final class FunctionCall {
         }
         result.setNulls(ownNulls ?? inputNulls)
         return result
-    }
-
-    fileprivate func hasPreparedOptions(_ row: Row) -> Bool {
-        zip(self.options, self.preparedOptions).allSatisfy { position, known in
-            let text = row.text(position)
-            return text.count == known.count && known.indices.allSatisfy { text[$0] == known[$0] }
-        }
     }
 
     /// Records an error for the current batch, unless one has already been recorded.

@@ -56,8 +56,13 @@ enum PatternFunctions {
         let first = call.row(0)
         guard call.hasConstantOptions, (1..<first.count).allSatisfy({ !first.isNull($0) }),
             let pattern = first.prepared(self.likePattern)
-        else { return call.run(.boolean { $0.prepared(self.likePattern)?.matches($0.text(0)) }) }
+        else { return call.run(.boolean(self.isLike)) }
         return pattern.matches(call.arguments[0])
+    }
+
+    private static func isLike(_ row: Row) -> Bool? {
+        if row.count == 2, let isMatch = LikePattern.matches(row.text(0), uncompiled: row.text(1)) { return isMatch }
+        return row.prepared(self.likePattern)?.matches(row.text(0))
     }
 
     private static func escape(_ row: Row) -> Bytes? {

@@ -92,6 +92,28 @@ final class LikePattern {
         return result
     }
 
+    /// Matches a pattern that is used only once, or returns nil if it has a `_` or a backslash and must be compiled.
+    @inline(__always) static func matches(_ text: Bytes, uncompiled pattern: Bytes) -> Bool? {
+        var (first, last) = (pattern.count, -1)
+        for index in 0..<pattern.count {
+            let byte = pattern[index]
+            guard byte != UInt8(ascii: "_"), byte != UInt8(ascii: "\\") else { return nil }
+            if byte == UInt8(ascii: "%") { (first, last) = (min(first, index), index) }
+        }
+        guard last >= 0 else { return text.equals(pattern) }
+        let (head, tail) = (pattern.prefix(first), pattern.suffix(from: last &+ 1))
+        guard text.count >= head.count &+ tail.count, head.count == 0 || text.starts(with: head),
+            tail.count == 0 || text.ends(with: tail)
+        else { return false }
+        let middle = text.prefix(text.count &- tail.count)
+        var (offset, start) = (head.count, first &+ 1)
+        for end in start..<last &+ 1 where pattern[end] == UInt8(ascii: "%") {
+            guard let found = middle.find(pattern[start..<end], from: offset) else { return false }
+            (offset, start) = (found &+ end &- start, end &+ 1)
+        }
+        return true
+    }
+
     /// Matches a pattern that has no `_` wildcards, so that each segment is a single literal.
     @inline(__always) private static func matchesPlain(_ text: Bytes, _ program: Program) -> Bool {
         let (literals, pieces) = (program.literals, program.pieces)
