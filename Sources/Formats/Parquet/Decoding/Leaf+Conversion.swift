@@ -197,20 +197,30 @@ extension Leaf {
     private static func convertUUIDs(_ views: Cells<TextView>, count: Int, into column: inout Column, at offset: Int) {
         let block = Buffer(byteCount: count * 36)
         column.owners.append(block)
-        let (text, to) = (block.cells(UInt8.self), column.texts.dropping(offset))
+        let (text, to, dash) = (block.bytes, column.texts.dropping(offset), UInt64(UInt8(ascii: "-")))
+        let base = unsafe block.base
         for index in 0..<count {
-            let bytes = views.bytes(at: index)
-            var position = index &* 36
-            for digit in 0..<32 {
-                if digit >= 8, digit <= 20, digit & 3 == 0 {
-                    text[position] = UInt8(ascii: "-")
-                    position &+= 1
-                }
-                let value = digit & 1 == 0 ? bytes[digit / 2] >> 4 : bytes[digit / 2] & 15
-                text[position] = value &+ (value < 10 ? UInt8(ascii: "0") : UInt8(ascii: "a") - 10)
-                position &+= 1
+            let (bytes, start) = (views.bytes(at: index), index &* 36)
+            let (front, back) = (bytes.word(at: 0), bytes.word(at: 8))
+            let (second, third) = (Self.hexadecimal(front >> 32), Self.hexadecimal(back))
+            func store(_ word: UInt64, at position: Int) {
+                unsafe base.storeBytes(of: word, toByteOffset: start &+ position, as: UInt64.self)
             }
-            to[index] = TextView(padded: block.bytes.slice(at: index &* 36, count: 36))
+            store(Self.hexadecimal(front), at: 0)
+            store(dash | (second & 0xFFFF_FFFF) << 8 | dash << 40 | (second >> 32) << 48, at: 8)
+            store(second >> 48 | dash << 16 | (third & 0xFFFF_FFFF) << 24 | dash << 56, at: 16)
+            store(third >> 32, at: 24)
+            store(Self.hexadecimal(back >> 32), at: 28)
+            to[index] = TextView(padded: text.slice(at: start, count: 36))
         }
+    }
+
+    /// Returns the digits of the first four bytes of a word, without branches, which random digits would mispredict.
+    @inline(__always) private static func hexadecimal(_ word: UInt64) -> UInt64 {
+        let pairs = (word & 0xFFFF) | (word & 0xFFFF_0000) << 16
+        let bytes = (pairs | pairs << 8) & 0x00FF_00FF_00FF_00FF
+        let values = (bytes >> 4 | bytes << 8) & 0x0F0F_0F0F_0F0F_0F0F
+        let letters = (values &+ 0x0606_0606_0606_0606) >> 4 & 0x0101_0101_0101_0101
+        return values &+ 0x3030_3030_3030_3030 &+ letters &* 39
     }
 }

@@ -153,6 +153,9 @@ struct HashedIndex: Sendable {
     /// The number of rows whose slots are loaded together, so that their cache misses overlap.
     private static let groupRows = 256
 
+    /// The number of keys up to which their text is expected to stay in the cache.
+    private static let cachedRowLimit = 8_192
+
     private let keys: [Column]
     private let matchesNull: [Bool]
 
@@ -287,6 +290,9 @@ struct HashedIndex: Sendable {
             }
             if difference == 0 { return }
         }
+        for own in self.keys where own.storage == .bytes && own.count > Self.cachedRowLimit {
+            Self.prefetch(own.texts, build, count: pairs.count)
+        }
         let comparison = KeyComparison(keys, self.keys, matchesNull: self.matchesNull)
         for index in 0..<pairs.count where !comparison.isEqual(Int(probe[index]), Int(build[index])) {
             let row = Int(probe[index])
@@ -294,6 +300,20 @@ struct HashedIndex: Sendable {
         }
         pairs.removeMisses()
     }
+
+    /// Loads the views and then the text of some keys, so that their cache misses overlap.
+    private static func prefetch(_ texts: Cells<TextView>, _ rows: Cells<UInt32>, count: Int) {
+        var checksum: UInt64 = 0
+        for index in 0..<count { checksum ^= texts[Int(rows[index])].head }
+        for index in 0..<count {
+            let bytes = texts.bytes(at: Int(rows[index]))
+            checksum ^= bytes.word(at: 0) ^ bytes.word(at: bytes.count)
+        }
+        Self.consume(checksum)
+    }
+
+    /// Keeps the optimiser from removing the loads of a value.
+    @inline(never) @_optimize(none) private static func consume(_ value: UInt64) {}
 }
 
 extension Cells where Element == UInt32 {
