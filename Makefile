@@ -351,7 +351,7 @@ verify-simulation: simulator
 
 verify-binary: build test-broker sql-tools verify-life verify-compatibility
 	scripts/test-jobs $(WEIR) --quick
-	$(SQL_PYTHON) scripts/check-sql $(WEIR) --suites $(SUITES) --only 'generated|family-.*|tpch|tpcds' --seeds 6-7
+	$(SQL_PYTHON) scripts/check-sql $(WEIR) --suites $(SUITES) --only 'generated|family-.*|combined-.*|tpch|tpcds' --seeds 6-7
 	$(if $(WEIR_RELEASED),scripts/upgrade-cluster $(WEIR_RELEASED) $(WEIR) --catalog,@$(SKIP_UPGRADE))
 
 SKIP_UPGRADE := PYTHONPATH=scripts python3 -c 'import reporting; reporting.skip("upgrade-cluster", reporting.NO_RELEASE)'

@@ -31,7 +31,7 @@ PARTS = {
     "soak": ["Sources/Runtime/NodeRuntime/*", "Sources/Base/Platform/*", "scripts/soak"],
     "store": ["Sources/Runtime/ProgramRuntime/*", "Sources/Services/Data/DataService/*", "scripts/chaos-store"],
     "sql": ["Sources/Query/SQL*", "Sources/Query/Query*", "Sources/Query/Columns/*", "Sources/Query/Expressions/*",
-            "scripts/sql_generator.py", "scripts/check-sql"],
+            "scripts/sql_generator.py", "scripts/sql_combinations.py", "scripts/check-sql"],
     "sql-server": [f"{SQL}/SQLServer/*", f"{SQL}/PostgresProtocol/*", f"{SQL}/CatalogCore/*", "Sources/Runtime/SQLProcess/*",
                    "Tests/EndToEnd/test_sql_connections.py", "Tests/EndToEnd/test_sql_catalog.py"],
     "sql-streams": ["Sources/Query/Stream*", f"{SQL}/StreamingSQL/*", "Sources/Formats/StreamFormats/*", "Sources/Services/Eventual/*",

@@ -64,6 +64,12 @@ extension [NarrowType] {
         return zip(self, leaves).map { $0.widened == $1 ? $0 : .wide }
     }
 
+    /// Returns the types of a value after this declaration, which does not widen a 32-bit float unless it is `DOUBLE`.
+    package func applied(to found: [NarrowType]) -> [NarrowType] {
+        guard self.count == found.count else { return self.isEmpty ? found : self }
+        return zip(self, found).map { $0.widened == .double && $1 == .widenedFloat ? $1 : $0 }
+    }
+
     /// These types, or none if all of them are wide.
     package var unlessWide: [NarrowType] { self.allSatisfy { $0 == .wide } ? [] : self }
 }

@@ -81,8 +81,21 @@ package struct Expression: Hashable, Sendable {
     /// The byte range of the expression in the SQL text, if any.
     package var range: Range<Int>?
 
-    /// The narrow types that an explicit cast has given to the value, which equality also ignores.
-    package var narrow: [NarrowType] = []
+    /// The details are rare and are stored indirectly, because recursive passes keep many expressions on the stack.
+    private indirect enum Details: Sendable {
+        case boxed(TypeDetails)
+    }
+
+    private var storedDetails: Details?
+
+    /// The rest of the type, which equality also ignores.
+    package var details: TypeDetails {
+        get { if case .boxed(let details) = self.storedDetails { details } else { TypeDetails() } }
+        set { self.storedDetails = newValue == TypeDetails() ? nil : .boxed(newValue) }
+    }
+
+    package var narrow: [NarrowType] { self.details.narrow }
+    package var modifier: TypeModifier? { self.details.modifier }
 
     package init(_ kind: Kind, _ arguments: [Expression] = [], type: SQLType, at range: Range<Int>? = nil) {
         self.kind = kind
@@ -119,6 +132,12 @@ extension Expression {
     /// Returns the disjunction of any number of conditions.
     package static func any(_ conditions: [Expression]) -> Expression {
         conditions.count > 1 ? Expression(.or, conditions, type: .boolean) : conditions.first ?? .never
+    }
+
+    package func with(_ details: TypeDetails) -> Expression {
+        var copy = self
+        copy.details = details
+        return copy
     }
 
     package var negated: Expression { Expression(.not, [self], type: .boolean) }

@@ -42,14 +42,9 @@ final class Binder {
     var externalTables: [TableReference: any Table] = [:]
     var tableCount = 0
 
-    /// The narrow types that casts and table definitions declare, by column ID.
-    var narrowTypes: [Int: [NarrowType]] = [:]
-
     /// Whether the statement reads a table that is unbounded.
     var isUnbounded = false
 
-    /// The known nested types of JSON columns and of expressions that access their members.
-    var nestedTypes: [Expression: NestedType] = [:]
     var nested = NestedBinding()
     var system = SystemBinding()
 
@@ -65,12 +60,6 @@ final class Binder {
     var dialect: Dialect
     var warningCodes: Set<String> = []
 
-    /// Whether an integer is the result of `EXTRACT`, for the expressions that are known to be one or not to be one.
-    var dateParts: [Expression: Bool] = [:]
-
-    /// The modifiers of the values that the PostgreSQL dialect has converted to a declared type.
-    var modifiers: [Expression: TypeModifier] = [:]
-
     /// The names of the provided numbers that the statement only copies, and therefore reads as text.
     var copiedNumbers: Set<String> = []
 
@@ -83,6 +72,9 @@ final class Binder {
     /// Whether `now()` stands for the time of the queries that will read the column that is being declared.
     var defersClock = false
 
+    /// Whether the date `infinity` has caused an error that the enclosing comparisons cannot avoid.
+    var hasMisplacedInfinity = false
+
     /// The current depth of recursion.
     var depth = 0
     private var sharedDepths: [Int: Int] = [:]
@@ -93,12 +85,16 @@ final class Binder {
         self.source = source
     }
 
-    func makeColumn(_ name: String, _ type: SQLType) -> PlanColumn { self.context.identifiers.makeColumn(name, type) }
+    func makeColumn(_ name: String, _ type: SQLType, _ details: TypeDetails = TypeDetails()) -> PlanColumn {
+        var column = self.context.identifiers.makeColumn(name, type)
+        column.details = details
+        return column
+    }
 
     func makeCopy(of column: PlanColumn) -> PlanColumn {
-        self.makeColumn(
-            for: Field(self.name(of: column.id), column.type, nested: self.nestedType(of: column.expression))
-        )
+        var copy = self.makeColumn(for: Field(self.name(of: column.id), column.type))
+        copy.details = column.details
+        return copy
     }
 
     func name(of columnID: Int) -> String { self.context.identifiers.names[columnID] }
@@ -165,7 +161,7 @@ final class CommonTables {
     let shared: SharedQuery?
 
     /// The working table, while the recursive term of this definition is being bound.
-    var workingTable: (id: Int, fields: [Field])?
+    var workingTable: (id: Int, fields: [Field], details: [TypeDetails])?
 
     init(_ syntax: CommonTableSyntax, next: CommonTables?, outer: Scope?, shared: SharedQuery?) {
         self.syntax = syntax

@@ -143,8 +143,12 @@ package final class IcebergConnector: TableConnector {
         return try explaining("cannot \(isWritten ? "write to" : "read") the \(address)") { () throws(QueryError) in
             guard isWritten else {
                 let columns = try address.version(in: address.catalog.table().metadata).schema.columns
-                _ = try ScannedTable.sources(of: declared?.fields ?? [], in: columns)
-                return declared ?? RowSchema(fields: columns.map(\.field))
+                guard var schema = declared else { return RowSchema(fields: columns.map(\.field)) }
+                for (index, source) in try ScannedTable.sources(of: schema.fields, in: columns).enumerated() {
+                    let stored = columns[source].field
+                    schema.fields[index].narrow = stored.narrow.cast(from: stored.type, to: schema.fields[index].type)
+                }
+                return schema
             }
             let table = try address.catalog.load()
             guard

@@ -21,12 +21,18 @@ package enum TextConversion {
         return parser.result
     }
 
+    package static let infinityReason = "infinity is supported only as a constant in a comparison; store NULL instead"
+
     /// Returns the error for text that is not a valid value of the given type.
     package static func error(_ text: Bytes, _ type: SQLType) -> QueryError {
         let isNumber = NumberParser.isNumber(text)
         let isWhole = isNumber && !text.array.contains { $0 == UInt8(ascii: ".") || $0 | 32 == UInt8(ascii: "e") }
+        let isInfinity = ["infinity", "+infinity", "-infinity"].contains(
+            text.count < 10 ? text.string.lowercased() : ""
+        )
         let reason =
             switch type {
+            case .date where isInfinity, .timestamp where isInfinity, .timestamptz where isInfinity: Self.infinityReason
             case .integer, .bigint: isWhole ? "the value is out of range" : "expected a whole number"
             case .decimal, .double: isNumber ? "the value is out of range" : "expected a number"
             case .boolean: "expected true or false"

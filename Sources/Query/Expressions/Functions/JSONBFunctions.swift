@@ -10,10 +10,23 @@ enum JSONBFunctions {
         ScalarFunction("jsonb_cmp", [.json, .json], .bigint, [.fallible], .int64(Self.compare)),
         ScalarFunction("jsonb_concat", [.json, .json], .json, [.fallible], .text(Self.concatenate)),
         ScalarFunction("jsonb_delete", [.json, .json], .json, [.fallible], .text(Self.delete)),
+        ScalarFunction("jsonb_set", [.json, .json, .json, .boolean], .json, [.fallible], .text(Self.set)),
         ScalarFunction("::jsonb", [.json], .json, [], .batch { JSONKey.keys(of: $0.arguments[0], keepsNulls: true) }),
     ]
 
-    static let rewrites: [FunctionRewrite] =
+    static let rewrites =
+        Self.operators + [
+            FunctionRewrite("jsonb_set", "json, path, json, create", 3...4) { arguments, range throws(QueryError) in
+                let path = try Expression.makeCall("to_json", [.makeCast(arguments[1], to: .list(.text))], at: range)
+                let values = try [arguments[0], path, arguments[2]].map { value throws(QueryError) in
+                    try Expression.makeCall("::jsonb", [value], at: range)
+                }
+                let creates = arguments.count == 4 ? arguments[3] : .always
+                return try ScalarFunctions.resolve("jsonb_set", values + [creates], at: range).jsonbKey
+            }
+        ]
+
+    private static let operators: [FunctionRewrite] =
         ["jsonb_contains", "jsonb_cmp", "jsonb_concat", "jsonb_exists", "jsonb_delete"].map { name in
             let takesKey = name == "jsonb_exists" || name == "jsonb_delete"
             return FunctionRewrite(name, takesKey ? "json, key" : "json, json", 2...2) {
@@ -133,6 +146,61 @@ enum JSONBFunctions {
         }
         output.append(kind == .object ? "}" : "]")
         return JSONFunctions.checkDepth(of: output, row)
+    }
+
+    private static func set(_ row: Row, _ output: inout TextWriter) -> Bool? {
+        guard Kind(row.text(0)) >= .array else { return row.fail("the value is neither an array nor an object") }
+        guard self.set(in: row.text(0), at: Entries(row.text(1)), row, &output) else { return nil }
+        return JSONFunctions.checkDepth(of: output, row)
+    }
+
+    /// Copies a value with a replacement at a path, and returns false after an error.
+    ///
+    /// The recursion follows existing values, whose depth is limited.
+    private static func set(in value: Bytes, at path: Entries, _ row: Row, _ output: inout TextWriter) -> Bool {
+        var rest = path
+        guard Kind(value) >= .array, let step = rest.next()?.key else {
+            output.append(value)
+            return true
+        }
+        guard Kind(step) == .string else { return row.fail("an element of the path is NULL") ?? false }
+        let (isObject, isLast) = (Kind(value) == .object, !rest.contains { _ in true })
+        var index = 0
+        if !isObject {
+            guard let number = Int32(step[1..<step.count - 1].string) else {
+                return row.fail("the path element \(step.string) is not an index of an array") ?? false
+            }
+            index = Int(number) + (number < 0 ? JSONValues.count(value) ?? 0 : 0)
+        }
+        output.append(byte: value[0])
+        let start = output.count
+        func begin(_ key: Bytes, _ output: inout TextWriter) {
+            if output.count > start { output.append(",") }
+            guard isObject else { return }
+            output.append(key)
+            output.append(":")
+        }
+        var isMissing = isLast && row.boolean(3)
+        if isMissing, index < 0 {
+            output.append(row.text(2))
+            isMissing = false
+        }
+        for (position, entry) in Entries(value).enumerated() {
+            let isSelected = isObject ? entry.key.equals(step) : position == index
+            isMissing = isMissing && !isSelected
+            begin(entry.key, &output)
+            if !isSelected || isLast {
+                output.append(isSelected ? row.text(2) : entry.value)
+            } else if !self.set(in: entry.value, at: rest, row, &output) {
+                return false
+            }
+        }
+        if isMissing {
+            begin(step, &output)
+            output.append(row.text(2))
+        }
+        output.append(byte: value[value.count - 1])
+        return true
     }
 
     private static func delete(_ row: Row, _ output: inout TextWriter) -> Bool? {

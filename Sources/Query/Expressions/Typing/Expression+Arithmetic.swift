@@ -79,6 +79,7 @@ extension Expression {
         case (.timestamp, .interval), (.timestamptz, .interval), (.time, .interval), (.interval, .interval):
             return (left, right, left)
         case (.date, .time): return (.timestamp, .interval, .timestamp)
+        case (.timestamp, .time), (.timestamptz, .time): return (left, .interval, left)
         default:
             guard operation == .subtract, left.isPointInTime || left == .time, let type = SQLType.common(left, right)
             else { return nil }

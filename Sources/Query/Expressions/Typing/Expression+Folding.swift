@@ -7,7 +7,9 @@ extension Expression {
     package func folded() -> Expression {
         var result = self
         for index in result.arguments.indices { result.arguments[index] = result.arguments[index].folded() }
-        return result.simplified()
+        result = result.simplified()
+        if let modifier = self.modifier { result.details.modifier = modifier }
+        return result
     }
 
     @inline(never) private func simplified() -> Expression {

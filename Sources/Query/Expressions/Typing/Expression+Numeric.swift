@@ -9,7 +9,7 @@ extension SQLType {
     static let quotientDigits = 16
 
     /// Whether this is ``numeric`` or a similar type, whose trailing zeros are only padding.
-    var isPaddedDecimal: Bool {
+    package var isPaddedDecimal: Bool {
         self.scale >= Self.quotientDigits && self.wholeDigits + self.scale == Self.precisionLimit
     }
 

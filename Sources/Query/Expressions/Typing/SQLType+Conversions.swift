@@ -35,7 +35,7 @@ extension SQLType {
 
     var isExactNumber: Bool { self.isInteger || self.isDecimal }
     var isTimestamp: Bool { self == .timestamp || self == .timestamptz }
-    var isPointInTime: Bool { self == .date || self.isTimestamp }
+    package var isPointInTime: Bool { self == .date || self.isTimestamp }
 
     /// The valid range of stored values for an integer, decimal or date type.
     var storedRange: ClosedRange<Int128> {

@@ -9,7 +9,21 @@ package struct PlanColumn: Hashable, Sendable {
     package let id: Int
     package let type: SQLType
 
-    package var expression: Expression { .column(self.id, self.type) }
+    /// The rest of the type, which equality ignores.
+    package var details = TypeDetails()
+
+    package var expression: Expression {
+        var details = self.details
+        // On a value, a wide type stands for a cast, which only the column's definition has.
+        details.narrow = details.narrow.unlessWide
+        return Expression.column(self.id, self.type).with(details)
+    }
+
+    package static func == (left: PlanColumn, right: PlanColumn) -> Bool {
+        left.id == right.id && left.type == right.type
+    }
+
+    package func hash(into hasher: inout Hasher) { hasher.combine(self.id) }
 }
 
 /// An ID generator for the columns and shared plans of a statement.

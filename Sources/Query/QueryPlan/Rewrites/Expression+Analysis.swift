@@ -37,10 +37,14 @@ extension Expression {
     ///
     /// This is true if it is volatile or can fail on ordinary values, as a division or a cast from text can. Arithmetic
     /// that can fail only by overflowing is treated as safe, because it could otherwise never be used in a join key.
-    package var needsGuard: Bool {
+    package var needsGuard: Bool { self.needsGuard(exceptForMatches: false) }
+
+    /// Returns ``needsGuard``, optionally ignoring that a match can need too much backtracking.
+    func needsGuard(exceptForMatches: Bool) -> Bool {
         self.isVolatile
             || self.contains { node in
                 switch node.kind {
+                case .call where exceptForMatches && node.isConstantMatch: return false
                 case .call(let name) where Self.tolerantFunctions.contains(name): return false
                 // A value that does not match its nested type is invalid input, so it may cause the scan to fail even
                 // if its row would be filtered out.
@@ -53,6 +57,14 @@ extension Expression {
                 default: return false
                 }
             }
+    }
+
+    /// Whether this is a test with a constant regular expression, which often protects a cast.
+    package var isConstantMatch: Bool {
+        guard case .call(let name) = self.kind, ["~", "regexp_matches", "similar_to"].contains(name) else {
+            return false
+        }
+        return self.type == .boolean && self.arguments.dropFirst().allSatisfy { $0.literalValue != nil }
     }
 
     /// Returns whether the expression is NULL whenever all of the given columns are NULL.

@@ -16,12 +16,19 @@ struct FilterPushdown {
     /// The maximum size of a condition, in nodes, after computed columns have been inlined into it.
     private static let substitutedNodeLimit = 256
 
-    static func rewrite(_ plan: LogicalPlan) -> LogicalPlan { self.rewrite(plan, isStream: false) }
+    /// Whether regular expressions may be applied early, which streams of earlier generations did not do.
+    private var movesMatches = true
 
-    static func rewriteInWrittenOrder(_ plan: LogicalPlan) -> LogicalPlan { self.rewrite(plan, isStream: true) }
+    static func rewrite(_ plan: LogicalPlan) -> LogicalPlan { self.rewrite(plan, with: FilterPushdown()) }
 
-    private static func rewrite(_ plan: LogicalPlan, isStream: Bool) -> LogicalPlan {
-        var pass = FilterPushdown(isStream: isStream)
+    static func rewriteInWrittenOrder(_ plan: LogicalPlan, generation: Int) -> LogicalPlan {
+        self.rewrite(plan, with: FilterPushdown(isStream: true, movesMatches: generation >= 3))
+    }
+
+    private func canMove(_ condition: Expression) -> Bool { !condition.needsGuard(exceptForMatches: self.movesMatches) }
+
+    private static func rewrite(_ plan: LogicalPlan, with pass: FilterPushdown) -> LogicalPlan {
+        var pass = pass
         plan.forEach { plan in
             for expression in plan.expressions { pass.count(expression) }
         }
@@ -60,7 +67,7 @@ struct FilterPushdown {
         case .unnest, .timeWindow:
             var above = conditions
             let added = Set(plan.addedColumns.map(\.id))
-            let below = above.extract { !$0.readsAny(added) && !$0.needsGuard }
+            let below = above.extract { !$0.readsAny(added) && self.canMove($0) }
             return plan.over([self.push(below, into: plan.input)]).filtered(above)
         case .unionAll:
             return plan.mapInputs { input in
@@ -91,7 +98,7 @@ struct FilterPushdown {
                 (self.isStream || plan.isVersions) && !condition.readsOnly(plan.columnIDs)
                 && plan.expressions.contains(where: \.needsGuard)
             let moved = isHeld || condition.readsAny(blocked) ? nil : condition.replacing(values)
-            guard let moved, !moved.isVolatile, above.isEmpty || !moved.needsGuard,
+            guard let moved, !moved.isVolatile, above.isEmpty || self.canMove(moved),
                 moved.nodeCount <= max(Self.substitutedNodeLimit, 2 * condition.nodeCount),
                 // A mark join can be simplified only if its mark column is read once, so never duplicate a reference to
                 // it.
@@ -117,7 +124,7 @@ struct FilterPushdown {
         for condition in region.conditions {
             let owners = region.owners(of: condition)
             let isKey = owners.count > 1 && condition.kind == .compare(.equal) && !condition.isVolatile
-            if condition.needsGuard && !isKey {
+            if !self.canMove(condition) && !isKey {
                 last.append(condition)
             } else if owners.count <= 1 {
                 local[owners.first ?? 0].append(condition)
@@ -203,9 +210,9 @@ struct FilterPushdown {
         let (leftIDs, rightIDs) = (left.columnIDs, right.columnIDs)
         let added = plan.columnIDs.subtracting(leftIDs)
         var own = condition.simplifiedConjuncts
-        var toLeft = above.extract { !$0.readsAny(added) && !$0.needsGuard }
-        var toRight = own.extract { !$0.readsAny(leftIDs) && !$0.needsGuard }
-        if kind == .semi { toLeft += own.extract { !$0.readsAny(rightIDs) && !$0.needsGuard } }
+        var toLeft = above.extract { !$0.readsAny(added) && self.canMove($0) }
+        var toRight = own.extract { !$0.readsAny(leftIDs) && self.canMove($0) }
+        if kind == .semi { toLeft += own.extract { !$0.readsAny(rightIDs) && self.canMove($0) } }
         for (first, second) in own.compactMap(\.equatedColumns) {
             let (from, to) = leftIDs.contains(first) ? (first, second) : (second, first)
             guard leftIDs.contains(from), let target = right.columns.first(where: { $0.id == to }) else { continue }

@@ -19,7 +19,6 @@ package struct NarrowTypeInference {
     /// The functions that compare their arguments with each other.
     private static let comparing: Set<String> = ["nullif", "list_contains", "list_position"]
 
-    private let declared: [Int: [NarrowType]]
     private var known: [Int: [NarrowType]] = [:]
     private var sharedPlans: [Int: SharedPlan] = [:]
     private var hasFloats = false
@@ -30,10 +29,10 @@ package struct NarrowTypeInference {
     /// Whether a conversion has changed an expression.
     package private(set) var hasConverted = false
 
-    /// Creates the pass, given the types that casts and table definitions declare, by column ID.
-    package init(declared: [Int: [NarrowType]]) {
-        self.declared = declared
-    }
+    /// Whether a column is declared as `UUID` but holds any spelling, as in the default dialect.
+    package private(set) var hasUncheckedUUIDs = false
+
+    package init() {}
 
     /// The narrow types of a column of a rewritten plan.
     package subscript(column: PlanColumn) -> [NarrowType] { self.known[column.id] ?? [] }
@@ -63,7 +62,8 @@ package struct NarrowTypeInference {
             plan = converted
         }
         for (column, found) in zip(plan.addedColumns.isEmpty ? plan.columns : plan.addedColumns, self.types(of: plan)) {
-            let types = Self.applying(self.declared[column.id] ?? [], to: found)
+            let (details, types) = (column.details, column.details.narrow.applied(to: found))
+            if details.narrow.contains(.uuid), details.modifier?.mark != .uuid { self.hasUncheckedUUIDs = true }
             guard !types.isEmpty else { continue }
             self.known[column.id] = types.fitted(to: column.type).unlessWide
             self.hasFloats = self.hasFloats || types.contains(.widenedFloat)
@@ -105,7 +105,7 @@ package struct NarrowTypeInference {
     }
 
     private func types(of value: Expression) -> [NarrowType] {
-        let types = Self.applying(value.narrow, to: self.uncastTypes(of: value))
+        let types = value.narrow.applied(to: self.uncastTypes(of: value))
         return types.isEmpty ? [] : types.fitted(to: value.type).unlessWide
     }
 
@@ -161,12 +161,6 @@ package struct NarrowTypeInference {
             }
         }
         return fits ? types : []
-    }
-
-    /// Returns the types of a value after a declaration, which does not widen a 32-bit float unless it is `DOUBLE`.
-    private static func applying(_ declared: [NarrowType], to found: [NarrowType]) -> [NarrowType] {
-        guard declared.count == found.count else { return declared.isEmpty ? found : declared }
-        return zip(declared, found).map { $0.widened == .double && $1 == .widenedFloat ? $1 : $0 }
     }
 
     // MARK: Conversions

@@ -16,10 +16,10 @@ package struct RewrittenStream {
         let ordered = TieBreaking.rewrite(bound, identifiers: identifiers)
         var normaliser = Normaliser(ordered, shared: shared, isStream: true)
         var plans = ordered.map { normaliser.positional($0) }
-        shared.rewrite(&plans, with: FilterPushdown.rewriteInWrittenOrder)
+        shared.rewrite(&plans) { FilterPushdown.rewriteInWrittenOrder($0, generation: identifiers.generation) }
         shared.rewrite(&plans, with: Decorrelation(shared: shared, isStream: true).rewrite)
         guard !identifiers.isExhausted else { return nil }
-        shared.rewrite(&plans, with: FilterPushdown.rewriteInWrittenOrder)
+        shared.rewrite(&plans) { FilterPushdown.rewriteInWrittenOrder($0, generation: identifiers.generation) }
         shared.rewrite(&plans, with: MarkLowering(shared: shared).rewrite)
         self.roots = plans
         self.definitions = shared.definitions

@@ -4,17 +4,15 @@ internal import QueryPlan
 internal import SQLSyntax
 
 extension Binder {
-    private static let datePartFunctions: Set = ["date_part", "datepart"]
-
-    /// The functions whose result is still a date part if an argument is one.
-    private static let datePartCarriers: Set = [
-        "abs", "negate", "floor", "ceil", "round", "greatest", "least", "nullif",
-    ]
-
     /// The functions that return `INTEGER` in PostgreSQL, which matters to drivers that return `BIGINT` as a string.
     private static let integerFunctions: Set = [
         "ntile", "array_length", "array_upper", "array_position", "cardinality", "json_array_length",
         "jsonb_array_length",
+    ]
+
+    private static let jsonBuilders: Set = [
+        "to_json", "json_array", "json_object", "json_build_array", "json_build_object", "jsonb_build_array",
+        "jsonb_build_object",
     ]
 
     /// Reports the first warning of each kind in a statement.
@@ -25,17 +23,18 @@ extension Binder {
     /// Adapts a bound expression to the dialect.
     func inDialect(_ value: Expression, _ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Expression {
         let range = self.range(of: syntax)
+        var value = self.trackingOrigin(of: value, syntax)
         guard self.dialect == .postgres else {
-            self.trackDifferences(value, syntax, scope)
+            self.warnOfIgnoredFlag(in: value, syntax)
             switch syntax.kind {
-            case .compare, .isSame, .inList: return try self.adaptingLiterals(value, at: range)
+            case .compare, .isSame, .inList: return try self.adaptingLiterals(in: value, at: range)
             default: return value
             }
         }
         if case .call(let call) = syntax.kind, call.isDistinct { self.nested.needsPostgresKeys = true }
         if value.type == .json {
             self.nested.needsPostgresKeys = true
-            self.trackJSONB(value, syntax)
+            if self.hasJSONBResult(value, syntax) { value.details.modifier = .jsonb }
         }
         switch syntax.kind {
         case .number(let text) where value.type == .double:
@@ -46,10 +45,10 @@ extension Binder {
             return try Expression.makeCall("trim_scale", [exact], at: range).folded()
         case .cast(_, let isLenient):
             guard let modifier = TypeModifier(syntax.typeName, value.type) else { return value }
-            let result = try self.modified(value, by: modifier, isLenient: isLenient, at: range)
-            self.modifiers[result] = modifier
+            var result = try self.modified(value, by: modifier, isLenient: isLenient, at: range)
+            result.details.modifier = modifier
             return result
-        case .compare, .isSame, .inList: return try self.adaptingLiterals(value, at: range)
+        case .compare, .isSame, .inList: return try self.adaptingLiterals(in: value, at: range)
         case .chain: return try self.withUnicodeClasses(value)
         case .call(let call) where Self.datePartFunctions.contains(call.name.key):
             guard Self.isSpecialForm(call, syntax) else { return try self.converted(value, to: .double, at: range) }
@@ -75,6 +74,7 @@ extension Binder {
         guard case .call(let name) = value.kind, name.hasPrefix("regexp_") || name == "~" || name == "substring",
             value.arguments.count > 1, value.arguments[1].type == .text
         else { return value }
+        if value.type != .boolean { self.checkAlternatives(of: value.arguments[1], at: value.range) }
         let option = "(*UCP)"
         if case .bytes(let bytes) = value.arguments[1].literalValue {
             let hasClass = bytes.contains { "wW:".utf8.contains($0) }
@@ -84,7 +84,6 @@ extension Binder {
         guard value.arguments[1].arguments.first != prefix else { return value }
         var result = value
         result.arguments[1] = try Expression.makeCall("||", [prefix, value.arguments[1]]).folded()
-        self.setNestedType(of: result, to: self.nestedType(of: value))
         return result
     }
 
@@ -170,15 +169,7 @@ extension Binder {
         _ right: Expression,
         at range: Range<Int>
     ) throws(QueryError) -> Expression? {
-        guard self.dialect == .postgres else {
-            if symbol == "/", left.type.isInteger, right.type.isInteger, self.isDatePart(left) || self.isDatePart(right)
-            {
-                let message = "a date part is an integer, so this division drops the fraction"
-                let help = "cast it to DOUBLE or SET dialect = 'postgres' to keep the fraction, or write // to drop it"
-                self.warn(QueryError("integer-division", message, help: help, at: range))
-            }
-            return nil
-        }
+        guard self.dialect == .postgres else { return nil }
         if let operation = Expression.Arithmetic(rawValue: symbol) {
             return try .makeNumericArithmetic(operation, left, right, at: range)
         }
@@ -213,6 +204,7 @@ extension Binder {
         if name == "div", arguments.count == 2 {
             return try self.dialectOperation("//", arguments[0], arguments[1], at: range)
         }
+        if Self.jsonBuilders.contains(name) { return try .makeCall(name, arguments.map(self.jsonOperand), at: range) }
         let isFormat = name == "format" && arguments.first?.stringValue?.contains("{") == false
         guard isFormat || ["concat", "concat_ws", "quote_literal", "quote_nullable"].contains(name) else { return nil }
         var texts = try arguments.map(self.textOperand)
@@ -224,8 +216,28 @@ extension Binder {
 
     /// Formats a number that is about to be converted to text, if the dialect prints it without trailing zeros.
     func textOperand(_ value: Expression) throws(QueryError) -> Expression {
-        self.dialect == .postgres && value.type.hasTrimmedText
-            ? try .makeCall("::text", [value], at: value.range) : value
+        guard self.dialect == .postgres, value.type.hasTrimmedText else { return value }
+        if value.type.isDecimal, value.readsColumns {
+            let message = "NUMERIC without a precision has no trailing zeros as text, so 10.50 becomes 10.5"
+            let help = "specify a precision and a scale, or write round(x, 2)"
+            self.warn(QueryError("numeric-text", message, help: help, at: value.range))
+        }
+        return try .makeCall("::text", [value], at: value.range)
+    }
+
+    /// Removes the padding from the plain `NUMERIC` values in a value that is about to become JSON.
+    func jsonOperand(_ value: Expression) throws(QueryError) -> Expression {
+        guard self.dialect == .postgres, value.type.contains(where: \.isPaddedDecimal), self.usesGeneration(3) else {
+            return value
+        }
+        if value.type.isDecimal { return try .makeCast(.makeCall("::text", [value], at: value.range), to: .json) }
+        if value.type.isList { return try self.mappingElements(of: value, self.jsonOperand) }
+        guard let members = value.type.members, value.kind == .call("struct_pack") || value.columnID != nil else {
+            return value
+        }
+        let parts = value.columnID == nil ? value.arguments : members.indices.map(value.member)
+        let row = self.structure(try parts.map(self.jsonOperand), names: members.map(\.name))
+        return value.columnID == nil ? row : try .makeConditional([value.isNullTest.negated, row])
     }
 
     /// Returns a query with the columns that are printed without trailing zeros.
@@ -239,45 +251,12 @@ extension Binder {
         return query
     }
 
-    /// Collects what the warnings of the default dialect need.
-    private func trackDifferences(_ value: Expression, _ syntax: ExpressionSyntax, _ scope: Scope) {
-        // A cast to BIGINT leaves no trace in the expression, but shows that an integer is wanted.
-        if case .cast = syntax.kind, self.isDatePart(value) { self.dateParts[value] = false }
-        guard case .call(let call) = syntax.kind else { return }
-        let name = call.name.key
-        if Self.datePartFunctions.contains(name) {
-            self.dateParts[value] = true
-        } else if !self.dateParts.isEmpty, name == "min" || name == "max",
-            let found = self.aggregate(computing: value, scope)
-        {
-            self.dateParts[value] = self.isDatePart(found.call.arguments[0])
-        } else if name == "regexp_matches", value.arguments.count == 3,
-            case .bytes(let flags) = value.arguments[2].literalValue,
-            flags.contains(UInt8(ascii: "g"))
-        {
-            let message = "regexp_matches returns a boolean, so the flag g has no effect"
-            let help = "to get a row for each match, call it in FROM, or SET dialect = 'postgres'"
-            self.warn(QueryError("ignored-flag", message, help: help, at: self.range(of: syntax)))
-        }
-    }
-
-    /// Records that columns have the modifiers of their values, and whether they are date parts.
-    func trackColumns(_ columns: [PlanColumn], _ values: [Expression]) {
-        for (column, value) in zip(columns, values) {
-            if self.isDatePart(value) { self.dateParts[column.expression] = true }
-            if let modifier = self.modifiers[value] { self.modifiers[column.expression] = modifier }
-        }
-    }
-
-    private func isDatePart(_ value: Expression) -> Bool {
-        guard !self.dateParts.isEmpty, value.type == .bigint else { return false }
-        if let known = self.dateParts[value] { return known }
-        switch value.kind {
-        case .arithmetic(.divide): return false
-        case .arithmetic, .coalesce, .conditional: return value.arguments.contains(where: self.isDatePart)
-        case .call(let name):
-            return Self.datePartCarriers.contains(name) && value.arguments.contains(where: self.isDatePart)
-        default: return false
-        }
+    private func warnOfIgnoredFlag(in value: Expression, _ syntax: ExpressionSyntax) {
+        guard case .call(let call) = syntax.kind, call.name.key == "regexp_matches", value.arguments.count == 3,
+            value.arguments[2].stringValue?.contains("g") == true
+        else { return }
+        let message = "regexp_matches returns a boolean, so the flag g has no effect"
+        let help = "to get a row for each match, call it in FROM, or SET dialect = 'postgres'"
+        self.warn(QueryError("ignored-flag", message, help: help, at: self.range(of: syntax)))
     }
 }

@@ -11,7 +11,7 @@ extension Binder {
         }
         guard self.dialect == .postgres, operators[0] == "-" || operators[0] == "||" else { return false }
         return zip(operands, syntax.operands).contains { value, operand in
-            if case .element = operand.kind { self.modifiers[value] == .jsonb } else { false }
+            if case .element = operand.kind { value.modifier == .jsonb } else { false }
         }
     }
 
@@ -50,15 +50,15 @@ extension Binder {
         }
     }
 
-    /// Records whether PostgreSQL would give a JSON expression the type `jsonb`.
-    func trackJSONB(_ value: Expression, _ syntax: ExpressionSyntax) {
+    /// Returns whether PostgreSQL would give a JSON expression the type `jsonb`.
+    func hasJSONBResult(_ value: Expression, _ syntax: ExpressionSyntax) -> Bool {
         func isJSONB(_ value: Expression) -> Bool {
-            value.type == .json && (self.modifiers[value] == .jsonb || value.arguments.contains(where: isJSONB))
+            value.type == .json && (value.modifier == .jsonb || value.arguments.contains(where: isJSONB))
         }
-        if case .call(let call) = syntax.kind, call.name.key.contains("json") {
-            if call.name.key.contains("jsonb") { self.modifiers[value] = .jsonb }
-        } else if isJSONB(value) {
-            self.modifiers[value] = .jsonb
+        switch syntax.kind {
+        case .call(let call) where call.name.key.contains("json"): return call.name.key.contains("jsonb")
+        case .cast where isJSONB(value): return !self.usesGeneration(3)
+        default: return isJSONB(value)
         }
     }
 }

@@ -3,46 +3,16 @@ internal import Expressions
 internal import QueryPlan
 internal import SQLSyntax
 
-/// A property of a declared type that its ``SQLType`` does not express.
-enum TypeModifier: Hashable, Sendable {
-    /// `NUMERIC` without a precision.
-    case plainNumeric
-    /// `VARCHAR(n)`, or `CHAR(n)`, whose trailing spaces are insignificant and are not stored.
-    case length(Int, isPadded: Bool)
-    case secondPlaces(Int)
-    case uuid
-    /// A UUID of a database, which literals match in every dialect.
-    case providedUUID
-    /// A number of a database, which only text holds exactly.
-    case providedNumber
-    /// A value of a database, such as an enum, that Weir can order only as text.
-    case label
-    /// A value of a database, such as `citext` or a range, whose equality and functions also differ from those of text.
-    case opaque
-    case jsonb
-
+extension TypeModifier {
     /// Creates the modifier that a connector or a materialized view has recorded in a field.
     init?(markedIn field: Field) {
         let isOfText = field.narrow == [.label] || field.narrow == [.opaque]
-        switch field.type.isNested && !isOfText ? nil : field.narrow.first {
-        case .uuid: self = .providedUUID
-        case .padded: self = .length(.max, isPadded: true)
-        case .label: self = .label
-        case .opaque: self = .opaque
-        case .jsonb: self = .jsonb
-        default: return nil
-        }
+        self.init(mark: field.type.innermostElement.isNested && !isOfText ? nil : field.narrow.first)
     }
 
-    var mark: NarrowType? {
-        switch self {
-        case .uuid, .providedUUID: .uuid
-        case .length(_, isPadded: true): .padded
-        case .label: .label
-        case .opaque: .opaque
-        case .jsonb: .jsonb
-        default: nil
-        }
+    /// Returns the mark by which clients and materialized views know a column of a type.
+    func mark(for type: SQLType) -> NarrowType? {
+        !type.isNested || self == .label || self == .opaque ? self.mark : nil
     }
 
     init?(_ name: TypeName?, _ type: SQLType) {
@@ -51,11 +21,12 @@ enum TypeModifier: Hashable, Sendable {
         case ("numeric", nil), ("decimal", nil), ("dec", nil):
             guard type.leaves.allSatisfy(\.isDecimal) else { return nil }
             self = .plainNumeric
-        case ("jsonb", nil) where type == .json: self = .jsonb
+        case ("jsonb", nil) where type.innermostElement == .json: self = .jsonb
+        case ("uuid", _) where type.innermostElement == .text: self = .uuid
         case (let word, let size) where type == .text:
             let isPadded = ["char", "character", "bpchar"].contains(word)
-            guard word == "uuid" || size != nil || (isPadded && word != "bpchar") else { return nil }
-            self = word == "uuid" ? .uuid : .length(size ?? 1, isPadded: isPadded)
+            guard size != nil || (isPadded && word != "bpchar") else { return nil }
+            self = .length(size ?? 1, isPadded: isPadded)
         case (_, let size?) where size < 6 && [.time, .timestamp, .timestamptz, .interval].contains(type):
             self = .secondPlaces(size)
         default: return nil
@@ -67,10 +38,22 @@ extension TableDefinition {
     /// Whether an insert depends on parts of the declaration that the fields do not express.
     package var enforcesModifiers: Bool { self.dialect == .postgres && !self.modifiers.isEmpty }
 
+    /// The mark of each field's enforced modifier, which is all that a table from `CREATE TABLE … AS` declares.
+    package var marks: [NarrowType] {
+        get { self.fields.map { (self.enforcesModifiers ? self.modifiers[$0.name]?.mark : nil) ?? .wide } }
+        set {
+            for (field, mark) in zip(self.fields, newValue) where mark != .wide {
+                (self.modifiers[field.name], self.dialect) = (
+                    mark == .uuid ? .uuid : TypeModifier(mark: mark), .postgres
+                )
+            }
+        }
+    }
+
     /// Returns the table's fields with the marks of their declared types.
     package func marking(_ fields: [Field]) -> [Field] {
         fields.map { field in
-            guard let mark = self.modifiers[field.name]?.mark else { return field }
+            guard let mark = self.modifiers[field.name]?.mark(for: field.type) else { return field }
             var field = field
             field.narrow = self.dialect == .postgres ? [mark] : []
             return field
@@ -117,6 +100,13 @@ extension Binder {
     ) throws(QueryError) -> Expression? {
         guard self.dialect == .postgres else { return nil }
         if value.type == .double, type.isDecimal { return .makeDecimal(value, as: type, at: range) }
+        if type == .list(.json), value.stringValue?.hasPrefix("{") == true,
+            let texts = try? Expression.makeCast(value, to: .list(.text)),
+            let array = try? Expression.makeCast(texts, to: type), array.literalValue != nil, self.usesGeneration(3)
+        {
+            // The elements of an array literal are the texts of JSON values, and not JSON strings.
+            return array
+        }
         return type == .text && value.type.hasTrimmedText ? try self.textOperand(value) : nil
     }
 
@@ -133,64 +123,44 @@ extension Binder {
             let text = try Expression.makeCall(isStored ? "::varchar" : "left", [value, .bigint(length)], at: range)
             return isPadded ? try .makeCall("rtrim", [text], at: range) : text
         case .secondPlaces(let places): return try .makeCall("::time", [value, .bigint(places)], at: range)
-        case .uuid: return try .makeCall(isLenient ? "::uuid?" : "::uuid", [value], at: range)
+        case .uuid:
+            guard !value.type.isList || self.usesGeneration(3) else { return value }
+            return try self.mappingElements(of: value) { text throws(QueryError) in
+                try .makeCall(isLenient ? "::uuid?" : "::uuid", [text], at: range)
+            }
         case .plainNumeric, .providedUUID, .providedNumber, .label, .opaque, .jsonb, nil: return value
         }
     }
 
-    /// Records the modifiers that the stored rows of a table are known to satisfy.
-    func trackModifiers(of table: TableDefinition, in rows: BoundQuery) {
-        for (field, column) in zip(rows.fields, rows.plan.columns) {
-            guard let modifier = table.modifiers[field.name],
-                table.enforcesModifiers || [.providedUUID, .providedNumber, .label, .opaque].contains(modifier)
-            else { continue }
-            self.modifiers[column.expression] = modifier
-        }
-    }
-
-    func mark(of column: PlanColumn) -> NarrowType? { self.modifiers[column.expression]?.mark }
+    func mark(of column: PlanColumn) -> NarrowType? { column.details.modifier?.mark(for: column.type) }
 
     /// Converts the `UUID` and `CHAR(n)` columns of an external table to the form in which they are compared.
-    func normalised(_ rows: BoundQuery, of table: TableDefinition, at range: Range<Int>) -> BoundQuery {
+    func normalised(
+        _ rows: BoundQuery,
+        of table: TableDefinition,
+        at range: Range<Int>
+    ) throws(QueryError) -> BoundQuery {
         guard table.enforcesModifiers else { return rows }
-        let values = zip(rows.fields, rows.plan.columns).map { field, column -> Expression in
+        var (input, values) = (rows.plan, rows.plan.columns.map(\.expression))
+        for (index, field) in rows.fields.enumerated() {
             switch table.modifiers[field.name] {
-            case .uuid where field.narrow != [.uuid]:
-                .nested("UUID", [column.expression], .text, at: self.substituteRange ?? range)
-            case .length(..<Int.max, isPadded: true): .nested("CHAR", [column.expression], .text)
-            default: column.expression
+            case .uuid where field.narrow != [.uuid] && (!field.type.isList || self.usesGeneration(3)):
+                values[index] = try self.mappingElements(of: values[index]) {
+                    .nested("UUID", [$0], .text, at: self.substituteRange ?? range)
+                }
+            case .length(..<Int.max, isPadded: true): values[index] = .nested("CHAR", [values[index]], .text)
+            default: continue
             }
+            input.columns[index].details = TypeDetails()
         }
-        let plan = self.replacingColumns(of: rows.plan, with: values)
-        for (old, new) in zip(rows.plan.columns, plan.columns) where old.id != new.id { self.narrowTypes[old.id] = nil }
-        return BoundQuery(plan: plan, fields: rows.fields)
+        return BoundQuery(plan: self.replacingColumns(of: input, with: values), fields: rows.fields)
     }
 
     func warnIfLabel(_ value: Expression, at range: Range<Int>) {
-        guard !self.modifiers.isEmpty, self.modifiers[value] == .label else { return }
+        guard value.modifier == .label else { return }
         let message = "this value is ordered as text, although its type in PostgreSQL may have another order"
         let help = "order an enum by array_position(ARRAY['low', 'high'], x), or write x || '' to order it as text"
         self.warn(QueryError("text-order", message, help: help, at: range))
-    }
-
-    /// Converts the string literals that are compared with a `UUID` or a `CHAR(n)` to the form of such values.
-    func adaptingLiterals(_ value: Expression, at range: Range<Int>) throws(QueryError) -> Expression {
-        guard !self.modifiers.isEmpty, value.arguments.first?.type == .text else { return value }
-        let function: String
-        switch value.arguments.compactMap({ self.modifiers[$0] }).first {
-        case .providedUUID: function = "::uuid?"
-        case _ where self.dialect != .postgres: return value
-        case .uuid: function = "::uuid"
-        case .length(_, isPadded: true): function = "rtrim"
-        default: return value
-        }
-        var result = value
-        for (index, argument) in value.arguments.enumerated() where argument.literalValue != nil {
-            let evaluator = try Evaluator([.makeCall(function, [argument], at: range)])
-            let adapted = try evaluator.evaluate(ColumnBatch([], count: 1))[0][0]
-            if adapted != .null { result.arguments[index] = .literal(adapted, .text) }
-        }
-        return result
     }
 
     /// Records the dialect and the type modifiers of a new table.

@@ -5,10 +5,7 @@ internal import QueryPlan
 extension Binder {
     /// Warns if a plan does more with an opaque value than to copy it or to test it for NULL.
     func warnOfOpaqueValues(in plan: LogicalPlan) {
-        var search = OpaqueSearch(
-            columns: Set(self.modifiers.filter { $0.value == .opaque }.compactMap(\.key.columnID))
-        )
-        guard !search.columns.isEmpty else { return }
+        var search = OpaqueSearch()
         search.visit(plan)
         guard let use = search.uses.first, let id = use.columnID else { return }
         let name = self.context.identifiers.names[id]
@@ -25,7 +22,7 @@ extension Binder {
 
 /// A search that follows opaque columns through the operators that copy them.
 private struct OpaqueSearch {
-    var columns: Set<Int>
+    var columns: Set<Int> = []
     var sharedPlans: Set<Int> = []
     var uses: [Expression] = []
 
@@ -47,6 +44,7 @@ private struct OpaqueSearch {
 
     mutating func visit(_ plan: LogicalPlan) {
         for input in plan.inputs { self.visit(input) }
+        defer { self.columns.formUnion(plan.columns.lazy.filter { $0.details.modifier == .opaque }.map(\.id)) }
         switch plan.operation {
         case .project(let values): self.copy(values, to: plan.columns)
         case .extend(let values): self.copy(values, to: plan.addedColumns)
@@ -55,7 +53,7 @@ private struct OpaqueSearch {
         case .shared(let shared):
             if self.sharedPlans.insert(shared.id).inserted { self.visit(shared.plan) }
             self.copy(shared.plan.columns.map(\.expression), to: plan.columns)
-        default: for value in plan.expressions { self.use(value) }
+        default: for value in self.columns.isEmpty ? [] : plan.expressions { self.use(value) }
         }
     }
 }

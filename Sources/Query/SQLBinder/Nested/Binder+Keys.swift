@@ -53,7 +53,7 @@ extension Binder {
     /// Returns a plan that compares, groups and sorts by keys; shared plans were rewritten when they were bound.
     func comparingByValue(in plan: LogicalPlan) -> LogicalPlan {
         guard
-            !self.nestedTypes.isEmpty || self.nested.needsPostgresKeys || self.context.identifiers.neededGeneration > 1
+            self.nested.hasShapes || self.nested.needsPostgresKeys || self.context.identifiers.neededGeneration > 1
         else { return plan }
         return self.withKeys(plan).rewritten { self.comparingByValue($0) }
     }

@@ -74,8 +74,12 @@ extension Binder {
         _ list: Expression,
         _ body: ([Expression]) throws(QueryError) -> Expression
     ) throws(QueryError) -> Expression {
-        let columns = [self.makeColumn("element", list.type.element ?? .null), self.makeColumn("position", .bigint)]
-        return function.call(list, parameters: columns.map(\.id), body: try body(columns.map(\.expression)), at: nil)
+        let type = list.type.element ?? .null
+        let element = self.makeColumn("element", type, self.details(of: type, list.modifier))
+        let columns = [element, self.makeColumn("position", .bigint)]
+        let result = try body(columns.map(\.expression))
+        let call = function.call(list, parameters: columns.map(\.id), body: result, at: nil)
+        return self.taken(call, from: function == .filter ? list : result)
     }
 
     func lambdaCall(_ function: ListLambda, _ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Expression
@@ -162,11 +166,13 @@ extension Binder {
             list = .nested("flatten", [list], inner)
         }
         let element = list.type.children[0]
+        value = self.adaptingLiterals([value, self.taken(.column(0, element), from: operand)])[0]
+        list = self.taken(self.adaptingLiterals([value, list])[1], from: operand)
         value = try self.reusable(self.adaptingFields([value, .column(0, element)], syntax.operands)[0], scope)
         if symbol == (isAll ? "<>" : "="), case .bytes(let bytes) = list.literalValue, !bytes.isEmpty {
             let items = ListElements(of: Column(.bytes, [.bytes(bytes)]), element).values.scalars
             let listed = try Expression.makeInList(value, items.map { .literal($0, element) }, at: range)
-            let test = try self.adaptingLiterals(listed, at: range)
+            let test = try self.adaptingLiterals(in: listed, at: range)
             return isAll ? test.negated : test
         }
         let tests = try self.each(.transform, list) { values throws(QueryError) in

@@ -18,7 +18,7 @@ extension Binder {
             ("array_prepend", 2...2), ("element_at", 2...2), ("array_ndims", 1...1), ("list_histogram", 1...1),
             ("map_entries", 1...1), ("map_from_entries", 1...1), ("struct_pack", 1...Int.max),
             ("string_to_array", 2...2),
-            ("named_struct", 2...Int.max), ("struct_insert struct_concat", 2...Int.max), ("_distinct", 1...1),
+            ("named_struct", 2...Int.max), ("struct_insert struct_concat", 2...Int.max), ("_distinct", 1...2),
             ("_matching", 3...3), ("_pairs", 2...2),
         ]
         return rows.reduce(into: [:]) { all, row in
@@ -109,7 +109,8 @@ extension Binder {
         guard !function.contains("struct"), function != "map_entries",
             let result = try self.kernelCall(function, values, at: range, scope)
         else { throw mismatch }
-        return result
+        let keepsElements = ["list_slice", "list_sort", "flatten", "_distinct"].contains(function)
+        return keepsElements ? self.taken(result, from: values[0]) : result
     }
 
     /// Binds a function that stands for different functions, depending on its arguments.
@@ -161,7 +162,7 @@ extension Binder {
     ) throws(QueryError) -> Expression? {
         let range = self.range(of: syntax)
         switch name {
-        case "list_value": return try .makeList(values, at: range)
+        case "list_value": return try self.list(of: values, at: range)
         case "string_split":
             // The call is not folded, because a list of text literals takes the type of its context.
             return Expression(.call(name), try self.splitArguments(name, values, syntax), type: .list(.text), at: range)
@@ -201,12 +202,13 @@ extension Binder {
     ) throws(QueryError) -> [Expression] {
         let element = values.first { $0.type.isList && $0.type != .list(.json) }?.type.element
         let lists = try values.map { value throws(QueryError) in try self.list(value, of: element, for: name) }
-        let unified = try Expression.unify(lists, at: range)
+        var unified = lists
+        let details = try self.unify(&unified, at: range)
         guard unified[0].type.isList else {
             let types = QueryError.list(lists.map(\.type.description))
             throw QueryError("type-mismatch", "cannot combine lists of the types \(types)", at: range)
         }
-        return unified
+        return unified.map { $0.with(details) }
     }
 
     /// Binds a function whose first argument is a list, or returns nil if it does not accept the arguments.
@@ -225,9 +227,10 @@ extension Binder {
             return .nested(name, [list] + (try self.integers((values + [Expression.bigint(1)])[1...3])), list.type)
         case "list_concat":
             let lists = try self.lists(values, for: label, at: range)
-            return .nested(name, lists, lists[0].type)
+            return self.taken(.nested(name, lists, lists[0].type), from: lists[0])
         case "list_contains", "list_position":
-            let value = try self.reusable(Expression.unify([.column(0, element), values[1]], at: range)[1], scope)
+            let pair = self.adaptingLiterals([self.taken(.column(0, element), from: list), values[1]])
+            let value = try self.reusable(Expression.unify(pair, at: range)[1], scope)
             let wanted = try Expression.makeConditional([value.isNullTest.negated, value.asList]).folded()
             let arguments = [try self.converted(list, to: wanted.type, at: range), wanted]
             return .nested(name, arguments.map(\.equalityKey), name == "list_contains" ? .boolean : .bigint)
@@ -262,7 +265,8 @@ extension Binder {
         case "map_from_entries":
             guard let members = element.members, members.count == 2 else { return nil }
             return .nested(name, [list], .map(key: members[0].type, value: members[1].type))
-        case "_distinct": return .nested("list_deduplicate", [list, list.equalityKey], list.type)
+        case "_distinct":
+            return .nested("list_deduplicate", [list, (values.count > 1 ? values[1] : list).equalityKey], list.type)
         default:
             let lists = try self.lists(Array(values.prefix(2)), for: label, at: range)
             return .nested("list_matching", [lists[0]] + lists.map(\.equalityKey) + [values[2]], lists[0].type)
@@ -307,10 +311,22 @@ extension Binder {
             // Released queries concatenate text with the text of a list, but they cannot contain a list literal.
             let canAppend =
                 isListText || other.type == .null || [SQLType.list(.text), .list(.null)].contains(list.type)
+            if other.type == .text, !isListText, self.dialect == .weir, !self.nested.isInMacro {
+                self.warnOfListAndText(appends: canAppend && self.nested.hasListLiteral, at: self.range(of: syntax))
+            }
             guard self.nested.hasListLiteral || self.dialect == .postgres, canAppend else { return nil }
         }
         let isElement = !other.type.isList || list.type.children[0].isList && other.type.depth < list.type.depth
         if isElement, !isListText, other.type != .null, other.type != .list(.null) { operands[1 - side] = other.asList }
         return try self.builtIn("list_concat", operands, syntax, scope)
+    }
+
+    private func warnOfListAndText(appends: Bool, at range: Range<Int>) {
+        let message =
+            appends
+            ? "|| adds this text to the list only because the statement has a list literal"
+            : "|| concatenates this text with the text of the list"
+        let help = "write list_append or list_prepend to add an element, or cast the list to TEXT"
+        self.warn(QueryError("list-concatenation", message, help: help, at: range))
     }
 }

@@ -23,6 +23,9 @@ struct NestedBinding {
     var isInMacro = false
     var hasListLiteral = false
 
+    /// Whether any JSON value has a known shape.
+    var hasShapes = false
+
     /// Whether the statement has JSON values or distinct aggregates, which the PostgreSQL dialect treats specially.
     var needsPostgresKeys = false
 
@@ -71,8 +74,7 @@ extension Binder {
     func jsonValue(_ value: Expression) throws(QueryError) -> Expression {
         guard value.type.isNested else { return value }
         let json = try self.converted(value, to: .json, at: value.range)
-        self.setNestedType(of: json, to: NestedType(value.type, isInferred: false))
-        return json
+        return self.shaped(json, as: NestedType(value.type, isInferred: false))
     }
 
     /// Converts an operand to a list, giving `element` to the elements of a literal or of JSON without a shape.
@@ -107,7 +109,7 @@ extension Binder {
         switch form {
         case .list:
             if !self.nested.isInMacro { self.nested.hasListLiteral = true }
-            return try .makeList(values, at: range)
+            return try self.list(of: values, at: range)
         case .structure: return try self.structure(pairs: values, at: range)
         case .map:
             let keys = try Expression.makeList(pairs.map { values[$0 - 1] }, at: range)
@@ -168,7 +170,8 @@ extension Binder {
             }
             var index = try Expression.makeImplicitCast(key, to: .bigint, at: range)
             if self.hasPostgresArrays { index = try .makeCall("greatest", [index, .bigint(0)], at: range) }
-            return Expression.nested("list_extract", [value, index], value.type.element ?? .null, at: range).asField
+            let element = Expression.nested("list_extract", [value, index], value.type.element ?? .null, at: range)
+            return self.taken(element.asField, from: value)
         }
     }
 
@@ -191,7 +194,7 @@ extension Binder {
             at: syntax.range,
             scope
         )
-        return Expression(.coalesce, [list, .literal(.bytes([]), call.type)], type: call.type)
+        return self.taken(Expression(.coalesce, [list, .literal(.bytes([]), call.type)], type: call.type), from: value)
     }
 
     /// Returns a query's sort keys, and a plan that also outputs the columns that they read.
@@ -217,13 +220,14 @@ extension Expression {
     /// The elements of the innermost lists, as one list.
     var flattened: Expression {
         guard let inner = self.type.element, inner.isList else { return self }
-        return Expression.nested("flatten", [self], inner).flattened
+        return Expression.nested("flatten", [self], inner).with(self.details).flattened
     }
 
     /// The value, wrapped in `->` if it is JSON, so that it gets the implicit conversions of a JSON field.
     var asField: Expression {
         guard self.type == .json else { return self }
-        return Expression(.call("->"), [self, .literal(.text("$"), .text)], type: .json, at: self.range)
+        let field = Expression(.call("->"), [self, .literal(.text("$"), .text)], type: .json, at: self.range)
+        return field.with(TypeDetails(modifier: self.modifier))
     }
 }
 

@@ -90,6 +90,8 @@ struct ListMacro: Sendable {
         FOR x IN regexp_split_to_array(s, a) IF x <> ''])
         jsonb_exists_any(j l) CASE WHEN j IS NOT NULL THEN len(list_filter(l, x -> jsonb_exists(j, x))) > 0 END
         jsonb_exists_all(j l) CASE WHEN j IS NOT NULL THEN len(list_filter(l, x -> NOT jsonb_exists(j, x))) = 0 END
+        _json_map(l) to_json(map_from_entries(l))
+        _json_object(l) _json_map(list_reverse(_distinct(list_reverse(l), list_transform(list_reverse(l), e -> e.f1))))
         _json_path(j l) list_reduce(l, (a, x) -> json_extract_path(a, x), j)
         _json_without(j l) list_reduce(_values(l), (a, x) -> jsonb_delete(a, x), j)
         _array_text(l) '{' || array_to_string([CASE WHEN x IS NULL THEN 'NULL' ELSE _element_text(concat(x)) END \

@@ -24,6 +24,30 @@ extension Binder {
     /// The maximum number of values that the expansion of grouping sets may compute for each input row.
     static let expansionLimit = 1 << 20
 
+    /// Returns the texts of the keys that contain a subquery.
+    static func subqueryKeys(in groups: [GroupingSyntax]) -> Set<ArraySlice<UInt8>> {
+        groups.reduce(into: []) { texts, group in
+            switch group {
+            case .keys(let keys): texts.formUnion(keys.filter(\.hasSubquery).map(\.source))
+            case .sets(let groups): texts.formUnion(self.subqueryKeys(in: groups))
+            case .rollup(let lists), .cube(let lists): texts.formUnion(self.subqueryKeys(in: lists.map { .keys($0) }))
+            }
+        }
+    }
+
+    /// Binds a key that contains a subquery only once, because two copies would not compare as equal.
+    func groupedSubquery(_ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Expression? {
+        guard !scope.subqueryKeys.isEmpty, scope.clause.name != "WHERE", self.nested.parameters.isEmpty,
+            scope.subqueryKeys.remove(syntax.source) != nil
+        else { return nil }
+        defer { scope.subqueryKeys.insert(syntax.source) }
+        if let known = scope.boundKeys[syntax.source] { return self.usesGeneration(3) ? known : nil }
+        let uses = scope.aggregateUses + scope.windowUses
+        let key = try self.expression(syntax, scope)
+        if scope.aggregateUses + scope.windowUses == uses { scope.boundKeys[syntax.source] = key }
+        return key
+    }
+
     /// Binds `GROUP BY`, or returns nil if the query has none.
     func grouping(_ syntax: SelectSyntax, _ scope: Scope) throws(QueryError) -> Grouping? {
         guard syntax.groupsByAll || !syntax.groups.isEmpty else { return nil }
@@ -140,9 +164,8 @@ extension Binder {
     ) throws(QueryError) -> LogicalPlan {
         let calls = scope.aggregates.map(\.call)
         let input = scope.prepare(input, for: grouping.keys + calls.flatMap(\.expressions))
-        let keyColumns = grouping.keys.map { self.makeColumn(self.keyName($0, scope), $0.type) }
-        for (column, key) in zip(keyColumns, grouping.keys) {
-            self.setNestedType(of: column.expression, to: self.nestedType(of: key))
+        let keyColumns = grouping.keys.map {
+            self.makeColumn(self.keyName($0, scope), $0.type, TypeDetails(nested: $0.details.nested))
         }
         let rewriter = GroupRewriter(self, scope, grouping: grouping, keyColumns: keyColumns)
         var plan: LogicalPlan

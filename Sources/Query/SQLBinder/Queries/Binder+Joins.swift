@@ -163,7 +163,13 @@ extension Binder {
                 try .makeComparison(isTime ? .greaterOrEqual : .equal, operands[0], operands[1], at: range)
             )
             var value = operands[join.kind == .right ? 1 : 0]
-            if join.kind == .full { value = try .makeCall("coalesce", operands, at: range) }
+            if join.kind == .full {
+                value = try self.choice("coalesce", operands, from: 0, at: range)
+            } else if self.dialect == .postgres, let type = SQLType.common(operands[0].type, operands[1].type),
+                type != value.type, type.isNumeric || type.isPointInTime, self.usesGeneration(3)
+            {
+                value = try self.converted(value, to: type, at: range)
+            }
             merged.append(ScopeColumn(name: leftColumns[first].name, table: nil, value: value))
             positions.append(first)
             leftColumns[first].visibility = .qualified

@@ -99,10 +99,7 @@ extension Binder {
         in syntax: ExpressionSyntax,
         clause: String
     ) throws(QueryError) -> ExpressionSyntax {
-        func hasSubquery(_ syntax: ExpressionSyntax) -> Bool {
-            if case .subquery = syntax.kind { true } else { syntax.operands.contains(where: hasSubquery) }
-        }
-        guard hasSubquery(syntax) else { return syntax }
+        guard syntax.hasSubquery else { return syntax }
         let scope = self.makeScope(parent: nil, clause: Clause(name: clause))
         let value = try self.converted(self.clauseExpression(syntax, scope), to: .bigint, at: self.range(of: syntax))
         let plan = self.projection(scope.prepare(.singleRow, for: [value]), [("count", value)]).plan
@@ -156,13 +153,13 @@ extension Binder {
             scopes[number] = scope
             scope = self.makeScope(parent: outer, clause: scope.clause)
         }
-        if types == nil {
-            for position in cells.indices {
-                cells[position] = try Expression.unify(cells[position], at: self.range(of: rows[0][position]))
-            }
-        }
         let names = cells.indices.map { "column\($0 + 1)" }
-        let columns = zip(names, cells).map { self.makeColumn($0, $1[0].type) }
+        var columns: [PlanColumn] = []
+        for position in cells.indices {
+            let range = self.range(of: rows[0][position])
+            let details = types == nil ? try self.unify(&cells[position], at: range) : TypeDetails()
+            columns.append(self.makeColumn(names[position], cells[position][0].type, details))
+        }
         let bound = rows.indices.map { number in cells.map { $0[number] } }
         guard !scopes.isEmpty else { return BoundQuery(LogicalPlan(.values(bound), columns: columns), names: names) }
         let inputs = bound.enumerated().map { number, row in
@@ -283,11 +280,10 @@ extension Binder {
     private func union(_ plans: [LogicalPlan], isDistinct: Bool, at range: Range<Int>) throws(QueryError) -> LogicalPlan
     {
         guard plans.count > 1 else { return plans[0] }
-        let inputs = try self.unified(plans, at: range)
-        let union = LogicalPlan(.unionAll, inputs, columns: inputs[0].columns.map(self.makeCopy))
-        for (position, column) in union.columns.enumerated() where column.type == .json {
-            self.setNestedType(of: column.expression, toCommonOf: plans.map { $0.columns[position].expression })
-        }
+        let (inputs, details) = try self.unified(plans, at: range)
+        var columns = inputs[0].columns.map(self.makeCopy)
+        for position in columns.indices { columns[position].details = details[position] }
+        let union = LogicalPlan(.unionAll, inputs, columns: columns)
         return isDistinct ? self.distinct(union) : union
     }
 
@@ -300,7 +296,11 @@ extension Binder {
         by operation: SetOperationSyntax,
         at range: Range<Int>
     ) throws(QueryError) -> LogicalPlan {
-        let inputs = try self.unified([left, right], at: range)
+        var (inputs, details) = try self.unified([left, right], at: range)
+        // The result consists of left values, which keep their details unless they were literals or have been converted.
+        for (position, column) in inputs[0].columns.enumerated() where column.details.modifier == nil {
+            inputs[0].columns[position].details.modifier = details[position].modifier
+        }
         var sides = inputs
         if operation.isAll {
             sides = inputs.map { self.numbered($0, partition: $0.columns.map(\.expression), order: []) }
@@ -312,29 +312,33 @@ extension Binder {
         return operation.isAll ? joined.selecting(inputs[0].columns) : self.distinct(joined)
     }
 
-    /// Converts the columns at each position to their common type.
-    private func unified(_ plans: [LogicalPlan], at range: Range<Int>) throws(QueryError) -> [LogicalPlan] {
-        var values = plans.map { $0.columns.map(\.expression) }
-        for (position, first) in plans[0].columns.enumerated() {
-            guard plans.contains(where: { $0.columns[position].type != first.type }) else { continue }
+    /// Converts the columns at each position to their common type, and returns the details of that type.
+    func unified(
+        _ plans: [LogicalPlan],
+        at range: Range<Int>
+    ) throws(QueryError) -> (plans: [LogicalPlan], details: [TypeDetails]) {
+        var (values, details) = (plans.map { $0.columns.map(\.expression) }, [TypeDetails]())
+        for position in plans[0].columns.indices {
+            let columns = values.map { $0[position] }
             // A literal stays untyped, as in `SELECT day FROM t UNION SELECT '2024-01-31'`.
-            let operands = plans.map { plan in
+            let written = zip(plans, columns).map { plan, column in
                 guard case .project(let outputs) = plan.operation, outputs[position].literalValue != nil else {
-                    return plan.columns[position].expression
+                    return column
                 }
                 return outputs[position]
             }
-            do {
-                for (input, value) in try Expression.unify(operands, at: range).enumerated() {
-                    if value.type != values[input][position].type { values[input][position] = value }
-                }
-            } catch {
+            var operands = written
+            do { details.append(try self.unify(&operands, at: range)) } catch {
                 var error = error
                 error.message = "in column \(position + 1) of the set operation: \(error.message)"
                 throw error
             }
+            if operands[0].type == .json { details[position].nested = self.commonShape(of: columns) }
+            for (input, value) in operands.enumerated() where value != written[input] {
+                values[input][position] = value
+            }
         }
-        return zip(plans, values).map { self.replacingColumns(of: $0, with: $1) }
+        return (zip(plans, values).map { self.replacingColumns(of: $0, with: $1) }, details)
     }
 
     func distinct(_ plan: LogicalPlan) -> LogicalPlan {

@@ -55,8 +55,9 @@ extension Binder {
             at: self.substituteRange ?? table.name.range
         )
         var types = initial.plan.columns.map(\.type)
+        var details = initial.plan.columns.map { self.details(of: $0.type, $0.details.modifier) }
         for round in 0...Self.wideningLimit {
-            entry.workingTable = (recursion.id, zip(initial.names, types).map { Field($0, $1) })
+            entry.workingTable = (recursion.id, zip(initial.names, types).map { Field($0, $1) }, details)
             let term = try self.query(last.query, outer: outer).plan
             guard term.readsWorkingTable(recursion.id) else { return nil }
             guard syntax.order.isEmpty, syntax.limit == nil, syntax.offset == nil, !last.isByName else {
@@ -73,8 +74,9 @@ extension Binder {
                 throw QueryError("column-count", message, help: "select the same columns in both", at: last.query.range)
             }
             let wider = zip(types, term.columns).map { self.widened($0, toHold: $1.type, round: round) }
-            guard wider == types else {
-                types = wider
+            let kept = zip(details, term.columns).map { $0.modifier?.mark == $1.details.modifier?.mark ? $0 : .init() }
+            guard wider == types, kept == details else {
+                (types, details) = (wider, kept)
                 continue
             }
             let inputs = try [initial.plan, term].map { plan throws(QueryError) in
@@ -83,7 +85,7 @@ extension Binder {
                 }
                 return self.replacingColumns(of: plan, with: values)
             }
-            let columns = zip(initial.names, types).map { self.makeColumn($0, $1) }
+            let columns = types.indices.map { self.makeColumn(initial.names[$0], types[$0], details[$0]) }
             return BoundQuery(LogicalPlan(.recursion(recursion), inputs, columns: columns), names: initial.names)
         }
         let message = "the column types of '\(table.name.text)' change in each iteration"

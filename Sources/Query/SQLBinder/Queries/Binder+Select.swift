@@ -26,6 +26,7 @@ extension Binder {
         let scope = self.makeScope(list, parent: outer, clause: .select)
         try self.defineWindows(syntax.windows, scope)
         try self.defineGroupWindow(syntax.groups, scope)
+        scope.subqueryKeys = Self.subqueryKeys(in: syntax.groups)
         try self.addItems(of: syntax, scope)
         return try self.clauses(syntax, order: order, input: input, scope)
     }
@@ -107,7 +108,10 @@ extension Binder {
             syntax = syntax.replaced(by: .and, copies.map(\.value))
         }
         scope.clause = clause
-        return try self.boolean(self.clauseExpression(syntax, scope), syntax, in: clause.name)
+        let condition = try self.boolean(self.clauseExpression(syntax, scope), syntax, in: clause.name)
+        // From this generation on, the optimiser applies a match before the joins whose keys it may protect.
+        if self.tableCount > 1, condition.contains(where: \.isConstantMatch) { _ = self.usesGeneration(3) }
+        return condition
     }
 
     /// Projects the select list, removes duplicates and sorts.
@@ -120,26 +124,20 @@ extension Binder {
         let names = scope.items.map(\.name)
         let values = isDistinct ? Array(late.values.prefix(names.count)) : late.values
         let columns = values.enumerated().map { position, value in
-            let name = position < names.count ? names[position] : value.columnID.map(self.name) ?? "key"
-            return self.makeColumn(name, value.type)
+            guard position < names.count else {
+                return self.makeColumn(value.columnID.map(self.name) ?? "key", value.type, value.details)
+            }
+            // Grouping has replaced the item by an equal key, which may lack its casts.
+            var details = scope.items[position].value.details
+            details.origin = self.origin(of: scope.items[position].value)
+            return self.makeColumn(names[position], value.type, details)
         }
-        for (column, item) in zip(columns, scope.items) {
-            self.narrowTypes[column.id] = item.value.narrow
-            if item.syntax?.typeName?.word == "oid", column.type == .bigint { self.system.types[column.id] = .oid }
-            self.setNestedType(of: column.expression, to: self.nestedType(of: item.value))
-        }
-        for (column, value) in zip(columns, values).dropFirst(names.count) {
-            self.setNestedType(of: column.expression, to: self.nestedType(of: value))
+        for (column, item) in zip(columns, scope.items) where item.syntax?.typeName?.word == "oid" {
+            if column.type == .bigint { self.system.types[column.id] = .oid }
         }
         var plan = LogicalPlan(.project(values), [scope.prepare(input, for: values)], columns: columns)
         if isDistinct { plan = self.distinct(plan) }
         let outputs = plan.columns
-        self.trackColumns(outputs, scope.items.map(\.value))
-        for (column, item) in zip(outputs, scope.items) where self.mark(of: column) != nil {
-            // A cast such as that from UUID to TEXT leaves no trace in the expression.
-            guard let name = item.syntax?.typeName, TypeModifier(name, column.type)?.mark == nil else { continue }
-            self.modifiers[column.expression] = nil
-        }
         var keys: [SortKey] = []
         for (position, syntax) in late.order {
             let value =
@@ -258,7 +256,8 @@ extension Binder {
     private func item(_ syntax: ExpressionSyntax, named name: String?, _ scope: Scope) throws(QueryError) -> SelectItem
     {
         let uses = (aggregates: scope.aggregateUses, windows: scope.windowUses)
-        let value = try self.clauseExpression(syntax, scope)
+        var value = try self.clauseExpression(syntax, scope)
+        if case .cast = syntax.kind { self.declare(syntax, on: &value, isSelected: true) }
         return SelectItem(
             name: name ?? self.outputName(syntax, scope),
             value: value,

@@ -21,7 +21,7 @@ extension Binder {
         // As in DuckDB, a series is a list if only a list makes sense.
         let needsList = self.listArguments.contains(syntax.range) || scope.clause.name == Clause.from.name
         if function == .range || (function == .series && needsList) { return try self.expression(list, scope) }
-        guard scope.clause.name == Clause.select.name, function != .members, function != .memberTexts else {
+        guard scope.clause.name == Clause.select.name, ![.members, .memberTexts, .records].contains(function) else {
             let help = function == .matches ? "use regexp_match, or the operator ~" : "call it in FROM"
             throw QueryError(
                 "syntax",
@@ -58,12 +58,15 @@ extension Binder {
             )
             relation.columns.removeAll { $0.visibility == .unlisted }
         }
-        let columns = try self.columns(of: function, relation.columns[0].value)
+        var columns = try self.columns(of: function, relation.columns[0].value)
+        if function == .records { columns = try self.columns(of: syntax, record: columns[0].value, siblings) }
         relation.columns.replaceSubrange(
             0..<1,
             with: columns.map { ScopeColumn(name: $0.name ?? name.key, value: $0.value) }
         )
-        if let alias = syntax.alias, syntax.columns.isEmpty, columns.count == 1, alias.key != relation.columns[0].name {
+        if let alias = syntax.alias, syntax.columns.isEmpty, columns.count == 1, function != .records,
+            alias.key != relation.columns[0].name
+        {
             // PostgreSQL names the column after the alias and DuckDB after the function, so accept both names.
             relation.columns.append(relation.columns[0])
             let last = relation.columns.count - 1
@@ -72,6 +75,17 @@ extension Binder {
         }
         for position in relation.columns.indices { relation.columns[position].table = name.key }
         return relation
+    }
+
+    private func columns(
+        of syntax: FromSyntax,
+        record: Expression,
+        _ siblings: Scope
+    ) throws(QueryError) -> [(name: String?, value: Expression)] {
+        let scope = self.makeScope(parent: siblings, clause: .from)
+        return try syntax.definitions.map { name, member throws(QueryError) in
+            (name.text, try self.expression(member, naming: [record], [FromSyntax.recordName], scope))
+        }
     }
 
     private static func isConstant(_ syntax: ExpressionSyntax) -> Bool {
@@ -94,7 +108,7 @@ extension Binder {
         case .patternSplit: return call.replaced(byCallOf: "regexp_split_to_array", call.operands)
         case .textSplit: return call.replaced(byCallOf: "string_to_array", call.operands)
         case .keys, .members, .memberTexts: return call.replaced(byCallOf: "json_entries", call.operands)
-        case .elements, .elementTexts:
+        case .elements, .elementTexts, .records:
             guard call.operands.count == 1 else {
                 throw QueryError("argument-count", "\(function.rawValue) takes 1 argument", at: call.range)
             }

@@ -101,7 +101,6 @@ extension Binder {
         case .table(let definition, let contents):
             let definition = try self.completed(self.hinted(definition, at: name), at: name)
             let rows = try self.rows(of: definition, contents, at: name.range)
-            self.trackModifiers(of: definition, in: rows)
             relation = self.relation(rows, named: name.text)
             self.recordPrimaryKey(of: definition, relation)
         }
@@ -124,21 +123,24 @@ extension Binder {
         _ contents: (any Table)?,
         at range: Range<Int>
     ) throws(QueryError) -> BoundQuery {
-        if let contents { return self.declaring(table.fields, for: self.scan(contents)) }
+        if let contents { return self.declaring(table, for: self.scan(contents)) }
         if let reference = table.external {
-            let stored = self.normalised(try self.scan(reference, at: range), of: table, at: range)
-            let rows = self.declaring(table.fields, for: stored)
+            let stored = try self.normalised(self.scan(reference, at: range), of: table, at: range)
+            let rows = self.declaring(table, for: stored)
             return self.addingComputedColumns(of: table, to: rows, at: range)
         }
         let columns = table.fields.map { self.makeColumn(for: $0) }
-        return BoundQuery(plan: LogicalPlan(.values([]), columns: columns), fields: table.fields)
+        let rows = BoundQuery(plan: LogicalPlan(.values([]), columns: columns), fields: table.fields)
+        return self.declaring(table, for: rows)
     }
 
-    func scan(_ table: any Table) -> BoundQuery {
+    /// Returns a scan of a table, whose UUIDs can have any spelling unless it stores them as numbers.
+    func scan(_ table: any Table, hasBinaryUUIDs: Bool = false) -> BoundQuery {
         let fields = table.fields
-        let columns = fields.map { self.makeColumn(for: $0) }
-        for (field, column) in zip(fields, columns) where !field.narrow.isEmpty && field.narrow != [.uuid] {
-            self.modifiers[column.expression] = TypeModifier(markedIn: field)
+        var columns = fields.map { self.makeColumn(for: $0) }
+        for (position, field) in fields.enumerated() where !field.narrow.isEmpty {
+            guard field.narrow != [.uuid] || hasBinaryUUIDs && self.usesGeneration(3) else { continue }
+            columns[position].details.modifier = TypeModifier(markedIn: field)
         }
         return BoundQuery(
             plan: LogicalPlan(.scan(table, fields: Array(fields.indices)), columns: columns),
@@ -151,7 +153,7 @@ extension Binder {
             return self.declaring(reference.fieldTypes + (reference.fields ?? []), for: try self.scan(wide, at: range))
         }
         try self.checkAccess(reference, at: range)
-        if let table = self.externalTables[reference] { return self.scan(table) }
+        if let table = self.externalTables[reference] { return self.scan(table, hasBinaryUUIDs: reference.isOfParquet) }
         do {
             var table = try self.context.resolver.table(reference)
             if self.nested.storesSampledShapes, reference.fields == nil, reference.options["sample_size"] == nil,
@@ -168,7 +170,7 @@ extension Binder {
                 self.context.identifiers.primaryKeys[ObjectIdentifier(table)] = (name, reference.primaryKey)
             }
             if (table as? any StreamTable)?.streaming.isBounded == false { self.isUnbounded = true }
-            return self.scan(table)
+            return self.scan(table, hasBinaryUUIDs: reference.isOfParquet)
         } catch {
             var error = error
             error.range = error.range ?? range
@@ -215,21 +217,31 @@ extension Binder {
             (reference.connector, reference.hasInferredFields) = (connector, reference.fields == nil)
             if topics != nil { reference.options["until"] = reference.options["until"] ?? TableOption(.text("latest")) }
             let table = TableDefinition(name: name.key, fields: reference.fields ?? [], external: reference)
-            reference = try self.completed(table, at: name).external ?? reference
+            let completed = try self.completed(table, at: name)
+            reference = completed.external ?? reference
+            if completed.fields.contains(where: { !$0.narrow.isEmpty }) || !completed.modifiers.isEmpty,
+                self.usesGeneration(3)
+            {
+                return self.relation(try self.rows(of: completed, nil, at: syntax.range), named: name.key)
+            }
         }
         return self.relation(try self.scan(reference, at: syntax.range), named: name.key)
     }
 
     private func reference(to shared: SharedQuery) -> BoundQuery {
-        let columns = shared.fields.map { self.makeColumn(for: $0) }
-        self.trackColumns(columns, shared.plan.plan.columns.map(\.expression))
+        var columns = shared.fields.map { self.makeColumn(for: $0) }
+        for (position, source) in zip(columns.indices, shared.plan.plan.columns) {
+            let shape = columns[position].details.nested
+            columns[position].details = source.expression.details
+            columns[position].details.nested = shape
+        }
         return BoundQuery(plan: LogicalPlan(.shared(shared.plan), columns: columns), fields: shared.fields)
     }
 
     private func reference(to table: CommonTables) throws(QueryError) -> BoundQuery {
         if let shared = table.shared { return self.reference(to: shared) }
-        if let (id, fields) = table.workingTable {
-            let columns = fields.map { self.makeColumn($0.name, $0.type) }
+        if let (id, fields, details) = table.workingTable {
+            let columns = zip(fields, details).map { self.makeColumn($0.name, $0.type, $1) }
             return BoundQuery(plan: LogicalPlan(.workingTable(id), columns: columns), fields: fields)
         }
         let visible = self.commonTables

@@ -1,6 +1,7 @@
 internal import Columns
 internal import Expressions
 internal import QueryPlan
+internal import SQLSyntax
 
 extension LogicalPlan {
     func attaching(_ attachments: [Attachment]) -> LogicalPlan {
@@ -23,7 +24,7 @@ extension LogicalPlan {
         return copy
     }
 
-    private func rewrittenOperation(_ transform: (Expression) -> Expression) -> Operation {
+    func rewrittenOperation(_ transform: (Expression) -> Expression) -> Operation {
         switch self.operation {
         case .filter(let condition): .filter(transform(condition))
         case .project(let values): .project(values.map(transform))
@@ -81,4 +82,13 @@ extension Expression {
 
     /// Returns an equality comparison with another expression of the same type.
     func equals(_ other: Expression) -> Expression { Expression(.compare(.equal), [self, other], type: .boolean) }
+}
+
+extension ExpressionSyntax {
+    var hasSubquery: Bool {
+        switch self.kind {
+        case .subquery, .exists, .quantified: true
+        default: self.operands.contains(where: \.hasSubquery)
+        }
+    }
 }

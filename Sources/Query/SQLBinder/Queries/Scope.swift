@@ -155,6 +155,10 @@ final class Scope {
     /// The columns that the keys of `GROUP BY` read, or nil if there is no such clause.
     var groupedIDs: Set<Int>?
     var groupWindow: GroupWindow?
+
+    /// The texts of the keys of `GROUP BY` that contain a subquery, and the values of those that have been bound.
+    var subqueryKeys: Set<ArraySlice<UInt8>> = []
+    var boundKeys: [ArraySlice<UInt8>: Expression] = [:]
     var aggregates: [(column: PlanColumn, call: AggregateCall)] = []
     var aggregateColumns: [AggregateCall: PlanColumn] = [:]
 
@@ -187,15 +191,16 @@ final class Scope {
         guard self.attachedIDs.count < self.attachments.count else { return [] }
         var ids: Set<Int> = []
         for expression in expressions { expression.addColumnIDs(to: &ids) }
+        return self.takeAttachments(defining: ids)
+    }
+
+    private func takeAttachments(defining ids: Set<Int>) -> [Attachment] {
         var taken: [Attachment] = []
         for id in ids.sorted() {
-            guard let attachment = self.attachments[id], !self.attachedIDs.contains(id) else { continue }
-            switch attachment {
-            case .subquery(.mark(_, let value), _, _), .subquery(_, _, let value), .value(_, let value),
-                .unnest(_, _, let value):
-                taken += self.takeAttachments(for: [value])
+            guard let attachment = self.attachments[id], self.attachedIDs.insert(id).inserted else { continue }
+            if self.attachedIDs.count < self.attachments.count {
+                taken += self.takeAttachments(defining: attachment.referencedIDs)
             }
-            self.attachedIDs.insert(id)
             taken.append(attachment)
         }
         return taken

@@ -6,16 +6,49 @@ internal import StreamQuery
 
 extension Binder {
     /// Replaces `DISTINCT` in a frame that starts with its partition by a filter for the first row of each value.
-    func lowerDistinct(_ window: inout WindowCall, partition: [Expression], order: [SortKey], _ scope: Scope) {
-        // A ROWS frame can end between peers, which the two windows may order differently.
-        guard window.call.isDistinct, window.start == .unbounded, window.unit != .rows || window.end == .unbounded,
-            !self.externalTables.values.contains(where: { $0 is any StreamTable })
+    func lowerDistinct(
+        _ window: inout WindowCall,
+        partition: [Expression],
+        order: inout [SortKey],
+        _ syntax: ExpressionSyntax,
+        _ scope: Scope
+    ) throws(QueryError) {
+        guard window.call.isDistinct, window.start == .unbounded else { return }
+        // These ignore duplicates, and streams have always run them without the filter.
+        let isStream = self.externalTables.values.contains { $0 is any StreamTable }
+        guard !isStream || !["min", "max", "bool_and", "bool_or", "bit_and", "bit_or"].contains(window.call.function)
         else { return }
+        let call = WindowCall(AggregateCall("row_number", [], type: .bigint))
+        // A ROWS frame can end between peers, which both windows must therefore order in the same way.
+        let splitsPeers = window.unit == .rows && window.end != .unbounded
+        if splitsPeers { order.append(SortKey(try self.add(call, partition: partition, order: order, syntax, scope))) }
         let (number, filter) = (self.makeColumn("row_number", .bigint), window.call.filter?.conjuncts ?? [])
-        let calls = [WindowCall(AggregateCall("row_number", [], type: .bigint))]
-        let keys = partition + window.call.arguments + filter
-        scope.windows.insert(([number], WindowSpecification(partition: keys, order: order, calls: calls)), at: 0)
+        let first = WindowSpecification(
+            partition: partition + window.call.arguments + filter,
+            order: order,
+            calls: [call]
+        )
+        let users = scope.windows.firstIndex {
+            $0.specification.partition == partition && $0.specification.order == order
+        }
+        scope.windows.insert(([number], first), at: splitsPeers ? users ?? scope.windows.count : 0)
         (window.call.isDistinct, window.call.filter) = (false, .all(filter + [number.expression.equals(.bigint(1))]))
+    }
+
+    /// Binds `count(DISTINCT …)` over a sliding frame, by collecting the frame's values for each row.
+    func distinctCount(
+        _ window: WindowCall,
+        partition: [Expression],
+        order: [SortKey],
+        _ syntax: ExpressionSyntax,
+        _ scope: Scope
+    ) throws(QueryError) -> Expression {
+        var values = window
+        values.call = AggregateCall("array_agg", window.call.arguments, type: .list(window.call.arguments[0].type))
+        values.call.filter = window.call.filter
+        let list = try self.add(values, partition: partition, order: order, syntax, scope)
+        let count = try self.converted(self.builtIn("list_unique", [list], syntax, scope), to: .bigint, at: nil)
+        return Expression(.coalesce, [count, .bigint(0)], type: .bigint)
     }
 
     /// Binds a call whose frame has `EXCLUDE`, by combining its results for the rows before and after the gap.

@@ -98,7 +98,11 @@ extension Binder {
             }
             return self.projection(input, values + condition.values(side: side).map { ("asof", $0) }).plan
         }
-        let union = LogicalPlan(.unionAll, branches, columns: branches[0].columns.map(self.makeCopy))
+        // Each column of an input is NULL in the other branch.
+        let columns = zip(branches[0].columns, branches[1].columns).enumerated().map { position, pair in
+            self.makeCopy(of: position < inputs[0].columns.count ? pair.0 : pair.1)
+        }
+        let union = LogicalPlan(.unionAll, branches, columns: columns)
         let (values, leftCount) = (union.columns.map(\.expression), inputs[0].columns.count)
         let isRight = values[all.count]
         var calls = values[leftCount...all.count].map { value in

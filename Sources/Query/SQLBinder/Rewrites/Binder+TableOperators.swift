@@ -41,7 +41,7 @@ extension Binder {
 
     func projection(_ plan: LogicalPlan, _ outputs: [NamedValue]) -> BoundQuery {
         BoundQuery(
-            plan.projected(outputs.map { (self.makeColumn($0.name, $0.value.type), $0.value) }),
+            plan.projected(outputs.map { (self.makeColumn($0.name, passing: $0.value), $0.value) }),
             names: outputs.map(\.name)
         )
     }
@@ -58,7 +58,10 @@ extension Binder {
         partition: [Expression] = [],
         order: [SortKey]
     ) -> (plan: LogicalPlan, results: [Expression]) {
-        let columns = calls.map { self.makeColumn($0.call.function, $0.call.type) }
+        let columns = calls.map(\.call).map { call in
+            ["first", "last"].contains(call.function)
+                ? self.makeColumn(call.function, passing: call.arguments[0]) : self.makeColumn(call.function, call.type)
+        }
         let specification = WindowSpecification(partition: partition, order: order, calls: calls)
         return (LogicalPlan(.window(specification), [plan], columns: plan.columns + columns), columns.map(\.expression))
     }

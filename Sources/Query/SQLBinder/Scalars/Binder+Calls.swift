@@ -10,11 +10,20 @@ extension Binder {
     /// The aggregate functions whose result is one of their input values.
     private static let selectingAggregates: Set = ["any_value", "first", "last", "min", "max", "arg_min", "arg_max"]
 
+    /// The other aggregate and window functions whose result consists of input values, but has no known shape.
+    private static let passingCalls: Set = [
+        "array_agg", "mode", "quantile_disc", "lag", "lead", "first_value", "last_value", "nth_value",
+    ]
+
     func call(_ call: CallSyntax, _ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Expression {
         let name = call.name.key
         if let value = try self.nestedSyntax(call, syntax, scope) { return value }
         if self.context.catalog.functions[name] == nil, let composed = call.composedAggregate(syntax) {
             return try self.expression(composed, scope)
+        }
+        if self.context.catalog.functions[name] == nil, let entries = call.objectEntries(syntax) {
+            let list = try self.expression(entries, scope)
+            return try self.builtIn(self.usesGeneration(3) ? "_json_object" : "_json_map", [list], syntax, scope)
         }
         let isAggregate = AggregateFunctions.isAggregate(name)
         if self.context.catalog.functions[name] == nil, isAggregate || AggregateFunctions.isWindowFunction(name) {
@@ -89,7 +98,14 @@ extension Binder {
             if let length = try self.containerCall(name, arguments, at: range) { return length }
             arguments = try self.readingFields(arguments, syntax.operands, as: .text)
         }
-        if name.key == "nullif", !arguments.isEmpty { arguments[0] = try self.reusable(arguments[0], scope) }
+        if name.key == "nullif", arguments.count == 2 {
+            arguments = self.adaptingLiterals([try self.reusable(arguments[0], scope), arguments[1]])
+            return self.taken(try .makeCall(name.key, arguments, at: range), from: arguments[0])
+        }
+        if let first = Self.choices[name.key], arguments.count > first + 1, first == 0 || arguments.count == 3 {
+            return try self.choice(name.key, arguments, from: first, at: range)
+        }
+        self.checkRounding(name.key, arguments)
         if let result = try self.dialectCall(name.key, arguments, at: range) { return result }
         do {
             return try .makeCall(name.key, arguments, at: range)
@@ -166,14 +182,10 @@ extension Binder {
         let owner = self.owner(of: bound.expressions, scope)
         try self.useAggregate(at: syntax.range, owner)
         bound = try self.separatingVolatileArguments(of: bound, in: owner.clause, owner)
-        if let column = owner.aggregateColumns[bound] { return self.aggregated(column.expression, by: call, bound) }
-        let column = self.makeColumn(Self.label(syntax), bound.type)
-        if Self.selectingAggregates.contains(bound.function) {
-            self.setNestedType(of: column.expression, to: self.nestedType(of: bound.arguments[0]))
-        }
-        owner.aggregateColumns[bound] = column
-        owner.aggregates.append((column, bound))
-        return self.aggregated(column.expression, by: call, bound)
+        let column = owner.aggregateColumns[bound] ?? self.makeColumn(Self.label(syntax), bound.type)
+        if owner.aggregateColumns.updateValue(column, forKey: bound) == nil { owner.aggregates.append((column, bound)) }
+        let shape = Self.selectingAggregates.contains(bound.function) ? bound.arguments[0].details.nested : nil
+        return self.aggregated(self.shaped(column.expression, as: shape), by: call, bound)
     }
 
     /// Returns a call whose volatile arguments are columns of their own, so that no other call shares their values.
@@ -202,15 +214,18 @@ extension Binder {
         return result
     }
 
-    /// Returns the result of an aggregate function, after recording its type if it is a list.
+    /// Returns the result of an aggregate or window function with the details of its type.
     func aggregated(_ result: Expression, by call: CallSyntax, _ bound: AggregateCall) -> Expression {
         if ["histogram", "collect"].contains(call.name.key) {
             return .nested("list_histogram", [result], .map(key: bound.arguments[0].type, value: .bigint))
         }
-        if ["list", "array_agg"].contains(call.name.key) {
-            self.setNestedType(of: result, toListOf: bound.arguments.first)
+        if ["list", "array_agg"].contains(call.name.key), result.type == .json {
+            return self.shaped(result, asListOf: bound.arguments.first)
         }
-        return result
+        guard Self.selectingAggregates.contains(bound.function) || Self.passingCalls.contains(bound.function) else {
+            return result
+        }
+        return self.taken(result, from: bound.arguments[0])
     }
 
     /// Returns the scope that an aggregate belongs to: the innermost query whose columns it reads.
@@ -236,6 +251,7 @@ extension Binder {
             for operand in syntax.operands { arguments.append(try self.clauseExpression(operand, scope)) }
         }
         if name.hasPrefix("json") || name == "string_agg" { arguments = try arguments.map(self.aliasName) }
+        if name.hasPrefix("json") { arguments = try arguments.map(self.jsonOperand) }
         if ["sum", "avg", "string_agg"].contains(name) {
             arguments = try self.readingFields(arguments, syntax.operands, as: name == "string_agg" ? .text : .double)
         }
@@ -244,6 +260,12 @@ extension Binder {
         if call.isWithinGroup, !["string_agg", "listagg", "array_agg"].contains(name) {
             arguments = try self.orderedSetArguments(name, arguments, order, at: range)
             if name == "percentile_cont" || !order[0].isDescending { order = [] }
+        }
+        if name == "lag" || name == "lead", arguments.count == 3 {
+            var values = [arguments[0], arguments[2]]
+            let modifier = try self.unify(&values, at: range).modifier
+            (arguments[0], arguments[2]) = (values[0], values[1])
+            arguments[0].details.modifier = modifier
         }
         var made = try AggregateCall.make(name, arguments, at: range)
         if made == nil { made = try AggregateCall.makeWindowFunction(name, arguments, at: range) }

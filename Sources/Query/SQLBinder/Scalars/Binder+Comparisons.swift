@@ -53,12 +53,17 @@ extension Binder {
                 scope
             )
         case .isSame:
-            for (left, right) in zip(rows[0], rows[1]) { tests.append(try .makeIsSame(left, right, at: range)) }
+            for pair in zip(rows[0], rows[1]).map({ self.adaptingLiterals([$0, $1]) }) {
+                tests.append(try .makeIsSame(pair[0], pair[1], at: range))
+            }
             return .all(tests)
         default:
             var tested: [Expression] = []
             for value in rows[0] { tested.append(try self.reusable(value, scope)) }
-            if tested.count == 1 { return try .makeInList(tested[0], rows.dropFirst().map { $0[0] }, at: range) }
+            if tested.count == 1 {
+                let values = self.adaptingLiterals(tested + rows.dropFirst().map { $0[0] })
+                return try .makeInList(values[0], Array(values.dropFirst()), at: range)
+            }
             for item in rows.dropFirst() { tests.append(try self.compare(tested, .equal, item, at: range, scope)) }
             return .any(tests)
         }
@@ -88,7 +93,7 @@ extension Binder {
         var (tests, left, right) = ([Expression](), left, right)
         for index in left.indices {
             let isOrdering = comparison != .equal && comparison != .notEqual
-            let operands = try self.comparingOIDs([left[index], right[index]])
+            let operands = try self.adaptingLiterals(self.comparingOIDs([left[index], right[index]]))
             let pair = try self.comparedValues(operands, isOrdering: isOrdering, at: range)
             (left[index], right[index]) = (pair[0], pair[1])
         }

@@ -53,6 +53,7 @@ extension Binder {
         try self.descend(at: syntax.range)
         defer { self.depth -= 1 }
         let (firstID, attachmentCount) = (self.context.identifiers.names.count, scope.attachments.count)
+        if let key = try self.groupedSubquery(syntax, scope) { return key }
         var result: Expression
         switch syntax.kind {
         case .null, .boolean, .number, .string, .parameter: result = try self.literal(syntax)
@@ -62,19 +63,32 @@ extension Binder {
         case .call(let call): result = try self.call(call, syntax, scope)
         case .subquery, .exists, .quantified: result = try self.subquery(syntax, scope)
         case .columns: throw .unsupportedSyntax("COLUMNS in this place", "list the columns", at: syntax.range)
-        case .compare, .isSame, .inList: result = try self.comparison(syntax, scope)
+        case .compare, .isSame, .inList, .between: result = try self.test(syntax, scope)
         default: result = try self.operation(syntax, self.expressions(syntax.operands, scope), scope)
         }
-        if result.kind == .conditional || result.kind == .coalesce {
-            if scope.attachments.count > attachmentCount { self.guardSubqueries(in: result, from: firstID, scope) }
-            self.setNestedType(ofChoice: result)
-        }
+        if scope.attachments.count > attachmentCount { self.guardSubqueries(in: result, from: firstID, scope) }
         result = try self.inDialect(result, syntax, scope)
         if result.type.isNested { try self.checkSize(of: result.type, at: syntax.range) }
         if result.range == nil || result.columnID != nil { result.range = self.range(of: syntax) }
-        if case .cast = syntax.kind { result.narrow = syntax.narrow }
+        if case .cast = syntax.kind { self.declare(syntax, on: &result) }
         self.trackParameters(of: syntax, boundTo: result)
         return result
+    }
+
+    private func test(_ syntax: ExpressionSyntax, _ scope: Scope) throws(QueryError) -> Expression {
+        try self.withInfinity(syntax) { syntax throws(QueryError) in
+            guard case .between = syntax.kind else { return try self.comparison(syntax, scope) }
+            return try self.operation(syntax, self.expressions(syntax.operands, scope), scope)
+        }
+    }
+
+    /// Gives a value the details of a cast, which leaves no other trace if it keeps the value's ``SQLType``.
+    func declare(_ cast: ExpressionSyntax, on value: inout Expression, isSelected: Bool = false) {
+        value.details.narrow = cast.narrow
+        guard let mark = value.modifier?.mark, mark != TypeModifier(cast.typeName, value.type)?.mark,
+            mark != .jsonb || cast.typeName != nil, isSelected || self.usesGeneration(3)
+        else { return }
+        value.details.modifier = nil
     }
 
     func expressions(_ syntaxes: [ExpressionSyntax], _ scope: Scope) throws(QueryError) -> [Expression] {
@@ -213,8 +227,8 @@ extension Binder {
         let value = try self.reusable(operands[0], scope)
         func test(_ lower: Expression, _ upper: Expression) throws(QueryError) -> Expression {
             .all([
-                try self.adaptingLiterals(.makeComparison(.greaterOrEqual, value, lower, at: range), at: range),
-                try self.adaptingLiterals(.makeComparison(.lessOrEqual, value, upper, at: range), at: range),
+                try self.adaptingLiterals(in: .makeComparison(.greaterOrEqual, value, lower, at: range), at: range),
+                try self.adaptingLiterals(in: .makeComparison(.lessOrEqual, value, upper, at: range), at: range),
             ])
         }
         guard isSymmetric else { return try test(operands[1], operands[2]) }
@@ -233,14 +247,18 @@ extension Binder {
         for index in stride(from: hasSubject ? 1 : 0, to: operands.count - 1, by: 2) {
             let test = syntax.operands[index]
             if let subject {
-                let pair = try self.comparingOIDs([subject, operands[index]])
+                let pair = try self.adaptingLiterals(self.comparingOIDs([subject, operands[index]]))
                 arguments[index] = try .makeComparison(.equal, pair[0], pair[1], at: self.range(of: test))
             } else {
                 arguments[index] = try self.boolean(operands[index], test, in: "WHEN")
             }
         }
         arguments = try self.unifyingAliases(Array(arguments.dropFirst(hasSubject ? 1 : 0)), scope)
-        return try .makeConditional(arguments, at: self.range(of: syntax))
+        let positions = arguments.indices.filter { $0 % 2 == 1 || $0 == arguments.count - 1 }
+        var results = positions.map { arguments[$0] }
+        let details = try self.unify(&results, at: self.range(of: syntax))
+        for (position, result) in zip(positions, results) { arguments[position] = result }
+        return try Expression.makeConditional(arguments, at: self.range(of: syntax)).with(details)
     }
 
     /// Returns an expression that reads a JSON object's field or a JSON array's element.
@@ -256,7 +274,7 @@ extension Binder {
             let message = "only a nested or JSON value has fields and elements, but this value is \(value.type)"
             throw QueryError("type-mismatch", message, help: "convert text with ::JSON, or use substring", at: range)
         }
-        let isJSONB = self.dialect == .postgres && self.modifiers[value] == .jsonb
+        let isJSONB = self.dialect == .postgres && value.modifier == .jsonb
         guard key.type.isInteger, !isJSONB else { return try .makeCall("->", [value, key], at: range) }
         if case .int64(let index) = key.literalValue {
             guard index != 0 else { throw .subscriptZero(at: range) }
@@ -290,9 +308,10 @@ extension Binder {
             )
         }
         if self.readsLambdaParameter(value) { return value }
-        if let column = scope.sharedValues[value] { return column.expression }
-        let column = self.makeColumn("value", value.type)
-        self.setNestedType(of: column.expression, to: self.nestedType(of: value))
+        var details = self.details(of: value.type, value.modifier)
+        (details.nested, details.origin) = (value.details.nested, self.origin(of: value))
+        if let column = scope.sharedValues[value] { return column.expression.with(details) }
+        let column = self.makeColumn("value", value.type, details)
         if !isVolatile { scope.sharedValues[value] = column }
         return try self.attach(.value(column, value), as: column, at: value.range, scope)
     }
@@ -333,7 +352,9 @@ extension Binder {
                 result = list
                 continue
             }
-            result = try self.apply(symbol, result, operands[index + 1], at: range)
+            let pair = [result, operands[index + 1]]
+            result = try self.apply(symbol, pair[0], pair[1], at: range)
+            if symbol == "/" { result = self.trackingQuotient(result, of: pair, at: range) }
         }
         return operators.count > SQLLimits.chainLength ? try self.checked(result, syntax) : result
     }

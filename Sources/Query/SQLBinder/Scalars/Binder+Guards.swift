@@ -1,6 +1,7 @@
 internal import Columns
 internal import Expressions
 internal import QueryPlan
+internal import StreamQuery
 
 extension Binder {
     /// The maximum size, in nodes, of a condition that is copied into the join of a subquery.
@@ -9,41 +10,122 @@ extension Binder {
     /// The maximum number of conditions that are copied for one subquery.
     private static let guardLimit = 32
 
-    /// Restricts the scalar subqueries in a `CASE` or `COALESCE` to the rows for which their branch is evaluated.
+    /// Restricts the subqueries in a `CASE`, `COALESCE`, `AND` or `OR` to the rows for which they are evaluated.
     ///
-    /// Otherwise a subquery that returns several rows would fail in a branch that is not taken. Only columns with an
-    /// identifier of `firstID` or higher are affected, because earlier columns are also used outside the expression.
-    /// Omitting a condition is always safe.
+    /// Otherwise a subquery could fail in a branch that is not taken. Only columns with an identifier of `firstID` or
+    /// higher are affected, because earlier columns are also used outside the expression. Omitting a condition is safe,
+    /// unless a later one depends on it not to fail.
     func guardSubqueries(in choice: Expression, from firstID: Int, _ scope: Scope) {
-        // Adding a branch condition could make the subquery depend on both sides of an outer join.
-        guard scope.clause.name != "ON" else { return }
-        let arguments = choice.arguments
-        let ids = arguments.map { $0.columnIDs.filter { $0 >= firstID } }
+        guard [.conditional, .coalesce, .and, .or].contains(choice.kind) else { return }
+        // A condition on other columns would tie a subquery to more tables, and restrict the order of their joins.
+        let isFree = scope.clause.name != "ON" && (choice.kind == .conditional || choice.kind == .coalesce)
+        let keyIDs = Set(scope.boundKeys.values.flatMap(\.columnIDs))
+        let ids = choice.arguments.map { $0.columnIDs.filter { $0 >= firstID && !keyIDs.contains($0) } }
         var uses: [Int: Int] = [:]
         for id in ids.joined() { uses[id, default: 0] += 1 }
-        var reached: [Expression] = []
-        for (index, argument) in arguments.enumerated() {
+        var (reached, isComplete) = ([Expression](), true)
+        for (index, argument) in choice.arguments.enumerated() {
             let isResult = choice.kind == .conditional && index % 2 == 1
-            let taken = isResult && Self.isRepeatable(arguments[index - 1]) ? [arguments[index - 1]] : []
-            for id in ids[index] where uses[id] == 1 { self.restrict(id, to: taken + reached, scope) }
-            guard reached.count < Self.guardLimit else { continue }
-            if choice.kind == .coalesce, Self.isRepeatable(argument) { reached.append(argument.isNullTest) }
-            reached += taken.map { Expression(.isSame, [$0, .always], type: .boolean).negated }
+            let tested = isResult ? choice.arguments[index - 1] : argument
+            let isCopied = self.isRepeatable(tested) && (isComplete || !tested.needsGuard)
+            let taken = isResult && isCopied ? [tested] : []
+            for id in ids[index] where uses[id] == 1 {
+                self.protect(id, by: reached + taken, isFree: isFree, scope)
+                if isFree { self.restrict(id, to: reached, taken, scope) }
+            }
+            guard choice.kind != .conditional || isResult else { continue }
+            guard isCopied, reached.count < Self.guardLimit else {
+                isComplete = false
+                continue
+            }
+            let deciding: Expression = choice.kind == .and ? .never : .always
+            reached.append(
+                choice.kind == .coalesce
+                    ? tested.isNullTest : Expression(.isSame, [tested, deciding], type: .boolean).negated
+            )
         }
     }
 
-    private static func isRepeatable(_ value: Expression) -> Bool {
-        value.fits(nodes: Self.guardNodeLimit, levels: Self.guardNodeLimit) && !value.needsGuard
+    private func isRepeatable(_ value: Expression) -> Bool {
+        value.fits(nodes: Self.guardNodeLimit, levels: Self.guardNodeLimit) && value.isPure
+            && !self.readsLambdaParameter(value)
     }
 
-    private func restrict(_ id: Int, to conditions: [Expression], _ scope: Scope) {
-        guard !conditions.isEmpty, case .subquery(.single(let range), var plan, let old) = scope.attachments[id],
-            !plan.hasAtMostOneRow, old.fits(nodes: Self.guardLimit * Self.guardNodeLimit, levels: Self.guardNodeLimit)
+    /// Makes a scalar subquery return no rows unless the conditions hold, so that it cannot return too many.
+    private func restrict(_ id: Int, to reached: [Expression], _ taken: [Expression], _ scope: Scope) {
+        guard case .subquery(.single(let range), var plan, let old) = scope.attachments[id], !plan.hasAtMostOneRow,
+            old.fits(nodes: Self.guardLimit * Self.guardNodeLimit, levels: Self.guardNodeLimit)
         else { return }
+        // Do not split the conditions into conjuncts, because a whole condition may be a GROUP BY key.
+        var conditions = (taken + reached).filter { !$0.needsGuard }
+        if (reached + taken).contains(where: \.needsGuard), self.usesGeneration(3) {
+            conditions = [Expression(.conditional, [.all(reached + taken), .always, .never], type: .boolean)]
+        }
+        guard !conditions.isEmpty else { return }
         // Even rows that skip the subquery are compared with all its rows, and two suffice to detect the error.
         if old == .always, plan.outerColumnIDs.isEmpty { plan = plan.limited(count: 2) }
-        // Do not split the conditions into conjuncts, because a whole condition may be a GROUP BY key.
-        let all = ((old == .always ? [] : [old]) + conditions)
-        scope.attachments[id] = .subquery(.single(range), plan, condition: .all(all))
+        scope.attachments[id] = .subquery(
+            .single(range),
+            plan,
+            condition: .all((old == .always ? [] : [old]) + conditions)
+        )
+    }
+
+    /// Makes the operations of a subquery that can fail return NULL unless the conditions hold.
+    private func protect(_ id: Int, by conditions: [Expression], isFree: Bool, _ scope: Scope) {
+        guard !conditions.isEmpty, case .subquery(var kind, let plan, let old) = scope.attachments[id] else { return }
+        var outer = plan.outerColumnIDs.union(old.columnIDs)
+        if case .mark(_, let test) = kind { test.addColumnIDs(to: &outer) }
+        outer.subtract(plan.columns.map(\.id))
+        let usable = conditions.prefix { isFree || !$0.needsGuard || $0.readsOnly(outer) }
+            .filter { isFree || $0.readsOnly(outer) && $0.readsColumns }
+        guard !usable.isEmpty else { return }
+        let isStream = self.externalTables.values.contains { $0 is any StreamTable }
+        var protection = Protection(condition: .all(Array(usable)), outer: outer, followsRows: !isStream)
+        let protected = protection.apply(to: plan, isSingle: isFree && plan.hasAtMostOneRow)
+        if case .mark(let column, let test) = kind { kind = .mark(column, test: protection.apply(to: test)) }
+        let condition = protection.apply(to: old)
+        guard protection.hasChanged, self.usesGeneration(3) else { return }
+        scope.attachments[id] = .subquery(kind, protected, condition: condition)
+    }
+}
+
+/// A rewrite that evaluates the operations that can fail only if a condition on the outer row holds.
+private struct Protection {
+    let condition: Expression
+    let outer: Set<Int>
+
+    /// Whether to protect operations on rows that the outer row selects, although they do not read it.
+    ///
+    /// A stream could often not run the resulting plan.
+    let followsRows: Bool
+    private(set) var hasChanged = false
+
+    init(condition: Expression, outer: Set<Int>, followsRows: Bool) {
+        (self.condition, self.outer, self.followsRows) = (condition, outer, followsRows)
+    }
+
+    /// Rewrites a plan, and also its final projection if that computes a single row.
+    mutating func apply(to plan: LogicalPlan, isSingle: Bool) -> LogicalPlan {
+        var plan = plan
+        let isProjection = if case .project = plan.operation { true } else { false }
+        let isSelected = plan.inputs.contains { !$0.outerColumnIDs.isDisjoint(with: self.outer) }
+        let isWhole = self.followsRows && (isSelected || isSingle && isProjection)
+        plan.operation = plan.rewrittenOperation { self.apply(to: $0, isWhole: isWhole) }
+        for index in plan.inputs.indices { plan.inputs[index] = self.apply(to: plan.inputs[index], isSingle: false) }
+        return plan
+    }
+
+    mutating func apply(to value: Expression, isWhole: Bool = false) -> Expression {
+        guard isWhole || value.readsAny(self.outer) else { return value }
+        var (alone, result) = (value, value)
+        alone.arguments = value.arguments.map { $0.literalValue == nil ? .column(0, $0.type) : $0 }
+        if alone.needsGuard, alone.canFail, !value.isConstantMatch {
+            self.hasChanged = true
+            let arguments = [self.condition, value, .literal(.null, value.type)]
+            return Expression(.conditional, arguments, type: value.type, at: value.range).with(value.details)
+        }
+        result.arguments = value.arguments.map { self.apply(to: $0, isWhole: isWhole) }
+        return result
     }
 }

@@ -16,15 +16,15 @@ extension Binder {
         }
     )
 
-    /// Records that a value is a list whose elements are the given expression converted to JSON.
-    func setNestedType(of list: Expression, toListOf element: Expression?) {
+    /// Returns a value with the shape of a list whose elements are the given expression converted to JSON.
+    func shaped(_ list: Expression, asListOf element: Expression?) -> Expression {
         var type = element.flatMap(self.nestedType) ?? .unknown
         if let leaf = element?.type,
             leaf.isNumeric || [.boolean, .text, .date, .timestamp, .timestamptz].contains(leaf)
         {
             type = NestedType(.leaf(leaf), isInferred: false)
         }
-        self.setNestedType(of: list, to: NestedType(.list(type), isInferred: false))
+        return self.shaped(list, as: NestedType(.list(type), isInferred: false))
     }
 
     /// Converts the result of a function that builds a JSON array of a known type to a list.
@@ -56,14 +56,13 @@ extension Binder {
         if function == "list_value" {
             let values = arguments.isEmpty ? [] : try Expression.unify(arguments, at: range)
             let list = try Expression.makeCall("json_array", values, at: range)
-            self.setNestedType(of: list, toListOf: values.first?.type == .json ? nil : values.first)
-            return list
+            return self.shaped(list, asListOf: values.first?.type == .json ? nil : values.first)
         }
         if function.hasPrefix("string_") || function.hasPrefix("regexp_") {
             let texts = try self.readingFields(arguments, syntax.operands, as: .text)
             _ = try self.containerCall(name, texts, at: range)
-            let list = try Expression.makeCall(function, texts, at: range)
-            self.setNestedType(of: list, toListOf: list.arguments[0])
+            let call = try Expression.makeCall(function, texts, at: range)
+            let list = self.shaped(call, asListOf: call.arguments[0])
             // The conversion to a list evaluates a constant call, so the pattern must be adapted first.
             return self.dialect == .postgres ? try self.withUnicodeClasses(list) : list
         }
@@ -86,11 +85,8 @@ extension Binder {
             return try .makeCall("json_array_length", lists, at: range)
         default:
             let result = try Expression.makeCall(function, arguments, at: range)
-            self.setNestedType(of: result, toCommonOf: lists)
-            if result.type == .json, self.nestedType(of: result) == nil {
-                self.setNestedType(of: result, toListOf: nil)
-            }
-            return result
+            guard result.type == .json else { return result }
+            return self.commonShape(of: lists).map { self.shaped(result, as: $0) } ?? self.shaped(result, asListOf: nil)
         }
     }
 

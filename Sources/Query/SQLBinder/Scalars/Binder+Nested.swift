@@ -4,7 +4,7 @@ internal import QueryPlan
 internal import SQLSyntax
 
 extension Binder {
-    func nestedType(of value: Expression) -> NestedType? { value.type == .json ? self.nestedTypes[value] : nil }
+    func nestedType(of value: Expression) -> NestedType? { value.type == .json ? value.details.nested : nil }
 
     /// Returns the shape of a JSON value, of a nested value, or of a nested value that is converted to JSON.
     func shape(of value: Expression) -> NestedType? {
@@ -12,16 +12,24 @@ extension Binder {
         return type.isNested ? NestedType(type, isInferred: false) : self.nestedType(of: value)
     }
 
-    func setNestedType(of value: Expression, to type: NestedType?) {
-        if value.type == .json { self.nestedTypes[value] = type?.isContainer == true ? type : nil }
+    /// Returns a shape if it is that of a container, whose values must then be compared by value.
+    func recorded(_ shape: NestedType?) -> NestedType? {
+        guard shape?.isContainer == true else { return nil }
+        self.nested.hasShapes = true
+        return shape
+    }
+
+    func shaped(_ value: Expression, as shape: NestedType?) -> Expression {
+        var value = value
+        if value.type == .json { value.details.nested = self.recorded(shape) }
+        return value
     }
 
     func makeColumn(for field: Field) -> PlanColumn {
-        let column = self.makeColumn(field.name, field.type)
         if field.type.isNested { _ = self.usesGeneration(2) }
         if field.type == .json, self.dialect == .postgres { self.nested.needsPostgresKeys = true }
-        self.setNestedType(of: column.expression, to: field.nested)
-        return column
+        let shape = field.type == .json ? self.recorded(field.nested) : nil
+        return self.makeColumn(field.name, field.type, TypeDetails(nested: shape))
     }
 
     /// Returns the query with each output field annotated with its known nested type.
@@ -33,31 +41,10 @@ extension Binder {
         return query
     }
 
-    /// Records the nested type of a value that always equals one of the given source values.
-    func setNestedType(of value: Expression, toCommonOf sources: [Expression]) {
-        guard value.type == .json else { return }
-        let types = sources.filter { $0.type != .null && $0.literalValue != .null }.map {
-            self.shape(of: $0) ?? .unknown
-        }
-        let common = types.dropFirst().reduce(types.first) { common, type in
-            common?.merged(with: type) { $0 == $1 ? $0 : $0.isNumeric && $1.isNumeric ? SQLType.common($0, $1) : nil }
-        }
-        self.setNestedType(of: value, to: common)
-    }
-
-    /// Records the nested type of a `CASE` or `COALESCE`.
-    func setNestedType(ofChoice choice: Expression) {
-        guard choice.type == .json else { return }
-        // In a CASE, only the conditions have a different type from the result.
-        self.setNestedType(of: choice, toCommonOf: choice.arguments.filter { $0.type == .json })
-    }
-
     /// Converts a member or element of a nested value to its type, if that is known.
     func typed(_ part: Expression, as nested: NestedType, at range: Range<Int>) -> Expression {
         guard nested.isContainer || (nested.type != .json && nested.type != .null) else { return part }
-        let result = part.read(as: nested, at: range)
-        self.setNestedType(of: result, to: nested)
-        return result
+        return self.shaped(part.read(as: nested, at: range), as: nested)
     }
 
     /// Binds `value.field` or `value[key]`, whose type is derived from the nested type of the value.
@@ -218,6 +205,6 @@ extension Binder {
         var value = element.expression
         value.range = range
         if case .list(let type) = self.nestedType(of: array)?.shape { value = self.typed(value, as: type, at: range) }
-        return value.columnID == nil ? value : value.asField
+        return value.columnID == nil ? value : self.taken(value.asField, from: array)
     }
 }

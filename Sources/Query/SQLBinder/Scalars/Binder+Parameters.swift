@@ -56,9 +56,7 @@ extension Binder {
 
     /// Records that the list of `ANY` or `ALL` has UUIDs, if it is a parameter.
     func trackParameter(_ list: ExpressionSyntax, comparedWith value: Expression) {
-        guard let index = self.position(of: list), value.columnID.flatMap({ self.narrowTypes[$0] }) == [.uuid] else {
-            return
-        }
+        guard let index = self.position(of: list), value.narrow == [.uuid] else { return }
         self.context.positional?.narrow[index] = [.uuid]
     }
 
@@ -69,8 +67,9 @@ extension Binder {
             switch syntax.kind {
             case .cast: (parameters.narrow[index], parameters.typeNames[index]) = (syntax.narrow, syntax.typeName?.word)
             case .compare, .inList:
-                let types = value.arguments.compactMap(\.columnID).map { self.narrowTypes[$0] }
-                if types.contains([.uuid]) { parameters.narrow[index] = [.uuid] }
+                if value.arguments.contains(where: { $0.type == .text && $0.narrow == [.uuid] }) {
+                    parameters.narrow[index] = [.uuid]
+                }
                 let isOID = value.arguments.compactMap(\.columnID).contains { self.system.types[$0] == .oid }
                 if isOID { parameters.typeNames[index] = "oid" }
             default: break

@@ -72,7 +72,10 @@ extension Binder {
         for key in window.partition { partition.append(try self.clauseExpression(key, scope)) }
         var order = try self.sortKeys(window.order, at: syntax.range, scope)
         if let frame = window.frame { try self.setFrame(frame, of: &bound, order: &order, scope) }
-        self.lowerDistinct(&bound, partition: partition, order: order, scope)
+        try self.lowerDistinct(&bound, partition: partition, order: &order, syntax, scope)
+        if bound.call.isDistinct, bound.call.function == "count", bound.call.arguments.count == 1 {
+            return try self.distinctCount(bound, partition: partition, order: order, syntax, scope)
+        }
         let result = try self.add(bound, partition: partition, order: order, syntax, scope)
         return self.aggregated(result, by: call, bound.call)
     }

@@ -3,13 +3,26 @@ internal import Expressions
 internal import QueryPlan
 
 extension Binder {
-    /// Records the narrow types that a table's definition or options declare for the columns of its scan.
+    /// Gives the columns of a scan the narrow types that a table's definition or options declare.
     func declaring(_ fields: [Field], for rows: BoundQuery) -> BoundQuery {
+        var rows = rows
         let names = rows.names
         let positions = Dictionary(zip(names, 0...)) { first, _ in first }
         for field in fields where !field.narrow.isEmpty {
             let position = positions[field.name] ?? names.firstIndex { $0.lowercased() == field.name.lowercased() }
-            if let position { self.narrowTypes[rows.plan.columns[position].id] = field.narrow }
+            if let position { rows.plan.columns[position].details.narrow = field.narrow }
+        }
+        return rows
+    }
+
+    /// Gives the columns of a scan the narrow types of a table, and the modifiers that its rows are known to satisfy.
+    func declaring(_ table: TableDefinition, for rows: BoundQuery) -> BoundQuery {
+        var rows = self.declaring(table.fields, for: rows)
+        for (position, field) in rows.fields.enumerated() {
+            guard let modifier = table.modifiers[field.name],
+                table.enforcesModifiers || [.providedUUID, .providedNumber, .label, .opaque].contains(modifier)
+            else { continue }
+            rows.plan.columns[position].details.modifier = modifier
         }
         return rows
     }
@@ -39,7 +52,7 @@ extension Binder {
     /// JSON values whose shape was sampled are converted to nested types if they are written to Parquet or Avro.
     private func narrowed(_ rows: BoundQuery, for destination: TableReference?, declared: [Field]?) -> BoundQuery {
         self.warnOfOpaqueValues(in: rows.plan)
-        var inference = NarrowTypeInference(declared: self.narrowTypes)
+        var inference = NarrowTypeInference()
         let plan = inference.rewrite(rows.plan)
         let storesTypes = destination?.storesTypes == true
         var (fields, values) = (rows.fields, plan.columns.map(\.expression))
@@ -54,20 +67,19 @@ extension Binder {
             let rounded = zip(source, target).map { $0 != .widenedFloat && $1 == .widenedFloat }
             values[index] = values[index].converting(printed, .toDigits).converting(rounded, .toFloat)
             fields[index].narrow = target.unlessWide
-            let isStored = storesTypes || destination == nil
+            let isNarrow = target.contains { $0 != .wide }
+            let isStored =
+                storesTypes || destination == nil
+                || isNarrow && destination?.isOfIceberg == true && self.usesGeneration(3)
             if storesTypes, declared == nil, destination?.hasLegacyTypes == false, column.type == .json {
                 values[index] = self.typedValue(column.expression)
                 fields[index] = Field(fields[index].name, values[index].type)
                 if values[index].type.isNested { self.nested.storesSampledShapes = true }
             }
-            isChanged = isChanged || values[index].columnID == nil || (isStored && target.contains { $0 != .wide })
-        }
-        // In the default dialect, a file or a topic can spell a declared UUID in any way.
-        let isCanonical = self.narrowTypes.allSatisfy { id, types in
-            !types.contains(.uuid) || [.uuid, .providedUUID].contains(self.modifiers[.column(id, .text)])
+            isChanged = isChanged || values[index].columnID == nil || (isStored && isNarrow)
         }
         for (index, column) in rows.plan.columns.enumerated() {
-            let isUUID = isCanonical && column.type == .text && fields[index].narrow == [.uuid]
+            let isUUID = !inference.hasUncheckedUUIDs && column.type == .text && fields[index].narrow == [.uuid]
             self.context.record.marks[index] = isUUID ? .uuid : self.mark(of: column)
         }
         guard isChanged, self.usesGeneration(2) else {
@@ -92,9 +104,12 @@ extension TableReference {
         ["true", "on", "1"].contains(self.options["legacy_types"]?.text?.lowercased() ?? "")
     }
 
-    /// Whether the format option, or otherwise the extension of the path, selects Parquet or Avro.
-    var storesTypes: Bool {
-        let suffix = self.paths.first?.lowercased().split(separator: ".").dropFirst().last
-        return ["parquet", "parq", "pq", "avro"].contains(self.format ?? String(suffix ?? ""))
+    /// The format option, or otherwise the extension of the path.
+    private var formatName: String {
+        self.format ?? String(self.paths.first?.lowercased().split(separator: ".").dropFirst().last ?? "")
     }
+
+    var isOfIceberg: Bool { self.connector == "iceberg" }
+    var isOfParquet: Bool { ["parquet", "parq", "pq"].contains(self.formatName) }
+    var storesTypes: Bool { self.isOfParquet || self.formatName == "avro" }
 }

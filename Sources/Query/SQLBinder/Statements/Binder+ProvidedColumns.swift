@@ -45,7 +45,9 @@ extension Binder {
             guard let modifier = TypeModifier(markedIn: field), [.label, .opaque].contains(modifier) else { continue }
             table.modifiers[field.name] = modifier
         }
-        if table.fields.isEmpty { table.fields = schema.fields } else { schema.fields = table.fields }
+        if table.fields.isEmpty { table.fields = schema.fields }
+        if columns == nil, !schema.hasDefaults { self.applyStoredTypes(of: schema.fields, to: &table) }
+        schema.fields = table.fields
         let isOfDatabase = schema.hasDefaults
         if let columns, !columns.isEmpty, isOfDatabase {
             schema = schema.selecting(try self.positions(of: columns, in: table).sorted())
@@ -60,6 +62,20 @@ extension Binder {
         table.external?.fields = table.fields.map { Field($0.name, $0.type, nested: $0.nested) }
         table.external?.primaryKey = schema.primaryKey
         return table
+    }
+
+    /// Gives declared columns the 32-bit floats and the binary UUIDs in which their connector stores them.
+    private func applyStoredTypes(of stored: [Field], to table: inout TableDefinition) {
+        for (index, field) in zip(table.fields.indices, stored) where table.fields[index].name == field.name {
+            let narrow = table.fields[index].narrow.applied(to: field.narrow)
+            if narrow != table.fields[index].narrow, narrow.contains(.widenedFloat), self.usesGeneration(3) {
+                table.fields[index].narrow = narrow
+            }
+            guard field.narrow == [.uuid], table.external?.isOfIceberg == true, self.usesGeneration(3) else { continue }
+            if !table.enforcesModifiers || table.modifiers[field.name] == nil {
+                table.modifiers[field.name] = .providedUUID
+            }
+        }
     }
 
     /// Turns the narrow types by which a connector marks its columns into modifiers.
@@ -94,7 +110,7 @@ extension Binder {
         guard case .scan(let source, _) = input.operation else { return rows }
         for (value, position) in zip(values, positions) {
             let isCopy =
-                self.modifiers[value] == .providedNumber
+                value.modifier == .providedNumber
                 && table.modifiers[table.fields[position].name] == .providedNumber
             if isCopy { copied.append(value) } else { used.append(value) }
         }

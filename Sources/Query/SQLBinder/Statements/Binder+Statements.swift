@@ -173,7 +173,13 @@ extension Binder {
             var fields = rows.fields
             // Mark the nested types as unverified, because a later INSERT may add any JSON value.
             for position in fields.indices { fields[position].nested = fields[position].nested?.unverified }
-            return .createTable(TableDefinition(name: name.text, fields: fields), contents: rows)
+            var table = TableDefinition(name: name.text, fields: fields)
+            if self.dialect == .postgres {
+                table.marks = rows.plan.columns.map {
+                    self.details(of: $0.type, $0.details.modifier).modifier?.mark ?? .wide
+                }
+            }
+            return .createTable(table, contents: rows)
         }
         guard syntax.columns.count + syntax.computed.count <= SQLLimits.columns else {
             throw .limitExceeded(SQLLimits.columns, "columns", at: name.range)

@@ -24,7 +24,11 @@ extension Binder {
         var columns: [ScopeColumn] = []
         let stored = table.fields.map { self.makeColumn(for: $0) }
         for (field, column) in zip(table.fields, stored) {
-            columns.append(ScopeColumn(name: field.name, value: column.expression))
+            var value = column.expression
+            if table.enforcesModifiers, !syntax.computed.isEmpty {
+                value.details.modifier = self.details(of: field.type, table.modifiers[field.name]).modifier
+            }
+            columns.append(ScopeColumn(name: field.name, value: value))
         }
         let indexes = Dictionary(uniqueKeysWithValues: zip(stored.map(\.id), 0...))
         func overFields(_ value: Expression) -> Expression {
@@ -125,7 +129,9 @@ extension Binder {
         for (position, field, value) in table.computed {
             let bound = self.resolvingClock(in: value, at: range).withRange(self.substituteRange ?? range)
                 .replacingColumns { index, _ in rows.plan.columns[index].expression }
-            outputs.insert((self.makeColumn(for: field), bound), at: min(position, outputs.count))
+            var column = self.makeColumn(for: field)
+            column.details.modifier = self.details(of: field.type, bound.modifier).modifier
+            outputs.insert((column, bound), at: min(position, outputs.count))
             fields.insert(field, at: min(position, fields.count))
         }
         return BoundQuery(plan: rows.plan.projected(outputs), fields: fields)

@@ -36,11 +36,11 @@ extension Binder {
         var relation: Relation
         switch found.content {
         case .rows(let table):
-            relation = self.relation(self.scan(table), named: name.text)
-            for (field, column) in zip(table.fields, relation.plan.columns)
-            where field.narrow == [.uuid] && field.type == .text {
-                (self.narrowTypes[column.id], self.modifiers[column.expression]) = (field.narrow, .providedUUID)
+            var rows = self.scan(table)
+            for (position, field) in rows.fields.enumerated() where field.narrow == [.uuid] && field.type == .text {
+                rows.plan.columns[position].details = TypeDetails(modifier: .providedUUID, narrow: [.uuid])
             }
+            relation = self.relation(rows, named: name.text)
             relation.columns = Array(relation.columns.prefix(found.fields.count))
         case .definition(let statement):
             if case .createView(_, let columns, let query) = statement.kind {
@@ -88,7 +88,6 @@ extension Binder {
         return try self.expanding(found, at: name.range) { () throws(QueryError) in
             let table = try self.completed(hinted, at: name)
             let rows = try self.rows(of: table, nil, at: name.range)
-            self.trackModifiers(of: table, in: rows)
             var relation = self.relation(rows, named: name.text)
             self.recordPrimaryKey(of: table, relation)
             relation.columns = Array(relation.columns.prefix(found.fields.count))

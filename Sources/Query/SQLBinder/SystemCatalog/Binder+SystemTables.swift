@@ -212,7 +212,7 @@ extension Binder {
         default: return
         }
         for (position, column) in zip(sources[0].indices, plan.columns)
-        where self.narrowTypes[column.id, default: []].isEmpty {
+        where column.details.narrow.isEmpty {
             if let type = self.commonSystemType(sources.map { $0[position] }) { self.system.types[column.id] = type }
         }
     }

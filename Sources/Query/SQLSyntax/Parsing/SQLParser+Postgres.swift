@@ -22,6 +22,7 @@ package enum SetFunction: String, Sendable {
     case keys = "json_object_keys"
     case members = "json_each"
     case memberTexts = "json_each_text"
+    case records = "json_to_recordset"
 
     package init?(named name: String) {
         self.init(rawValue: name.hasPrefix("jsonb_") ? "json" + name.dropFirst("jsonb".count) : name)
@@ -55,6 +56,21 @@ extension SQLParser {
         guard self.accept(")") else { throw self.unexpected("',' or ')'") }
         let call = try self.call(name.key, arguments, from: name.range.lowerBound)
         return .setFunction(function, name, call, hasOrdinality: self.accept("with", "ordinality"))
+    }
+
+    /// Parses the alias and the column definitions of a function that returns records.
+    func recordColumns(of table: inout FromSyntax) throws(QueryError) {
+        self.accept("as")
+        if self.isAtAlias { table.alias = try self.name() }
+        guard self.isAt("(") else { throw self.unexpected("the column definitions, as in AS r(id INT, name TEXT)") }
+        table.definitions = try self.parenthesised { () throws(QueryError) in
+            let (start, name, typeName) = (self.start, try self.name(), self.typeName)
+            let type = try self.anyType()
+            let record = try self.node(.column([Name(FromSyntax.recordName, at: name.range)]), from: start)
+            let symbol = type == .json || type.isNested ? "->" : "->>"
+            let member = record.replaced(by: .chain([symbol]), [record, record.replaced(by: .string(name.text))])
+            return (name, try self.node(.cast(type, isLenient: false), [member], from: start).spelled(typeName))
+        }
     }
 }
 

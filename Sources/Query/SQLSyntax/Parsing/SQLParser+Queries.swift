@@ -337,7 +337,9 @@ extension SQLParser {
             guard self.accept("as", "of") else { throw self.unexpected("AS OF") }
             table.systemTime = try self.expression()
         }
-        if self.accept("as") || self.isAtAlias {
+        if case .setFunction(.records, _, _, _) = table.source {
+            try self.recordColumns(of: &table)
+        } else if self.accept("as") || self.isAtAlias {
             table.alias = try self.name()
             table.columns = try self.optionalNames()
         }

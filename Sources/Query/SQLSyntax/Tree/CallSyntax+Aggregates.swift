@@ -1,15 +1,18 @@
 internal import Columns
 
 extension CallSyntax {
+    /// Returns the aggregate that collects the members for `json_object_agg`, or nil for any other call.
+    package func objectEntries(_ syntax: ExpressionSyntax) -> ExpressionSyntax? {
+        guard ["json_object_agg", "jsonb_object_agg", "json_objectagg"].contains(self.name.key),
+            syntax.operands.count == 2
+        else { return nil }
+        var call = self
+        call.name = Name("array_agg", at: self.name.range)
+        return syntax.replaced(by: .call(call), [syntax.replaced(by: .row, syntax.operands)])
+    }
+
     /// Rewrites a standard JSON aggregate or a quantile with a list of fractions, or returns nil for any other call.
     package func composedAggregate(_ syntax: ExpressionSyntax) -> ExpressionSyntax? {
-        if ["json_object_agg", "jsonb_object_agg", "json_objectagg"].contains(self.name.key), syntax.operands.count == 2
-        {
-            var call = self
-            call.name = Name("array_agg", at: self.name.range)
-            let entries = syntax.replaced(by: .call(call), [syntax.replaced(by: .row, syntax.operands)])
-            return syntax.replaced(byCallOf: "to_json", [syntax.replaced(byCallOf: "map_from_entries", [entries])])
-        }
         if self.name.key == "json_arrayagg", syntax.operands.count == 1 {
             var call = self
             let hasValue = syntax.replaced(by: .not, [syntax.replaced(by: .isNull, syntax.operands)])

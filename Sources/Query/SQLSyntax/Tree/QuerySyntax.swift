@@ -121,6 +121,10 @@ package struct FromSyntax: Sendable {
     package var alias: Name?
     package var columns: [Name] = []
 
+    /// The columns of a function that returns records, as expressions of a JSON value named ``recordName``.
+    package var definitions: [(name: Name, value: ExpressionSyntax)] = []
+    package static let recordName = "record"
+
     /// The time expression in `FOR SYSTEM_TIME AS OF`.
     package var systemTime: ExpressionSyntax?
 

@@ -15,6 +15,7 @@ extension WorkerPlan {
             for case .table(let table, _) in member.catalog.entries {
                 var writer = MessageWriter()
                 table.fields.writeNarrowTypes(to: &writer)
+                writer.write(table.marks.map(\.rawValue))
                 descriptions.append((self.key(table, offset: member.offset), writer.bytes))
             }
         }
@@ -25,6 +26,7 @@ extension WorkerPlan {
         guard case .table(var table, let contents) = entry else { return entry }
         var reader = MessageReader(self.descriptions[Self.key(table, offset: member.offset)] ?? [])
         try? table.fields.readNarrowTypes(from: &reader)
+        table.marks = ((try? reader.readBytes()) ?? []).map { NarrowType(rawValue: $0) ?? .wide }
         return .table(table, contents: contents)
     }
 }

@@ -1,0 +1,65 @@
+/// The parts of a value's type that its ``SQLType`` does not express, because they do not affect its storage.
+package struct TypeDetails: Equatable, Sendable {
+    /// The operation that has made a number an integer, for the warnings about lost fractions.
+    package enum Origin: Sendable {
+        case datePart, quotient
+        /// A cast, which shows that an integer is wanted.
+        case cast
+    }
+
+    /// The modifier of the value, or of the elements of a list.
+    package var modifier: TypeModifier?
+
+    /// The narrow types that a cast or a table's definition declares.
+    package var narrow: [NarrowType] = []
+
+    /// The known shape of a JSON value.
+    package var nested: NestedType?
+    package var origin: Origin?
+
+    package init(modifier: TypeModifier? = nil, narrow: [NarrowType] = [], nested: NestedType? = nil) {
+        (self.modifier, self.narrow, self.nested) = (modifier, narrow, nested)
+    }
+}
+
+/// A property of a declared type that changes how its values are converted or compared.
+package enum TypeModifier: Hashable, Sendable {
+    /// `NUMERIC` without a precision.
+    case plainNumeric
+    /// `VARCHAR(n)`, or `CHAR(n)`, whose trailing spaces are insignificant and are not stored.
+    case length(Int, isPadded: Bool)
+    case secondPlaces(Int)
+    case uuid
+    /// A UUID of a database, which literals match in every dialect.
+    case providedUUID
+    /// A number of a database, which only text holds exactly.
+    case providedNumber
+    /// A value of a database, such as an enum, that Weir can order only as text.
+    case label
+    /// A value of a database, such as `citext` or a range, whose equality and functions also differ from those of text.
+    case opaque
+    case jsonb
+
+    /// Creates the modifier that a connector or a materialized view has recorded as a narrow type.
+    package init?(mark: NarrowType?) {
+        switch mark {
+        case .uuid: self = .providedUUID
+        case .padded: self = .length(.max, isPadded: true)
+        case .label: self = .label
+        case .opaque: self = .opaque
+        case .jsonb: self = .jsonb
+        default: return nil
+        }
+    }
+
+    package var mark: NarrowType? {
+        switch self {
+        case .uuid, .providedUUID: .uuid
+        case .length(_, isPadded: true): .padded
+        case .label: .label
+        case .opaque: .opaque
+        case .jsonb: .jsonb
+        default: nil
+        }
+    }
+}
