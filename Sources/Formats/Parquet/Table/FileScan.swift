@@ -20,7 +20,8 @@ struct FileScan {
         func project(_ part: MemberScan.Part) throws(QueryError) -> Projection {
             let (field, column) = (table.storedFields[part.field], matches[part.field])
             if !schema.isConformed, let type = column.map(schema.type(ofColumn:)),
-                Widening.common(field.type, type) != field.type
+                Widening.common(field.type, type) != field.type,
+                !(table.readsConflictsAsText && field.type == .text && Widening.hasText(type))
             {
                 throw table.conflict(in: part.field)
                     ?? QueryError(

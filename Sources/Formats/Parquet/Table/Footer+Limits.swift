@@ -6,7 +6,8 @@ extension Footer {
     /// Text values may be truncated, and NaN is ignored for doubles.
     func limits(ofLeaf index: Int, rowGroup: Int, as type: SQLType) -> (minimum: Scalar, maximum: Scalar)? {
         let (leaf, statistics) = (self.schema.leaves[index], self.rowGroups[rowGroup].chunks[index].statistics)
-        guard self.isOrdered(leaf: index, isDeprecated: statistics.isDeprecated),
+        // Numbers and times have another order if they are read as text.
+        guard type != .text || leaf.type == .text, self.isOrdered(leaf: index, isDeprecated: statistics.isDeprecated),
             let minimum = statistics.minimum.flatMap({ self.scalar(at: $0, leaf, as: type) }),
             let maximum = statistics.maximum.flatMap({ self.scalar(at: $0, leaf, as: type) }),
             Scalar.isLess(minimum, maximum) || minimum == maximum

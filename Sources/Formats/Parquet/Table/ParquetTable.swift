@@ -33,6 +33,9 @@ package final class ParquetTable: MemberTable {
     /// The fields without those that ``members`` adds.
     let storedFields: [Field]
     let members: MemberScan
+
+    /// Whether a column whose types conflict between files is read as text instead of causing an error.
+    let readsConflictsAsText: Bool
     private let conflicts: [QueryError?]
     private let warn: Warn
     private let versions: [String: ParquetFileVersion]
@@ -74,6 +77,7 @@ package final class ParquetTable: MemberTable {
         files paths: [String],
         summary: String,
         readsNestedAsJSON: Bool = false,
+        readsConflictsAsText: Bool = false,
         isSampled: Bool = false,
         open: @escaping ByteRangeOpener,
         warn: @escaping Warn = { _, _ in }
@@ -83,7 +87,7 @@ package final class ParquetTable: MemberTable {
         let examined = paths.indices.filter { !isSampled || $0 == 0 || $0 == paths.count - 1 }
         // The second pass is needed only if a file has column names that differ only in case.
         for pass in 0..<2 where pass == 0 || table.isStale {
-            table = TableSummary(names: table.fields.map(\.name))
+            table = TableSummary(names: table.fields.map(\.name), readsConflictsAsText: readsConflictsAsText)
             table.samplesChunks = !readsNestedAsJSON
             try Self.visit(examined.map { paths[$0] }, open: open) { position, _ throws(QueryError) in
                 let (index, path) = (examined[position], paths[examined[position]])
@@ -107,7 +111,18 @@ package final class ParquetTable: MemberTable {
             statistics.rowCount *= sizes.reduce(0, +) / examined.reduce(0) { $0 + sizes[$1] }
             for index in fields.indices { (fields[index].isNullable, statistics.columns[index].range) = (true, nil) }
         }
-        self.init(files, summary, fields, statistics, open, cache, warn, conflicts: table.conflicts, sample: sample)
+        self.init(
+            files,
+            summary,
+            fields,
+            statistics,
+            open,
+            cache,
+            warn,
+            conflicts: table.conflicts,
+            readsConflictsAsText: readsConflictsAsText,
+            sample: sample
+        )
     }
 
     /// Creates a table whose fields are known, without reading any file.
@@ -118,10 +133,21 @@ package final class ParquetTable: MemberTable {
         summary: String,
         fields: [Field],
         statistics: TableStatistics,
+        readsConflictsAsText: Bool = false,
         open: @escaping ByteRangeOpener,
         warn: @escaping Warn = { _, _ in }
     ) {
-        self.init(files, summary, fields, statistics, open, FooterCache(), warn, conflicts: fields.map { _ in nil })
+        self.init(
+            files,
+            summary,
+            fields,
+            statistics,
+            open,
+            FooterCache(),
+            warn,
+            conflicts: fields.map { _ in nil },
+            readsConflictsAsText: readsConflictsAsText
+        )
     }
 
     private init(
@@ -133,6 +159,7 @@ package final class ParquetTable: MemberTable {
         _ cache: FooterCache,
         _ warn: @escaping Warn,
         conflicts: [QueryError?],
+        readsConflictsAsText: Bool,
         sample: SampledSchema? = nil,
         members: MemberScan = MemberScan()
     ) {
@@ -144,6 +171,7 @@ package final class ParquetTable: MemberTable {
         self.storedFields = fields
         self.members = members
         self.conflicts = conflicts
+        self.readsConflictsAsText = readsConflictsAsText
         self.sample = sample
         self.warn = warn
         self.statistics = statistics
@@ -171,6 +199,7 @@ package final class ParquetTable: MemberTable {
             self.cache.withLock { $0 },
             self.warn,
             conflicts: self.conflicts,
+            readsConflictsAsText: self.readsConflictsAsText,
             sample: self.sample,
             members: scan
         )

@@ -41,7 +41,12 @@ struct TableSummary {
     var samplesChunks = true
     private var sampledRowCount = 0
 
-    init(names: [String] = []) { self.entries = names.map { Entry(name: $0) } }
+    private let readsConflictsAsText: Bool
+
+    init(names: [String] = [], readsConflictsAsText: Bool = false) {
+        self.entries = names.map { Entry(name: $0) }
+        self.readsConflictsAsText = readsConflictsAsText
+    }
 
     var fields: [Field] {
         self.entries.map { entry in
@@ -103,7 +108,7 @@ struct TableSummary {
             }
             if schema.names[column] != self.entries[index].name { self.hasInexactMatch = true }
             let type = schema.type(ofColumn: column)
-            Self.widen(&self.entries[index], to: type, in: file.name)
+            Self.widen(&self.entries[index], to: type, in: file.name, orToText: self.readsConflictsAsText)
             for (path, leaf) in zip(Self.paths(in: type), schema.leaves[schema.columns[column].leaves])
             where !leaf.isAlwaysNull {
                 self.entries[index].narrow[path] = leaf.narrow.common(self.entries[index].narrow[path] ?? leaf.narrow)
@@ -127,16 +132,20 @@ struct TableSummary {
         )
     }
 
-    private static func widen(_ entry: inout Entry, to type: SQLType, in file: String) {
+    private static func widen(_ entry: inout Entry, to type: SQLType, in file: String, orToText: Bool) {
         guard entry.conflict == nil else { return }
-        guard let common = Widening.common(entry.type, type) else {
+        let hasText = Widening.hasText(entry.type) && Widening.hasText(type)
+        guard let common = Widening.common(entry.type, type) ?? (orToText && hasText ? .text : nil) else {
             entry.conflict = QueryError(
                 "type-conflict",
                 "the column `\(entry.name)` is \(entry.typeInFile) in `\(entry.typeFile)`, but \(type) in `\(file)`",
-                help: "read the files separately, cast the column, and combine the results with UNION ALL"
+                help: hasText
+                    ? "set union_by_name => true to read the column as text"
+                    : "read the files separately, cast the column, and combine the results with UNION ALL"
             )
             return
         }
+        if common == .text { entry.isRangeKnown = false }
         if common != entry.type { (entry.type, entry.typeFile, entry.typeInFile) = (common, file, type) }
     }
 

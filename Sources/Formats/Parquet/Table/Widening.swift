@@ -22,6 +22,25 @@ enum Widening {
         return precision <= SQLType.precisionLimit ? .decimal(precision: precision, scale: scale) : nil
     }
 
+    /// Returns whether a column that conflicts with another one can be read as text.
+    ///
+    /// Binary data cannot, because some writers store text in it, which would silently become hexadecimal digits.
+    static func hasText(_ type: SQLType) -> Bool { type != .bytea }
+
+    /// Returns the values of a leaf column as text, which does not preserve their order.
+    static func text(_ column: Column, of leaf: Leaf) -> Column {
+        guard leaf.narrow == .widenedFloat else { return TextConversion.format(column, leaf.type) }
+        // A 32-bit float is printed with the fewest digits that identify it.
+        let digits = Column(
+            .double,
+            count: column.count,
+            values: Buffer(byteCount: 8 * column.count),
+            nulls: column.nulls
+        )
+        for row in 0..<column.count { digits.doubles[row] = Double(Float(column.doubles[row]).description) ?? .nan }
+        return TextConversion.format(digits, .double)
+    }
+
     /// Returns the common type of two members, which is JSON if they conflict.
     private static func commonMember(_ first: SQLType, _ second: SQLType) -> SQLType {
         guard first != .null, second != .null else { return first == .null ? second : first }

@@ -32,6 +32,7 @@ struct ParquetFormat: TableFormat {
             return try ParquetTable(
                 files: paths,
                 summary: input.summary,
+                readsConflictsAsText: options.flag("union_by_name") == true,
                 isSampled: isSampled,
                 open: opener,
                 warn: Self.warn(input)
@@ -85,6 +86,7 @@ struct ParquetFormat: TableFormat {
                 summary: input.summary,
                 fields: fields,
                 statistics: statistics,
+                readsConflictsAsText: options.flag("union_by_name") == true,
                 open: opener,
                 warn: Self.warn(input)
             )
