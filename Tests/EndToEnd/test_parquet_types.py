@@ -14,6 +14,7 @@ import harness
 import test_file_output
 
 ARCHIVE = harness.ROOT / "Tests/Released/wide-parquet/checkpoint.tar.xz"
+PERIODS = harness.ROOT / "Tests/ParquetTests/Fixtures/periods.parquet"
 COLUMNS = "a SMALLINT, b UINTEGER, c REAL, d UUID, e ARRAY<TINYINT>"
 RECORD = {"a": -7, "b": 2**32 - 1, "c": 4.7, "d": "f0112233-4455-6677-8899-aabbccddeeff", "e": [1, None]}
 OUTPUT = f"CREATE TABLE o ({COLUMNS}) WITH (path = 'out', format = 'parquet');"
@@ -61,6 +62,39 @@ class ParquetTypes(test_file_output.WithFiles):
             archive.extractall(self.root)
 
         self.assertEqual(self.resume_twice(), [WIDE] * 3)
+
+    def test_the_warning_about_a_duration_or_period_gives_its_conversion(self):
+        expected = dict.fromkeys(["s", "ms", "us", "ns"], "00:01:30") | {
+            "year": "2024-01-01T00:00:00", "quarter": "2024-01-01T00:00:00", "month": "2024-03-01T00:00:00",
+            "week": "2024-03-04T00:00:00", "day": "2024-03-06T00:00:00", "days": "2024-03-06T00:00:00",
+            "hour": "2024-03-06T01:00:00", "minute": "2024-03-06T01:02:00", "second": "2024-03-06T01:02:03"}
+        for options in ([], ["--processes", "2"]):
+            warnings = self.weir("sql", f"FROM '{PERIODS}'", *options).stderr
+            advice = dict(re.findall(r"the column '(\w+)'.*; convert (?:them|each value x) with (.*)", warnings))
+
+            self.assertEqual(warnings.count("read as integers"), len(expected) + 2)
+            self.assertEqual(self.rows(f"SELECT {advice.pop('trip')} FROM '{PERIODS}', unnest(trip.legs) u(x)"), [("00:01:30",)])
+            self.assertEqual(dict(zip(advice, self.rows(f"SELECT {', '.join(advice.values())} FROM '{PERIODS}'")[0])), expected)
+            self.assertRegex(warnings, r"'fiscal'.* frequency Q-JAN.*\.dt\.to_timestamp\(\)")
+
+    def test_other_columns_beside_durations_and_periods_cause_no_warning(self):
+        done = self.weir("sql", "--format", "csv", f"SELECT n, trip.id, converted::DATE AS d FROM '{PERIODS}'")
+
+        self.assertEqual(done.stdout, "n,id,d\n7,1,2024-02-01\n")
+        self.assertNotIn("warning", done.stderr)
+
+    def test_a_job_warns_about_the_durations_and_periods_that_it_reads(self):
+        (self.root / "job.fl").write_text(f"""(define-mapreduce waits
+            :input (distributed-files "{PERIODS}" :format 'parquet) :output (distributed-path "out" :overwrite true)
+            :map (lambda (row) (emit (* (get row :day) 86400000) (/ (get row :us) 1000)))
+            :reduce (lambda (day waits) (emit day (sum waits))))""")
+        for options in ([], ["--processes", "2"]):
+            warnings = self.weir("run", "job.fl", *options).stderr
+
+            self.assertEqual(warnings.count("read as integers"), 2, warnings)
+            self.assertRegex(warnings, "'day'.* count days since 1970-01-01; to get milliseconds, multiply them by 86400000")
+            self.assertRegex(warnings, "'us'.* count microseconds; to get milliseconds, divide them by 1000")
+            self.assertEqual("".join(path.read_text() for path in self.parts()).split(), ["1709683200000", "90000"])
 
     def test_only_dropped_nanoseconds_cause_a_warning(self):
         folder = harness.ROOT / "Tests/ParquetTests/Fixtures"

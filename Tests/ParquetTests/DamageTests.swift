@@ -50,7 +50,7 @@ struct DamageTests {
         #expect(failure { try table(bytes).values() }.contains("does not match its checksum"))
     }
 
-    @Test(arguments: ["plain", "dictionary", "delta", "split", "types", "nested"])
+    @Test(arguments: ["plain", "dictionary", "delta", "split", "types", "nested", "periods"])
     func `random damage gives rows or an error that names the file`(name: String) throws {
         let original = try fixture(name)
         for seed in 0..<UInt64(120) {

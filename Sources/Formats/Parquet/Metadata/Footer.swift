@@ -53,19 +53,20 @@ final class Footer: Sendable {
     /// The `ColumnOrder` ID of each leaf column, or an empty list if the file does not record them.
     let columnOrders: [Int]
     let createdBy: String
+    let arrowSchema: ArrowSchema?
 
     /// Parses a footer, or throws an error that names the file.
     init(_ source: FooterBytes, fileName: String, layout: [IdentifiedField]? = nil) throws(QueryError) {
         var reader = ThriftReader(source.buffer.bytes)
         var (elements, groups, orders): ([SchemaElement], [RowGroup], [Int]) = ([], [], [])
         var (field, createdBy, rowCount): (Int?, String, Int) = (nil, "", 0)
-        var metadata: [String: String] = [:]
+        var (metadata, arrow): ([String: String], Range<Int>?) = ([:], nil)
         while reader.next(&field) {
             switch field {
             case 2: reader.list { elements.append(SchemaElement(&$0)) }
             case 3: rowCount = reader.integer()
             case 4: reader.list { groups.append(RowGroup(&$0)) }
-            case 5: reader.list { Self.readEntry(&$0, into: &metadata) }
+            case 5: reader.list { Self.readEntry(&$0, into: &metadata, arrow: &arrow) }
             case 6: createdBy = reader.string()
             case 7: reader.list { orders.append($0.union()) }
             default: reader.skip()
@@ -88,17 +89,23 @@ final class Footer: Sendable {
         self.rowGroups = groups
         self.columnOrders = orders.count == self.schema.leaves.count ? orders : []
         self.createdBy = createdBy
+        self.arrowSchema = arrow.map { ArrowSchema($0, in: source.buffer) }
         for index in groups.indices { try self.check(rowGroup: index, fileName: fileName) }
     }
 
-    /// Reads an entry of the key-value metadata, and keeps it if it is one of Spark's.
-    private static func readEntry(_ reader: inout ThriftReader, into metadata: inout [String: String]) {
+    /// Reads an entry of the key-value metadata, and keeps Spark's entries and the position of Arrow's schema.
+    private static func readEntry(
+        _ reader: inout ThriftReader,
+        into metadata: inout [String: String],
+        arrow: inout Range<Int>?
+    ) {
         var (field, key, value): (Int?, String, String) = (nil, "", "")
         var isWanted: Bool { key.hasPrefix("org.apache.spark.") }
         while reader.next(&field) {
             switch field {
             case 1: key = reader.string()
             case 2 where isWanted: value = reader.string()
+            case 2 where key == ArrowSchema.key && reader.isAtBinary: arrow = reader.binary()
             default: reader.skip()
             }
         }

@@ -87,6 +87,8 @@ struct ThriftReader {
         return self.expect(self.type == .int32 || self.type == .int64 || self.type == .int16) ? self.zigzag() : 0
     }
 
+    var isAtBinary: Bool { self.type == .binary }
+
     /// Returns the position of a binary value in ``bytes``.
     mutating func binary() -> Range<Int> {
         guard self.expect(self.type == .binary) else { return 0..<0 }

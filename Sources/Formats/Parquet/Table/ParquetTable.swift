@@ -269,6 +269,7 @@ package final class ParquetTable: MemberTable {
             let footer =
                 if let footer = self.cache.withLock({ $0[path] }) { footer } else { try self.open(path).footer }
             let scan = try FileScan(footer, named: path, of: self, request)
+            for time in scan.integerTimes { self.warn(time.sqlWarning(file: path), time.column) }
             if sampleCount < Self.sampledFileLimit, !scan.nanosecondLeaves.isEmpty {
                 sampleCount += 1
                 self.sampleNanoseconds(of: path, scan)
@@ -300,6 +301,12 @@ package final class ParquetTable: MemberTable {
             }
         }
         return splits
+    }
+
+    /// Returns the durations and periods that a scan reads from a file whose splits have been listed.
+    package func integerTimes(in path: String, for request: ScanRequest) -> [IntegerTime] {
+        guard let footer = self.cache.withLock({ $0[path] }) else { return [] }
+        return (try? FileScan(footer, named: path, of: self, request))?.integerTimes ?? []
     }
 
     /// Returns the zero-based range of a split's rows within its file.

@@ -230,6 +230,9 @@ struct TypedRecordSource: CapableSource {
             )
         }
         let runs = try self.runs(of: table)
+        for time in (table as? ParquetTable)?.integerTimes(in: split.resource, for: self.request(for: table)) ?? [] {
+            self.losses.report(time.recordWarning(source: self.summary))
+        }
         func owned(by split: Split) -> [Run] {
             runs.indices.filter { index in
                 let place = Int64(Double(size) * Double(index) / Double(runs.count))
