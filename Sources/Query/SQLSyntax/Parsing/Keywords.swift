@@ -32,6 +32,17 @@ enum Keywords {
     /// The words that can follow a query in parentheses as part of a larger query.
     static let queryContinuations = Self.set("union intersect except order limit offset fetch )")
 
+    /// The reserved words that can follow the trailing comma of a list.
+    static let clauseStarts = Self.set(
+        "select from into where group having qualify order limit fetch union intersect except using for on with"
+    )
+
+    /// The symbols that end any list.
+    static let closers = Self.set(") ] ;")
+
+    /// The tokens that show that the word before them is meant as a name.
+    static let nameSuccessors = Self.set(", . : := => -> = as from")
+
     /// The functions that are called without parentheses.
     static let clockFunctions = Self.set("current_date current_time current_timestamp localtime localtimestamp")
 

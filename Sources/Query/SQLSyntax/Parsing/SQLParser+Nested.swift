@@ -70,7 +70,7 @@ extension SQLParser {
             } else {
                 arguments.append(try self.expression())
             }
-        } while self.accept(",")
+        } while self.acceptSeparator()
         return arguments
     }
 
@@ -87,7 +87,7 @@ extension SQLParser {
     private func lambda() throws(QueryError) -> ExpressionSyntax {
         let start = self.start
         let hasKeyword = !self.peek(1).matches("->") && self.accept("lambda")
-        let names = self.isAt("(") ? try self.parenthesised(self.nameString) : try self.list(self.nameString)
+        let names = self.isAt("(") ? try self.parenthesised(self.nameString) : try self.labels(self.nameString)
         try self.expect(hasKeyword ? ":" : "->")
         return try self.call(.lambda, names + [self.expression()], from: start)
     }
@@ -119,7 +119,7 @@ extension SQLParser {
             guard self.accept(",") else { break }
         }
         if operands.count == 1, self.accept("for") {
-            let names = try self.list(self.nameString)
+            let names = try self.labels(self.nameString)
             try self.expect("in")
             let list = try self.expression()
             let condition = self.accept("if") ? try self.expression() : try self.node(.boolean(true), from: start)
@@ -166,14 +166,15 @@ extension SQLParser {
 
     /// Parses any further arguments of `unnest`, and returns them together with the first as one operand.
     func unnestOperand(after first: ExpressionSyntax) throws(QueryError) -> ExpressionSyntax {
-        guard self.accept(",") else { return first }
+        guard self.acceptSeparator() else { return first }
         let start = first.range.lowerBound
         guard self.accept("recursive", ":=") || self.accept("recursive", "=>") else {
             return try self.call(.zip, [first] + self.list(self.expression), from: start)
         }
-        if self.accept("false") { return first }
-        try self.expect("true")
-        return try self.call(.recursive, [first], from: start)
+        let isRecursive = !self.accept("false")
+        if isRecursive { try self.expect("true") }
+        self.accept(",")
+        return isRecursive ? try self.call(.recursive, [first], from: start) : first
     }
 }
 
@@ -219,7 +220,8 @@ extension SQLParser {
             guard pendingClosers == 0 else { break }
             _ = self.accept("not", "null") || self.accept("null")
             if hasNames, self.current.kind == .string { self.advance() }
-        } while (hasNames || (kind == "map" && members.count == 1)) && self.accept(",")
+        } while (hasNames || (kind == "map" && members.count == 1)) && self.accept(",") && !self.isAt(")")
+        if isParenthesised, self.isAt(",", ")") { self.advance() }
         guard kind != "map" || members.count == 2 else { throw self.unexpected("',' and the type of the values") }
         if pendingClosers > 0, !isParenthesised {
             pendingClosers -= 1

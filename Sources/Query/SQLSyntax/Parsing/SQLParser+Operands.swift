@@ -142,7 +142,7 @@ extension SQLParser {
         case "timestampadd", "timestampdiff":
             let unit = self.advance()
             arguments = [try self.node(.string(unit.text), from: Int(unit.start))]
-            while self.accept(",") { arguments.append(try self.expression()) }
+            while self.acceptSeparator() { arguments.append(try self.expression()) }
         case "position":
             let needle = try self.expression(above: .membership)
             try self.expect("in")
@@ -205,7 +205,7 @@ extension SQLParser {
             if isOperand, arguments.count.isMultiple(of: 2) { self.accept("key") }
             arguments.append(try self.expression())
             if self.accept("value") { arguments.append(try self.expression()) }
-        } while self.accept(",")
+        } while self.acceptSeparator()
         return arguments
     }
 

@@ -27,7 +27,10 @@ extension SQLParser {
     func withClause() throws(QueryError) -> [CommonTableSyntax] {
         guard self.accept("with") else { return [] }
         let isRecursive = self.accept("recursive")
-        let tables = try self.list { () throws(QueryError) in try self.commonTable(isRecursive: isRecursive) }
+        var tables: [CommonTableSyntax] = []
+        repeat {
+            tables.append(try self.commonTable(isRecursive: isRecursive))
+        } while self.acceptSeparator() && !self.isAt("insert", "into")
         try self.refuseStatement()
         return tables
     }
@@ -209,7 +212,7 @@ extension SQLParser {
                 alias = try self.label()
             }
             select.items.append((value, alias))
-        } while self.accept(",") && !self.isAtClauseEnd
+        } while self.acceptSeparator()
     }
 
     private func namedWindow() throws(QueryError) -> (name: Name, window: WindowSyntax) {
@@ -223,16 +226,9 @@ extension SQLParser {
         select.groupsByAll = self.accept("all")
         guard !select.groupsByAll else { return }
         select.hasDistinctSets = self.accept("distinct")
-        repeat { select.groups.append(try self.grouping()) } while self.accept(",") && !self.isAtClauseEnd
+        repeat { select.groups.append(try self.grouping()) } while self.acceptSeparator()
         let keys: [[ExpressionSyntax]] = select.groups.compactMap { if case .keys(let keys) = $0 { keys } else { nil } }
         if keys.count == select.groups.count, self.accept("with", "rollup") { select.groups = [.rollup(keys)] }
-    }
-
-    /// Whether a list ends here, after a trailing comma.
-    private var isAtClauseEnd: Bool {
-        if self.current.kind == .end || self.isAt(anyOf: ["from", "union", ")", ";"]) { return true }
-        // A reserved word that was meant as a column must get the advice to quote it.
-        return self.isAt(anyOf: ["having", "qualify", "order", "limit"]) && !self.isAt(anyOf: [",", "from", "as"], 1)
     }
 
     /// Skips a `COLLATE` clause that asks for the ordering by bytes, which is the only one.

@@ -36,7 +36,7 @@ extension SQLParser {
         }
         if self.accept("drop", "schema") || self.accept("drop", "database") {
             let isOptional = self.accept("if", "exists")
-            let names = try self.list(self.schemaName)
+            let names = try self.labels(self.schemaName)
             return .dropSchemas(
                 names,
                 isOptional: isOptional,
@@ -54,7 +54,7 @@ extension SQLParser {
         if !self.accept("=") { try self.expect("to") }
         if self.accept("default") { return .setSearchPath([], mustExist: false) }
         // DuckDB writes the whole list as one string.
-        let names = try self.list(self.schemaName).flatMap { name in
+        let names = try self.labels(self.schemaName).flatMap { name in
             name.text.split(separator: ",").map { Name(String($0.drop { $0 == " " }), at: name.range) }
         }
         return .setSearchPath(names, mustExist: false)

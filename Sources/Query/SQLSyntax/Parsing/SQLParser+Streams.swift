@@ -100,7 +100,7 @@ extension SQLParser {
                 values[name] = try self.expression()
             }
             if self.isAt("partition", "by") { partition += try self.partition(isLast: time != nil) }
-        } while self.accept(",")
+        } while self.acceptSeparator()
         guard self.accept(")") else { throw self.unexpected("',' or ')'") }
         let given = lengths.prefix { values[$0] != nil }.compactMap { values[$0] }
         guard let table, let time, given.count == values.count else { throw Self.usage(of: function) }

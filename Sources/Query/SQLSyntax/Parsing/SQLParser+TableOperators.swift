@@ -119,7 +119,9 @@ extension SQLParser {
         try self.expect("(")
         var pivot = PivotSyntax(aggregates: try self.list(self.aliased))
         try self.expect("for")
-        repeat { pivot.keys.append(try self.pivotKey()) } while self.accept(",") || self.isAtName || self.isAt("(")
+        repeat {
+            pivot.keys.append(try self.pivotKey())
+        } while self.acceptSeparator() || self.isAtName || self.isAt("(")
         if self.accept("group", "by") { pivot.groups = try self.list(self.expression) }
         try self.expect(")")
         return pivot
@@ -133,9 +135,10 @@ extension SQLParser {
             try self.expect("name")
             name = try self.labelOrString().text
             if !self.accept("values") { try self.expect("value") }
-            values = try (self.isAt("(") ? self.parenthesised(self.labelOrString) : self.list(self.labelOrString)).map(
-                \.text
-            )
+            values = try (self.isAt("(") ? self.parenthesised(self.labelOrString) : self.labels(self.labelOrString))
+                .map(
+                    \.text
+                )
         }
         return UnpivotSyntax(entries: entries, name: name, values: values, includesNulls: false)
     }
@@ -195,7 +198,7 @@ extension SQLParser {
         guard self.accept("columns", "(") else { return nil }
         let selector: ColumnsSyntax.Selector
         if self.accept("[") {
-            selector = .names(try self.list(self.labelOrString))
+            selector = .names(try self.labels(self.labelOrString))
             try self.expect("]")
         } else if self.peek(1).matches("->") || self.accept("lambda") {
             let parameter = try self.name()

@@ -58,6 +58,7 @@ extension SQLParser {
         var values: [Int: ExpressionSyntax] = [:]
         while !self.accept(")") {
             if !values.isEmpty { try self.expect(",") }
+            if self.accept(")") { break }
             let isNamed = self.peek(1).matches("=>") || self.peek(1).matches(":=")
             let position = isNamed ? Self.intervalParameters.firstIndex(of: self.current.text) : values.count
             guard let position, values[position] == nil else {

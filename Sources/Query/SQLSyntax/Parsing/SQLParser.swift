@@ -140,8 +140,36 @@ extension SQLParser {
 
     package func list<Element>(_ element: () throws(QueryError) -> Element) throws(QueryError) -> [Element] {
         var elements: [Element] = []
-        repeat { elements.append(try element()) } while self.accept(",")
+        repeat { elements.append(try element()) } while self.acceptSeparator()
         return elements
+    }
+
+    /// Parses a list of names that may be reserved words, so that no keyword ends it after a comma.
+    func labels<Element>(_ element: () throws(QueryError) -> Element) throws(QueryError) -> [Element] {
+        var elements: [Element] = []
+        repeat { elements.append(try element()) } while self.accept(",") && !self.isAtCloser(0)
+        return elements
+    }
+
+    /// Consumes a comma, and returns whether another element follows it, because a list may end with a comma.
+    func acceptSeparator() -> Bool { self.accept(",") && !self.isAtCloser(0) && !self.isAtClause }
+
+    private func isAtCloser(_ distance: Int) -> Bool {
+        self.peek(distance).kind == .end || self.isAt(anyOf: Keywords.closers, distance)
+    }
+
+    /// Whether the current word starts a clause, rather than being a name.
+    private var isAtClause: Bool {
+        guard self.current.kind == .word else { return false }
+        switch self.current.text {
+        case "offset": return self.peek(1).kind == .number || self.peek(1).kind == .parameter
+        case "window": return self.peek(2).matches("as") && self.peek(3).matches("(")
+        case "union" where self.peek(1).matches("from"): return true
+        // A reserved word that was meant as a column must get the advice to quote it.
+        default:
+            return self.isAt(anyOf: Keywords.clauseStarts) && !self.isAtCloser(1)
+                && !self.isAt(anyOf: Keywords.nameSuccessors, 1)
+        }
     }
 
     package func parenthesised<Element>(_ element: () throws(QueryError) -> Element) throws(QueryError) -> [Element] {
