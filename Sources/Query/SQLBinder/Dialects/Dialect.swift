@@ -12,6 +12,9 @@ package enum Dialect: String, Sendable {
         switch name.lowercased() {
         case "weir", "default": self = .weir
         case "postgres", "postgresql": self = .postgres
+        case "duckdb":
+            let help = "use 'weir', which accepts most of DuckDB's syntax, and write a::DOUBLE / b and DESC NULLS LAST"
+            throw QueryError("option-value", "the DuckDB dialect is not supported", help: help)
         default: throw QueryError("option-value", "'\(name)' is not a valid dialect", help: "use 'postgres' or 'weir'")
         }
     }

@@ -38,6 +38,7 @@ extension Binder {
                 at: syntax.range
             )
         }
+        if self.context.catalog.functions[name] == nil { try SQLParser.refuseSequenceFunction(call.name) }
         if let rows = try self.setCall(call, syntax, scope) { return rows }
         if name == "grouping" || name == "grouping_id" { return try self.groupingCall(syntax, scope) }
         if let property = try self.windowProperty(call.name, syntax, scope) { return property }

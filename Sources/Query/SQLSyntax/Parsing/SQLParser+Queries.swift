@@ -105,6 +105,10 @@ extension SQLParser {
         try self.refuse("using", "USING KEY", "keep all rows, and select the last one of each key afterwards")
         try self.expect("as")
         let hint: Bool? = self.accept("materialized") ? true : self.accept("not", "materialized") ? false : nil
+        if self.isAt("("), self.isAt(anyOf: ["update", "delete", "merge"], 1) {
+            self.advance()
+            try self.refuseStatement()
+        }
         let first = self.namedTables.count
         let query = try self.subquery()
         try self.refuse("search", "SEARCH", "compute the depth or the path in a column, and order by it")

@@ -3,10 +3,7 @@ internal import Columns
 extension SQLParser {
     /// The suggested alternative to each unsupported statement.
     private static let alternatives: [(words: Set<String>, help: String)] = [
-        (
-            Keywords.set("update delete merge truncate alter"),
-            "compute the new contents with CREATE OR REPLACE TABLE … AS SELECT …"
-        ),
+        (Keywords.set("update delete merge truncate alter"), replacementHelp),
         (
             Keywords.set("begin start commit rollback abort savepoint"),
             "Weir's SQL has no transactions; each statement takes effect on its own"
@@ -20,6 +17,7 @@ extension SQLParser {
     private static let explainOptions = Keywords.set(
         "analyze analyse verbose costs settings buffers timing summary format"
     )
+    private static let replacementHelp = "compute the new contents with CREATE OR REPLACE TABLE … AS SELECT …"
     private static let likeHelp = "list the columns and options of the other table"
 
     func statement() throws(QueryError) -> Statement {
@@ -30,6 +28,7 @@ extension SQLParser {
 
     private func statementKind() throws(QueryError) -> Statement.Kind {
         if self.isAtQuery { return try self.queryStatement() }
+        try self.refuseSequenceStatement()
         if let statement = try self.schemaStatement() { return statement }
         if let statement = try self.storedStatement() { return .stored(statement) }
         if self.accept("create") { return try self.create() }
@@ -103,7 +102,7 @@ extension SQLParser {
         if self.isAt("unique", "index") { throw self.unsupported("CREATE UNIQUE INDEX", "declare a PRIMARY KEY") }
         try self.refuse("materialized", "a temporary materialized view", "use CREATE TEMPORARY TABLE … AS")
         try self.refuse("external", "CREATE EXTERNAL TABLE", "use CREATE TABLE … WITH (path = '…')")
-        if self.isAt(anyOf: Keywords.set("macro procedure trigger sequence type")) {
+        if self.isAt(anyOf: Keywords.set("macro procedure trigger type")) {
             let feature = "CREATE \(self.current.text.uppercased())"
             throw self.unsupported(feature, "only schemas, tables, views and functions can be created")
         }
@@ -202,6 +201,7 @@ extension SQLParser {
                 break
             }
         }
+        try self.refuseSequenceColumn()
         try self.refuse("default", "DEFAULT", "give the value in each INSERT; an omitted column is NULL")
         try self.refuseConstraint()
         self.skipComment()
@@ -245,6 +245,11 @@ extension SQLParser {
         let columns = self.isAtSubquery ? [] : try self.optionalNames()
         if self.isAt("by", "name") { throw self.unsupported("BY NAME", "list the columns after the table") }
         let query = try self.query()
+        if self.isAt("on"),
+            self.tokens[self.index...].prefix(while: { !$0.matches(";") }).contains(where: { $0.matches("update") })
+        {
+            throw self.unsupported("ON CONFLICT … DO UPDATE", Self.replacementHelp)
+        }
         try self.refuse("on", "ON CONFLICT", help)
         try self.refuse("returning", "RETURNING", "select the rows in another statement")
         return .insert(table, columns: columns, query)

@@ -30,6 +30,9 @@ extension SQLParser {
         let first = self.index
         let token = self.advance()
         guard var type = Self.types[token.text] ?? Self.systemTypes[token.text] else {
+            if Self.serialTypes.contains(token.text) {
+                throw .sequence("the type \(token.text.uppercased())", isColumn: true, at: token.range)
+            }
             let nearest = Spelling.nearest(to: token.text, among: Array(Self.types.keys))
             let help = nearest.map { "did you mean \($0.uppercased())?" }
             let common = "common types are BIGINT, DOUBLE, DECIMAL(p,s), TEXT, BOOLEAN, DATE and TIMESTAMP"
