@@ -182,6 +182,18 @@ class SQLOverHTTP(harness.WithCluster):
         self.assertIn("kept", self.sql("SHOW TABLES"))
         self.assertEqual(self.sql("FROM kept; DROP VIEW kept", "--remote"), "n\n1\n")
 
+    def test_the_command_reports_where_it_runs_unless_it_is_remote(self):
+        def notes(text, *options):
+            return subprocess.run([harness.WEIR, "sql", "--server", self.node.http, text, *options], env=self.environment,
+                                  capture_output=True, text=True, timeout=WAIT_SECONDS, check=True).stderr
+        script = "CREATE VIEW noted AS SELECT 1 AS n; FROM noted"
+
+        for text, place, definitions in ((script, "locally", "temporary"), ("FROM revenue", "on the node", "temporary"),
+                                         ("DROP VIEW IF EXISTS noted", "on the node", "stored")):
+            self.assertRegex(notes(text), rf"\Anote: the session runs {place}, and its definitions are {definitions}; add --remote.*\n\Z")
+        self.assertEqual(notes(script, "--remote"), "")
+        self.assertEqual(self.sql("FROM noted; DROP VIEW noted", "--remote"), "n\n1\n")
+
     def test_a_script_keeps_its_local_files_and_its_own_definitions(self):
         self.assertEqual(self.sql("CREATE TABLE revenue WITH (path = 'orders.csv'); SELECT count(*) AS n FROM revenue"), "n\n4\n")
         self.sql("CREATE TABLE t (a INT)")

@@ -10,6 +10,13 @@ internal import QueryExecution
 package final class StatementRouter {
     private typealias Statement = (outline: StatementOutline, range: Range<Int>)
 
+    /// The choices that the router makes without `--remote`, each with the line that reports it.
+    private enum Choice: String {
+        case local = "locally, and its definitions are temporary; add --remote to run it on the node and store them"
+        case temporary = "on the node, and its definitions are temporary; add --remote to store them"
+        case stored = "on the node, and its definitions are stored; add --remote to choose this explicitly"
+    }
+
     /// The codes of the local errors that a stored object may resolve.
     private static let missingCodes = ["table", "view", "function", "schema", "secret"].map { "unknown-\($0)" }
 
@@ -25,6 +32,7 @@ package final class StatementRouter {
     /// Whether all statements of the history are known to have run, which a cancellation leaves open.
     private var isHistoryExact = true
     private var isInteractive = false
+    private var reported: Choice?
 
     /// Creates a router.
     ///
@@ -58,6 +66,7 @@ package final class StatementRouter {
             do {
                 let session = try self.connect(shell, cancellation)
                 if !isListing { self.session = session }
+                self.report(mustStore || isDeclaration ? .stored : .temporary, on: shell.console)
                 return self.send(
                     statements[...],
                     of: text,
@@ -70,9 +79,30 @@ package final class StatementRouter {
                 // An older node has no catalog.
                 guard error.status == 404, !mustStore else { return Self.outcome(error, in: text, at: 0..<0) }
                 shell.console.note("warning: the node has no stored catalog, so the statements run locally")
+                self.reported = .local
             }
         }
-        let outcome = locally()
+        let outcome = self.resume(statements, of: text, after: locally(), shell, cancellation)
+        if case .readerGone = outcome { return outcome }
+        // Whether the session moves to the node is known only after the statements have run.
+        self.report(self.session == nil ? .local : .temporary, on: shell.console)
+        return outcome
+    }
+
+    private func report(_ choice: Choice, on console: any ShellConsole) {
+        guard !self.isRemote, choice != self.reported else { return }
+        self.reported = choice
+        console.note("note: the session runs \(choice.rawValue)")
+    }
+
+    /// Runs the remaining statements on the node if one has failed locally for lack of a stored object.
+    private func resume(
+        _ statements: [Statement],
+        of text: QueryText,
+        after outcome: QueryOutcome,
+        _ shell: SQLShell,
+        _ cancellation: QueryCancellation
+    ) -> QueryOutcome {
         let rest = self.record(statements, outcome, shell)
         guard case .failed(let failure) = outcome, failure.isRefusal, !rest.isEmpty,
             Self.missingCodes.contains(failure.diagnostic?.code ?? "")
@@ -110,7 +140,7 @@ package final class StatementRouter {
 
     func startPrompt(on console: any ShellConsole) {
         self.isInteractive = true
-        if !self.isRemote { console.note("Tables and views that you create are temporary; --remote stores them.") }
+        self.report(.local, on: console)
     }
 
     /// Returns the session on the node, or opens one with the local settings and definitions.

@@ -21,10 +21,10 @@ struct SQLCommand: ToolCommand {
               weir sql "SELECT country, sum(total) FROM 'orders/*.parquet' GROUP BY ALL"
               weir sql "COPY (FROM 'users.csv') TO 'users.parquet'"
               weir sql -f report.sql -D year=2024 --format csv > report.csv
-              weir sql --server 127.0.0.1:8401 "FROM revenue"
+              weir sql --server 127.0.0.1:8401 --remote "FROM revenue"
               weir sql
 
-            With --server, statements can use the cluster's stored tables, views and secrets.
+            With --remote, statements run on a node, and use and store the cluster's tables, views and secrets.
 
             Exits with 0 on success, 1 if a query failed, 2 if the command line or a statement is invalid, \
             130 on Ctrl-C, 143 on SIGTERM, and silently with 141 if the output pipe was closed.
