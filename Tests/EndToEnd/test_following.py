@@ -87,6 +87,16 @@ class Rotations(InDirectory):
         self.assertEqual(self.resume(stream()), entries(100, 130))
         self.assertNotIn("warning", self.stderr)
 
+    def test_a_rotation_gets_a_warning_only_if_the_source_declares_that_there_are_none(self):
+        self.append(text(0, 1))
+        self.resume(stream())
+        for number, option in enumerate([":rotates false", ":rotates true", ""], start=1):
+            self.log.rename(self.log.with_name(f"app.log.{number}"))
+            self.append(text(number, number + 1))
+
+            self.assertEqual(self.resume(stream(f'"logs/app.log" :follow true {option}')), entries(number, number + 1))
+            self.assertEqual("set the option rotates to true" in self.stderr, "false" in option, self.stderr)
+
     def test_a_log_that_is_removed_without_a_copy_gets_one_warning(self):
         self.append(text(0, 2))
         self.resume(stream())

@@ -260,6 +260,19 @@ class LongViews(WithViews):
         self.write("edited.jsonl", '{"k": 1, "v": 4}\n')
         self.until(lambda: self.rows("TABLE edited_rows") and "edited.jsonl" in str(self.sql.notices), "another warning")
 
+    def test_a_table_declares_whether_its_files_rotate(self):
+        self.start()
+        for name, rotates, suffix in ("logged", "true", "bak"), ("fixed", "false", "1"):
+            path = self.write(f"{name}.jsonl", '{"k": 1}\n')
+            self.sql.run(f"CREATE TABLE {name} (k BIGINT) WITH (path = '{path}', follow = true, rotates = {rotates})")
+            self.sql.run(f"CREATE MATERIALIZED VIEW {name}_rows AS FROM {name}")
+            path.rename(f"{path}.{suffix}")
+            self.write(path.name, '{"k": 2}\n')
+            self.until(lambda name=name: len(self.rows(f"TABLE {name}_rows")) == 2, "both versions")
+
+        self.until(lambda: self.rows("TABLE fixed_rows") and "option rotates to true" in str(self.sql.notices), "a warning")
+        self.assertIsNone(self.status("logged_rows", "error"))
+
     def test_a_build_reports_progress_and_outlasts_its_client_and_its_node(self):
         self.start()
         self.follow("late", (1, 2))

@@ -26,7 +26,7 @@ extension StreamFormats {
         let format = options.format ?? Self.format(ofPath: reference.isOfFiles ? options.paths.first : nil)
         var own = try options.takeOptions(ofFormat: format)
         var added: [String: SettingValue] = ["format": .string(format == "tsv" ? "csv" : format)]
-        if options.follows, !isWritten { added["follow"] = .boolean(true) }
+        if !isWritten { added.merge(options.followSettings) { $1 } }
         if format == "csv" || format == "tsv" {
             let given = ["delim", "sep", "delimiter", "separator"].compactMap { own.removeValue(forKey: $0)?.text }
                 .first

@@ -245,7 +245,8 @@ package struct StreamFormats: Sendable {
         }
         var added: [String: SettingValue] = ["format": .string(format == "json" ? "json" : "csv")]
         added["encoding"] = formatOptions["encoding"]?.text.map { .string($0) }
-        if options.follows { (added["follow"], added["folders"]) = (.boolean(true), .boolean(!options.isDebezium)) }
+        added.merge(options.followSettings) { $1 }
+        if options.follows { added["folders"] = .boolean(!options.isDebezium) }
         if format != "json" {
             let given = ["delim", "sep", "delimiter", "separator"].lazy.compactMap { formatOptions[$0]?.text }.first
             added["separator"] = .string(given == "\\t" ? "\t" : given ?? (format == "tsv" ? "\t" : ","))

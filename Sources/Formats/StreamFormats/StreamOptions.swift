@@ -39,6 +39,7 @@ struct StreamOptions {
     /// Whether a JSON sink writes a space between the date and the time.
     private(set) var writesSQLTimestamps = false
     private(set) var follows = false
+    private var rotates: Bool?
     private(set) var onError = MalformedPolicy.fail
     private(set) var idleAfter: Int64?
     private(set) var advancesWhenIdle = false
@@ -125,6 +126,7 @@ struct StreamOptions {
         }
         let isMonitored = try self.table.takeDuration("source.monitor-interval") != nil
         self.follows = try self.table.take("follow", among: Self.flags) ?? isMonitored
+        self.rotates = try self.table.take("rotates", among: Self.flags)
         // The connector knows this option only by its other name.
         if self.follows, let option = self.table.rest.removeValue(forKey: "hive_partitioning") {
             self.table.rest["folders"] = option
@@ -143,6 +145,12 @@ struct StreamOptions {
     }
 
     static let flags = TableOptions.flags
+
+    /// The options with which the files connector follows the table, if it does.
+    var followSettings: [String: SettingValue] {
+        guard self.follows else { return [:] }
+        return ["follow": true, "rotates": self.rotates].compactMapValues { $0.map(SettingValue.boolean) }
+    }
 
     /// Whether the source never ends.
     var isUnbounded: Bool {

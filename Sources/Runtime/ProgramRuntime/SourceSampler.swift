@@ -35,7 +35,7 @@ package struct SourceSampler: RecordSampling {
         let call = ConnectorCall(
             name: source.name,
             arguments: source.arguments,
-            options: source.options.filter { $0.name != "follow" },
+            options: source.options.filter { $0.name != "follow" && $0.name != "rotates" },
             range: source.range
         )
         guard let made = try? self.connectors.makeSource(call.settings(overwriting: false)) else { return nil }

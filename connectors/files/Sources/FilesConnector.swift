@@ -79,7 +79,7 @@ public struct FilesConnector: ConnectorFactory {
             options: Self.readFormat + [
                 Self.encoding, OptionDeclaration("folders", .boolean), OptionDeclaration("follow", follow),
                 OptionDeclaration("from", role == .streamSource ? .word(["earliest", "latest"]) : follow),
-                OptionDeclaration("recursive", .boolean),
+                OptionDeclaration("recursive", .boolean), OptionDeclaration("rotates", follow),
             ]
         )
     }
@@ -131,8 +131,8 @@ public struct FilesConnector: ConnectorFactory {
 
     public func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> (any Source)? {
         // Only streams may follow files. Any other job that receives such a source reports an error.
-        let role: ConnectorRole =
-            call.options["follow"] == nil && call.options["from"] == nil ? .batchSource : .streamSource
+        let followOption = ["from", "rotates"].first { call.options[$0] != nil }
+        let role: ConnectorRole = call.options["follow"] == nil && followOption == nil ? .batchSource : .streamSource
         guard try self.accepts(call, as: role) else { return nil }
         try self.refuseUnlessTyped(["decimals", "times"].first { call.text($0) != nil }.map { ":\($0)" }, of: call)
         try self.refuseOptionsOfOtherFormats(call)
@@ -149,7 +149,7 @@ public struct FilesConnector: ConnectorFactory {
             remote: try self.remoteInput(of: call)
         )
         guard call.boolean("follow") == true else {
-            guard call.options["from"] == nil else { throw call.error(":from applies only with :follow true") }
+            if let followOption { throw call.error(":\(followOption) applies only with :follow true") }
             return files
         }
         if let name = self.typedFormat(of: call)?.name {
@@ -170,7 +170,8 @@ public struct FilesConnector: ConnectorFactory {
             encoding: encoding,
             ends: ends,
             readsFolders: call.boolean("folders") ?? false,
-            startsAtEnd: call.text("from") == "latest"
+            startsAtEnd: call.text("from") == "latest",
+            rotates: call.boolean("rotates")
         )
     }
 

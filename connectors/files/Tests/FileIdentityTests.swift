@@ -77,6 +77,26 @@ import Testing
         #expect(run.environment.replacements.count == copy.count)
     }
 
+    @Test(arguments: ["q1.csv.bak", "q1.csv.1", nil], [(true, true), (true, false), (false, true), (false, false)])
+    func `a declaration decides whether a new file is a rotation`(
+        copy: String?,
+        source: (rotates: Bool, restarts: Bool)
+    ) throws {
+        let path = self.directory.file("q1.csv")
+        var run = FollowingRun(path, in: FollowingEnvironment(rotates: source.rotates))
+        _ = try run.settle()
+        try self.directory.write("a\nb\n", to: "q1.csv")
+        _ = try run.settle()
+
+        if let copy { try self.rename("q1.csv", copy) } else { try self.remove("q1.csv") }
+        _ = try run.settle()
+        try self.directory.write("a\nc\n", to: "q1.csv")
+        if source.restarts { run = FollowingRun(path, from: run.checkpoint, in: run.environment) }
+
+        #expect(try run.settle() == ["a", "c"])
+        #expect(run.environment.replacements.count == (source.rotates ? 0 : 1))
+    }
+
     @Test(
         arguments: [
             ("y\n", "", false, 1), ("y\n", "z\n", false, 1), ("y\n", "", true, 1),

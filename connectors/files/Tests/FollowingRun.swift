@@ -10,11 +10,13 @@ final class FollowingEnvironment: Sendable {
     private let logged = Mutex<[String]>([])
     private let reported = Mutex<[String]>([])
     private let epoch: Int64
+    let rotates: Bool?
 
     /// Creates the environment.
     ///
     /// `epoch` is the initial wall time in seconds since 1970.
-    init(epoch: Int64 = 1_700_000_000) {
+    init(epoch: Int64 = 1_700_000_000, rotates: Bool? = nil) {
+        self.rotates = rotates
         self.epoch = epoch
     }
 
@@ -31,6 +33,7 @@ final class FollowingEnvironment: Sendable {
             isRecursive: nil,
             encoding: nil,
             startsAtEnd: startsAtEnd,
+            rotates: self.rotates,
             heldLimit: heldLimit,
             clock: FollowedFiles.Clock(now: { self.now }, wallTime: { self.wallTime })
         )

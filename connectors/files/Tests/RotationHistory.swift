@@ -23,11 +23,11 @@ final class RotationHistory {
     private static let log = "logs/app.log"
     static let banner = "starting the service"
 
-    let environment = FollowingEnvironment()
+    let environment: FollowingEnvironment
     private let directory = TemporaryDirectory()
     private var random: SplitMix64
     private let naming: Naming
-    private let pattern: String
+    let pattern: String
     private let padding: Int
     private let hasBanner: Bool
     private let keepsOffset: Bool
@@ -41,7 +41,7 @@ final class RotationHistory {
     /// The offset of a writer that does not append, after a truncation.
     private var holeLength = 0
     private var partialLine: String?
-    private var generation = 0
+    private(set) var generation = 0
 
     /// The rotated generations, oldest first.
     private var rotated: [Rotated] = []
@@ -61,7 +61,8 @@ final class RotationHistory {
     private(set) var hasRacedCopy = false
     private(set) var trace: [String] = []
 
-    init(seed: UInt64) {
+    init(seed: UInt64, rotates: Bool?) {
+        self.environment = FollowingEnvironment(rotates: rotates)
         var random = SplitMix64(seed: seed)
         self.naming = Naming.allCases[Int(random.next() % 4)]
         self.pattern = ["logs/app.log", "logs/app*", "logs", "links/*.log"][Int(random.next() % 4)]

@@ -11,9 +11,10 @@ import Testing
         return bounds.count == 2 ? bounds[0]..<bounds[1] : 0..<100
     }
 
-    @Test func `every line is delivered once, or a warning reports the loss`() throws {
+    @Test(arguments: [nil, true, false] as [Bool?])
+    func `every line is delivered once, or a warning reports the loss`(rotates: Bool?) throws {
         for seed in Self.seeds {
-            let history = RotationHistory(seed: seed)
+            let history = RotationHistory(seed: seed, rotates: rotates)
 
             try history.play(steps: 30)
 
@@ -41,7 +42,13 @@ import Testing
         let losses = warnings.count { $0.contains(" lost") && $0.contains(".log") }
         if losses < Set(missing.values).count { return "\(missing.count) lines are lost silently" }
         if history.destroyed.isEmpty, !isAmbiguous, !warnings.isEmpty { return "an ordinary rotation has a warning" }
-        if history.destroyed.isEmpty, !isAmbiguous { return history.environment.replacements.first }
-        return nil
+        let report = history.environment.replacements.first
+        guard let rotates = history.environment.rotates else {
+            return history.destroyed.isEmpty && !isAmbiguous ? report : nil
+        }
+        if rotates || history.generation == 0 { return report }
+        // A wider pattern may first see a generation under its rotated name, which is a path of its own.
+        let isMixed = history.pattern.hasSuffix(".log") && Set(lines.map { history.written[$0] }).count > 1
+        return isMixed && report == nil ? "several versions of the log are read without a report" : nil
     }
 }

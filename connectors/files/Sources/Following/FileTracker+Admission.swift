@@ -269,6 +269,7 @@ extension FileTracker {
         var tracked = TrackedFile(name: FileBookmark(record: record).name, record: record, state: .present, file: file)
         (tracked.readableLength, tracked.contentTime) = (sample.tail?.end ?? 0, file.stamp.modified)
         (tracked.changedAt, tracked.firstScan) = (scan.now, self.scanCount)
+        self.reportUndeclaredRotation(to: record)
         self.append(tracked)
         self.watch(home: home, path: path, scan)
     }

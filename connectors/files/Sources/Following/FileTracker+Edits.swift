@@ -24,7 +24,7 @@ extension FileTracker {
             // An append sets the modification time before the size, and a rotation may use a temporary name.
             guard scan.now - (tracked.changedAt ?? scan.now) >= Self.settleMilliseconds else { continue }
             if tracked.isBackup { self.reportReplacement(of: index) }
-            if tracked.mayBeEdited {
+            if tracked.mayBeEdited, self.configuration.rotates != true {
                 self.files[index].mayBeEdited = false
                 self.effects.append(.edited(tracked.record.path))
             }
@@ -39,7 +39,17 @@ extension FileTracker {
         }
     }
 
+    /// Reports a new file whose path has been read before, if the source declares that its files do not rotate.
+    mutating func reportUndeclaredRotation(to record: FileRecord) {
+        // Only the placeholder split has no inode.
+        guard self.configuration.rotates == false,
+            self.generations[record.home]?.contains(where: { self.files[$0].record.inode != 0 }) == true
+        else { return }
+        self.effects.append(.replaced(record.path))
+    }
+
     mutating func reportReplacement(of index: Int) {
+        guard self.configuration.rotates == nil else { return }
         let record = self.files[index].record
         let present = (self.generations[record.home] ?? []).filter { self.files[$0].state == .present }
         guard present.contains(where: { self.files[$0].record.isAtHome }) else { return }

@@ -55,6 +55,11 @@ struct FileTracker: Sendable {
         var summary: String
         var startsAtEnd = false
 
+        /// Whether a new file at a known path is a rotation, or nil to infer this from the name of the old file.
+        ///
+        /// It determines only what is reported, and not what is read.
+        var rotates: Bool?
+
         /// The maximum number of files to keep open.
         ///
         /// The most recently written files have priority.

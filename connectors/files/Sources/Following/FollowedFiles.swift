@@ -53,6 +53,9 @@ final class FollowedFiles: Sendable {
         var log: (@Sendable (String) -> Void)?
         var report: (@Sendable (String) -> Void)?
         var unloggedWarning: String?
+
+        /// The last edit that was found before `report` was set.
+        var unreportedEdit: String?
     }
 
     private struct Scanner {
@@ -99,6 +102,7 @@ final class FollowedFiles: Sendable {
         isRecursive: Bool?,
         encoding: TextEncoding?,
         startsAtEnd: Bool = false,
+        rotates: Bool? = nil,
         heldLimit: Int = FileTracker.heldLimit,
         clock: Clock = Clock()
     ) {
@@ -111,6 +115,7 @@ final class FollowedFiles: Sendable {
         let configuration = FileTracker.Configuration(
             summary: patterns.joined(separator: ", "),
             startsAtEnd: startsAtEnd,
+            rotates: rotates,
             heldLimit: isKnown ? min(heldLimit, Int(clamping: limit.rlim_cur / Self.descriptorDivisor)) : heldLimit
         )
         self.scanner = Mutex(Scanner(tracker: FileTracker(configuration)))
@@ -153,7 +158,24 @@ final class FollowedFiles: Sendable {
 
     func setLog(_ log: @escaping @Sendable (String) -> Void) { self.shared.withLock { $0.log = log } }
 
-    func setReport(_ report: @escaping @Sendable (String) -> Void) { self.shared.withLock { $0.report = report } }
+    func setReport(_ report: @escaping @Sendable (String) -> Void) {
+        let earlier = self.shared.withLock { shared in
+            shared.report = report
+            return shared.unreportedEdit.take()
+        }
+        if let earlier { report(earlier) }
+    }
+
+    /// Passes edits to the view that reads the files, or logs them if there is none.
+    private func report(edits: [String]) {
+        guard let last = edits.last else { return }
+        let report = self.shared.withLock { shared in
+            if shared.report == nil { shared.unreportedEdit = last }
+            return shared.report
+        }
+        guard let report else { return self.warn(edits) }
+        for edit in edits { report(edit) }
+    }
 
     /// The most recent warning that could not be logged.
     ///
@@ -196,24 +218,29 @@ final class FollowedFiles: Sendable {
             defer { (shared.inputs, shared.isScanRequested) = ([], false) }
             return (shared.inputs, shared.createsSplits, shared.snapshot.held)
         }
-        let report = self.shared.withLock { $0.report }
         var scan = FileTracker.Scan(matched: matched, now: now, wallTime: wallTime, createsSplits: createsSplits)
-        scan.checksEdits = report != nil
+        scan.checksEdits =
+            self.shared.withLock { $0.report != nil } || createsSplits && scanner.tracker.configuration.rotates == false
         let disk = DiskInspector(held: previous, encoding: self.encoding)
         var held: [FileID: SharedFile] = [:]
-        var warnings: [String] = []
+        var (warnings, edits): ([String], [String]) = ([], [])
         var failure: ConnectorError?
         for effect in (inputs + [.scan(scan)]).flatMap({ scanner.tracker.step($0, disk: disk) }) {
             switch effect {
             // A file that cannot be kept open is opened by path when it is read.
             case .hold(let files): for file in files { held[file.id] = previous[file.id] ?? (try? SharedFile(file)) }
             case .warn(let text): warnings.append(text)
-            case .replaced(let path): report?("'\(path)' was rewritten, and the rows of both its versions are included")
-            case .edited(let path): report?("'\(path)' was modified, but only appended rows are read")
+            case .replaced(let path):
+                edits.append(
+                    "'\(path)' was rewritten, and the rows of both its versions are included "
+                        + "(if it was rotated, set the option rotates to true)"
+                )
+            case .edited(let path): edits.append("'\(path)' was modified, but only appended rows are read")
             case .fail(let error): failure = failure ?? error
             }
         }
         self.warn(warnings)
+        if scan.checksEdits { self.report(edits: edits) }
         // New files are fingerprinted only once, so the time spent on that does not predict the duration of the next
         // scan.
         let end = scanner.tracker.files.count > knownCount ? listedAt : self.clock.now()

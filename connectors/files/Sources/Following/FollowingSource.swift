@@ -15,7 +15,8 @@ struct FollowingSource: StreamSource, CapableSource {
         encoding: TextEncoding?,
         ends: RecordEnds,
         readsFolders: Bool = false,
-        startsAtEnd: Bool = false
+        startsAtEnd: Bool = false,
+        rotates: Bool? = nil
     ) {
         self.patterns = patterns
         self.ends = ends
@@ -24,7 +25,8 @@ struct FollowingSource: StreamSource, CapableSource {
             patterns: patterns,
             isRecursive: isRecursive,
             encoding: encoding,
-            startsAtEnd: startsAtEnd
+            startsAtEnd: startsAtEnd,
+            rotates: rotates
         )
     }
 

@@ -28,7 +28,7 @@ struct Verification {
     /// The table options that do not apply to a one-off read of the table's contents.
     private static let unreadOptions: Set = [
         "overwrite", "durable", "directories", "compression", "follow", "source.monitor-interval", "on_error",
-        "ignore_errors", "dead_letter_path", "append",
+        "ignore_errors", "dead_letter_path", "append", "rotates",
     ]
 
     let draft: StreamDraft
