@@ -7,53 +7,35 @@ package import JobPlan
 ///
 /// Its readers always deliver one value per line, whatever the layout. A document is read entirely by its first split,
 /// and its other splits are empty.
-package struct JSONDocumentSource: CapableSource {
-    private let source: any Source
+package struct JSONDocumentSource: ForwardingSource {
+    package let base: any Source
     private let use: RecordUse
 
     /// Wraps the given source.
     ///
     /// `use` determines whether an array on a single line is one record or a list of records.
     package init(_ source: any Source, use: RecordUse) {
-        self.source = source
+        self.base = source
         self.use = use
     }
 
-    package var summary: String { self.source.summary }
-
     package var sourceCapabilities: SourceCapabilities {
-        self.source.capabilities.wrapped {
+        self.base.capabilities.wrapped {
             guard !$0.decodesRecords else { return }
             $0.isDocument = { split throws(ConnectorError) in try self.layout(of: split) == .document }
         }
     }
 
-    package func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {
-        try self.source.enumerateSplits(framing: framing, targetBytes: targetBytes)
-    }
-
-    package func enumerateSplits(
-        framing: Framing,
-        targetBytes: Int64,
-        noting note: (String) -> Void
-    ) throws(ConnectorError) -> [Split] {
-        try self.source.enumerateSplits(framing: framing, targetBytes: targetBytes, noting: note)
-    }
-
-    package func missingInput() throws(ConnectorError) -> String? { try self.source.missingInput() }
-
-    package func place(of split: Split) -> SplitPlace? { self.source.place(of: split) }
-
     package func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
-        guard !self.source.capabilities.decodesRecords else {
-            return try self.source.makeReader(for: split, framing: framing)
+        guard !self.base.capabilities.decodesRecords else {
+            return try self.base.makeReader(for: split, framing: framing)
         }
         if case .lines(let limit) = framing, split.start == 0, split.end == nil, split.weightBytes == 0 {
             // A resource without a size may be a pipe, which can be read only once.
-            let reader = try self.source.makeReader(for: split, framing: .stream)
+            let reader = try self.base.makeReader(for: split, framing: .stream)
             return JSONDocumentReader(reader, resource: split.resource, lengthLimit: limit, judgedFor: self.use)
         }
-        let lines = try self.source.makeReader(for: split, framing: framing)
+        let lines = try self.base.makeReader(for: split, framing: framing)
         guard case .lines(let limit) = framing else { return lines }
         guard split.start > 0 else { return JSONFirstSplitReader(lines, self, split, lengthLimit: limit) }
         let layout: JSONLayout
@@ -65,7 +47,7 @@ package struct JSONDocumentSource: CapableSource {
         }
         guard layout == .document else { return lines }
         lines.close()
-        return EmptySourceReader()
+        return EmptyReader(bytes: 0)
     }
 
     /// Returns the layout of the resource to which a split belongs.
@@ -73,7 +55,7 @@ package struct JSONDocumentSource: CapableSource {
         let limit = JSONLayout.detectionBytes
         let block = SourceBlock(capacity: limit)
         var text = ByteBuffer(capacity: limit + JSONFieldExtractor.readAhead)
-        let reader = try self.source.makeReader(for: Self.whole(split), framing: .stream)
+        let reader = try self.base.makeReader(for: Self.whole(split), framing: .stream)
         defer { reader.close() }
         while text.count < limit, try reader.poll(into: block) == .block {
             text.append(Bytes(block).slice(0, min(block.count, limit - text.count)))
@@ -85,7 +67,7 @@ package struct JSONDocumentSource: CapableSource {
         _ split: Split,
         lengthLimit: Int
     ) throws(ConnectorError) -> any SourceReader {
-        let reader = try self.source.makeReader(for: Self.whole(split), framing: .stream)
+        let reader = try self.base.makeReader(for: Self.whole(split), framing: .stream)
         return JSONDocumentReader(reader, resource: split.resource, lengthLimit: lengthLimit)
     }
 
@@ -273,19 +255,6 @@ private final class JSONDocumentReader: SourceReader {
             + "again or close the array"
         return ConnectorError(.external, retry: .never, message)
     }
-}
-
-/// A reader that returns no data.
-///
-/// It is used for every split of a JSON document except the first.
-private final class EmptySourceReader: SourceReader {
-    func poll(into block: SourceBlock) throws(ConnectorError) -> SourcePoll {
-        block.count = 0
-        block.consumedBytes = 0
-        return .end
-    }
-
-    func close() {}
 }
 
 extension Bytes {

@@ -5,17 +5,17 @@ internal import QueryEngine
 internal import TableKit
 
 /// A sink that converts the JSON lines of a FluentAI batch job to typed rows, and encodes them for another sink.
-struct TypedRecordSink: Sink {
+struct TypedRecordSink: ForwardingSink {
     /// The memory in which one writer of partitioned output sorts its rows.
     private static let sortBytes = 16 << 20
 
-    private var sink: any Sink
+    private(set) var base: any Sink
     private let fields: [Field]
     private var schema: RecordSchema?
     private let makeEncoder: @Sendable (any Sink) throws(QueryError) -> any TableEncoder
 
     init(_ sink: any RowSink, fields: [Field]) {
-        self.sink = sink
+        self.base = sink
         self.fields = fields
         self.makeEncoder = { _ throws(QueryError) in try sink.makeEncoder() }
     }
@@ -25,7 +25,7 @@ struct TypedRecordSink: Sink {
         let partitioning = try names.map { names throws(QueryError) in
             try Partitioning(by: names, fields: parts.fields, encoders: parts.encoders)
         }
-        self.sink = names == nil ? files.namingParts(suffix: parts.suffix) : files.partitioned(suffix: parts.suffix)
+        self.base = names == nil ? files.namingParts(suffix: parts.suffix) : files.partitioned(suffix: parts.suffix)
         self.fields = parts.fields
         self.schema = parts.schema
         self.makeEncoder = { sink throws(QueryError) in
@@ -36,25 +36,17 @@ struct TypedRecordSink: Sink {
         }
     }
 
-    var summary: String { self.sink.summary }
-    var ticket: String? { self.sink.ticket }
-
-    func checkSpares(_ resources: [String]) throws(ConnectorError) { try self.sink.checkSpares(resources) }
-    func prepare() throws(ConnectorError) { try self.sink.prepare() }
-    func commit(_ parts: [SinkPart]) throws(ConnectorError) { try self.sink.commit(parts) }
-    func abort() { self.sink.abort() }
-
     func joined(by ticket: String) throws(ConnectorError) -> (any Sink)? {
-        guard let sink = try self.sink.joined(by: ticket) else { return nil }
+        guard let sink = try self.base.joined(by: ticket) else { return nil }
         var joined = self
-        joined.sink = sink
+        joined.base = sink
         return joined
     }
 
     func makeWriter(partition: Int, attempt: Int, contentType: SinkContent) throws(ConnectorError) -> any SinkWriter {
         let encoder: any TableEncoder
-        do { encoder = try self.makeEncoder(self.sink) } catch { throw ConnectorError(error) }
-        let writer = try self.sink.makeWriter(partition: partition, attempt: attempt, contentType: .bytes)
+        do { encoder = try self.makeEncoder(self.base) } catch { throw ConnectorError(error) }
+        let writer = try self.base.makeWriter(partition: partition, attempt: attempt, contentType: .bytes)
         return TypedRecordWriter(
             self.fields,
             summary: self.summary,

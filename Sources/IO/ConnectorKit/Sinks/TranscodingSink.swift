@@ -1,7 +1,7 @@
 /// A stream sink that converts each record before another sink receives it.
 ///
 /// The engine places its outbox between the two, so a record that cannot be converted never enters a checkpoint.
-package struct TranscodingSink: StreamSink, CapableSink {
+package struct TranscodingSink: ForwardingStreamSink {
     /// A function that converts the records from index `first` on, and appends the results to `output`.
     package typealias Transcoder = (_ records: OutputBlock, _ first: Int, _ output: OutputBlock) throws(ConnectorError)
         -> Void
@@ -20,24 +20,8 @@ package struct TranscodingSink: StreamSink, CapableSink {
         self.makeTranscoder = makeTranscoder
     }
 
-    package var summary: String { self.base.summary }
-    package var showsAtOnce: Bool { self.base.showsAtOnce }
-
     package var sinkCapabilities: SinkCapabilities {
         self.base.capabilities.wrapped { ($0.variants.transcoding, $0.validate) = (self, nil) }
-    }
-
-    package func prepareStream() throws(ConnectorError) { try self.base.prepareStream() }
-    package func commitEpoch(_ tokens: [String]) throws(ConnectorError) { try self.base.commitEpoch(tokens) }
-    package func endStream() throws(ConnectorError) { try self.base.endStream() }
-    package func abortStream() { self.base.abortStream() }
-
-    package func resumeStream(keeping tokens: [String]) throws(ConnectorError) {
-        try self.base.resumeStream(keeping: tokens)
-    }
-
-    package func newestEpoch(besides tokens: [String]) throws(ConnectorError) -> Int64? {
-        try self.base.newestEpoch(besides: tokens)
     }
 
     package func makeStreamWriter(
@@ -48,9 +32,9 @@ package struct TranscodingSink: StreamSink, CapableSink {
         Writer(try self.makeTranscoder(), try self.base.makeStreamWriter(subtask: subtask, content: .bytes, wake: wake))
     }
 
-    private final class Writer: StreamWriter {
+    private final class Writer: ForwardingWriter {
         private let transcode: Transcoder
-        private let base: any StreamWriter
+        let base: any StreamWriter
         private let pending = OutputBlock()
         private var writtenCount = 0
         /// The number of the caller's records from which `pending` was converted.
@@ -60,8 +44,6 @@ package struct TranscodingSink: StreamSink, CapableSink {
             self.transcode = transcode
             self.base = base
         }
-
-        var warning: String? { self.base.warning }
 
         /// Accepts records only when the other writer has accepted all their results, so that the caller retries.
         func write(_ records: OutputBlock, from first: Int) throws(ConnectorError) -> Int {
@@ -80,9 +62,5 @@ package struct TranscodingSink: StreamSink, CapableSink {
             }
             return next - first
         }
-
-        func flush() throws(ConnectorError) -> Bool { try self.base.flush() }
-        func endEpoch(_ checkpoint: Int64) throws(ConnectorError) -> [String] { try self.base.endEpoch(checkpoint) }
-        func close() { self.base.close() }
     }
 }

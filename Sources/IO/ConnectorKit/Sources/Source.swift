@@ -78,3 +78,22 @@ public enum SourcePoll: Hashable, Sendable {
     /// The end of the split was reached, and the block is empty.
     case end
 }
+
+/// A reader that returns no records, for a split in which no record starts.
+package final class EmptyReader: SourceReader {
+    private var uncounted: Int64
+
+    /// Creates a reader that reports `bytes`, the size of the split, as consumed.
+    package init(bytes: Int64) {
+        self.uncounted = bytes
+    }
+
+    package func poll(into block: SourceBlock) throws(ConnectorError) -> SourcePoll {
+        block.count = 0
+        block.consumedBytes = self.uncounted
+        self.uncounted = 0
+        return .end
+    }
+
+    package func close() {}
+}

@@ -111,7 +111,7 @@ package struct JobSimulation {
         let output = KeptSink(insteadOf: self.endpoints.sink.summary)
         let deadLetters = self.endpoints.deadLetters.map { KeptSink(insteadOf: $0.summary) }
         var endpoints = WorkerEndpoints(
-            source: InferringSource.wrapping(SplitSource(self.endpoints.source), decodedBy: self.job.decode),
+            source: InferringSource.wrapping(SplitSource(base: self.endpoints.source), decodedBy: self.job.decode),
             sink: output,
             deadLetters: deadLetters,
             spill: self.context.makeSpillStore()
@@ -134,30 +134,22 @@ private struct KeptEndpoints {
 }
 
 /// A source that divides its input into enough splits for several workers, however small the input is.
-private struct SplitSource: Source {
-    private let source: any Source
+private struct SplitSource: ForwardingSource {
+    let base: any Source
 
     private static let pieceCount: Int64 = 50
 
-    init(_ source: any Source) {
-        self.source = source
-    }
-
-    var summary: String { self.source.summary }
-
-    func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {
-        let byteCount = try self.source.enumerateSplits(framing: framing, targetBytes: .max).reduce(0) {
+    func enumerateSplits(
+        framing: Framing,
+        targetBytes: Int64,
+        noting _: (String) -> Void
+    ) throws(ConnectorError) -> [Split] {
+        let byteCount = try self.base.enumerateSplits(framing: framing, targetBytes: .max).reduce(0) {
             $0 + $1.weightBytes
         }
-        return try self.source.enumerateSplits(
+        return try self.base.enumerateSplits(
             framing: framing,
             targetBytes: max(1, min(targetBytes, byteCount / Self.pieceCount))
         )
     }
-
-    func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
-        try self.source.makeReader(for: split, framing: framing)
-    }
-
-    func place(of split: Split) -> SplitPlace? { self.source.place(of: split) }
 }

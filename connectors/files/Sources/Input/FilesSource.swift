@@ -122,22 +122,3 @@ public struct FilesSource: Source {
         return quotient * index + min(index, remainder)
     }
 }
-
-/// A reader that returns no records, for a split that does not contain the start of any line.
-final class EmptyReader: SourceReader {
-    private var uncounted: Int64
-
-    /// Creates a reader that reports `bytes`, the size of the split, as consumed.
-    init(bytes: Int64) {
-        self.uncounted = bytes
-    }
-
-    func poll(into block: SourceBlock) throws(ConnectorError) -> SourcePoll {
-        block.count = 0
-        block.consumedBytes = self.uncounted
-        self.uncounted = 0
-        return .end
-    }
-
-    func close() {}
-}

@@ -412,22 +412,14 @@ final class PathStreamWriter: StreamWriter {
 /// A writer whose files never take the name of an existing file.
 ///
 /// Checkpoints skip the used numbers, but a subtask whose input ends before its first barrier does not know them.
-private final class AppendingWriter: StreamWriter {
-    private let writer: any StreamWriter
+private final class AppendingWriter: ForwardingWriter {
+    let base: any StreamWriter
     private var epoch: Int64
 
-    init(_ writer: any StreamWriter, after epoch: Int64) { (self.writer, self.epoch) = (writer, epoch) }
-
-    func write(_ records: OutputBlock, from first: Int) throws(ConnectorError) -> Int {
-        try self.writer.write(records, from: first)
-    }
-
-    func flush() throws(ConnectorError) -> Bool { try self.writer.flush() }
+    init(_ writer: any StreamWriter, after epoch: Int64) { (self.base, self.epoch) = (writer, epoch) }
 
     func endEpoch(_ checkpoint: Int64) throws(ConnectorError) -> [String] {
         self.epoch = max(checkpoint, self.epoch + 1)
-        return try self.writer.endEpoch(self.epoch)
+        return try self.base.endEpoch(self.epoch)
     }
-
-    func close() { self.writer.close() }
 }

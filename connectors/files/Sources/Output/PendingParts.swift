@@ -214,24 +214,16 @@ final class RollSchedule: Sendable {
 }
 
 /// A writer that requests a commit when a merge is due, so that pending parts are published even on an idle stream.
-final class RollingWriter: StreamWriter {
-    private let writer: any StreamWriter
+final class RollingWriter: ForwardingWriter {
+    let base: any StreamWriter
     private let schedule: RollSchedule
 
     init(_ writer: any StreamWriter, schedule: RollSchedule) {
-        self.writer = writer
+        self.base = writer
         self.schedule = schedule
     }
 
-    func write(_ records: OutputBlock, from first: Int) throws(ConnectorError) -> Int {
-        try self.writer.write(records, from: first)
-    }
-
-    func flush() throws(ConnectorError) -> Bool { try self.writer.flush() }
-
     func endEpoch(_ checkpoint: Int64) throws(ConnectorError) -> [String] {
-        try self.writer.endEpoch(checkpoint) + (self.schedule.isDue ? [PendingParts.dueToken] : [])
+        try self.base.endEpoch(checkpoint) + (self.schedule.isDue ? [PendingParts.dueToken] : [])
     }
-
-    func close() { self.writer.close() }
 }

@@ -11,7 +11,7 @@ internal import WorkerService
 /// only the records of successful attempts, exactly once.
 ///
 /// Isolation: any thread.
-final class GatheredSink: Sink {
+final class GatheredSink: ForwardingSink {
     private enum Part {
         case kept(SinkContent, any SpillRunWriter)
         case written(any SinkWriter)
@@ -19,26 +19,15 @@ final class GatheredSink: Sink {
         case finished(SinkPart)
     }
 
-    private let target: any Sink
+    let base: any Sink
     private let store: any SpillStore
 
     /// The parts by token.
     private let parts = Mutex<[String: Part]>([:])
 
     init(_ target: any Sink, store: any SpillStore) {
-        self.target = target
+        self.base = target
         self.store = store
-    }
-
-    var summary: String { self.target.summary }
-    var ticket: String? { self.target.ticket }
-
-    func checkSpares(_ resources: [String]) throws(ConnectorError) { try self.target.checkSpares(resources) }
-
-    func prepare() throws(ConnectorError) { try self.target.prepare() }
-
-    func makeWriter(partition: Int, attempt: Int, contentType: SinkContent) throws(ConnectorError) -> any SinkWriter {
-        try self.target.makeWriter(partition: partition, attempt: attempt, contentType: contentType)
     }
 
     /// Buffers or writes a chunk of records that a worker has relayed.
@@ -71,9 +60,9 @@ final class GatheredSink: Sink {
     }
 
     private func makePart(_ piece: RelayedPiece) throws -> Part {
-        guard self.target.ticket != nil else { return .kept(piece.content, try self.store.makeRun()) }
+        guard self.base.ticket != nil else { return .kept(piece.content, try self.store.makeRun()) }
         return .written(
-            try self.target.makeWriter(
+            try self.base.makeWriter(
                 partition: piece.partition,
                 attempt: piece.attempt,
                 contentType: piece.content
@@ -97,7 +86,7 @@ final class GatheredSink: Sink {
             committed.append(RelayedPiece.isToken(part.token) ? try self.finish(part) : part)
         }
         self.discardRest()
-        try self.target.commit(committed)
+        try self.base.commit(committed)
     }
 
     /// Finishes writing a part that a worker has relayed, and returns it with the partition number under which it will
@@ -151,6 +140,6 @@ final class GatheredSink: Sink {
 
     func abort() {
         self.discardRest()
-        self.target.abort()
+        self.base.abort()
     }
 }

@@ -8,11 +8,11 @@ internal import WorkerService
 /// The input files of a cluster's batch job, collected from all nodes that may run its workers.
 ///
 /// Each file is read on a node that has it.
-struct ClusterFiles: SpreadSource, CapableSource {
+struct ClusterFiles: SpreadSource, ForwardingSource {
     private let input: FilePatterns
 
     /// This node's local view of the source.
-    private let source: any Source
+    let base: any Source
     private let connectors: any ConnectorResolver
     private let workers: JobWorkers
     private let survey: FileSurvey
@@ -42,21 +42,16 @@ struct ClusterFiles: SpreadSource, CapableSource {
     ) {
         self.connectors = connectors
         self.input = input
-        self.source = source
+        self.base = source
         self.workers = workers
         self.survey = survey
         self.inputSites = sites
         self.outputs = outputs
     }
 
-    var summary: String { self.source.summary }
-    var sourceCapabilities: SourceCapabilities { self.source.capabilities.wrapped() }
-
-    func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
-        try self.source.makeReader(for: split, framing: framing)
-    }
-
-    func place(of split: Split) -> SplitPlace? { self.source.place(of: split) }
+    // The files of this node do not represent those of the cluster.
+    func missingInput() throws(ConnectorError) -> String? { nil }
+    func sampleSplits() -> [Split] { [] }
 
     func evidence(
         of splits: [Split],
@@ -66,10 +61,6 @@ struct ClusterFiles: SpreadSource, CapableSource {
     ) throws(ConnectorError) -> TableEvidence? {
         try SpreadInspection(input: self.input, workers: self.workers, survey: self.survey)
             .evidence(of: splits, request, local: local, noting: note)
-    }
-
-    func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {
-        try self.enumerateSplits(framing: framing, targetBytes: targetBytes) { _ in }
     }
 
     /// Lists the splits of all nodes that may run workers, and arranges for each to be read on a node that has its
@@ -152,7 +143,7 @@ struct ClusterFiles: SpreadSource, CapableSource {
         noting note: (String) -> Void
     ) throws(ConnectorError) -> [Split] {
         let isWhole = listing.input == self.input
-        let source = isWhole ? self.source : try self.connectors.makeSource(listing.input.settings)
+        let source = isWhole ? self.base : try self.connectors.makeSource(listing.input.settings)
         return try source.enumerateSplits(
             framing: listing.framing,
             targetBytes: listing.targetBytes,

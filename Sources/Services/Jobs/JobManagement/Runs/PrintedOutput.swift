@@ -56,7 +56,7 @@ final class PrintedOutput: ListingResolver {
         options["overwrite"] = .boolean(true)
         let path = SettingValue.string("\(self.directory)/\(number)")
         let settings = ConnectorSettings(name: "distributed-path", arguments: [path], options: options)
-        return ManagedSink(sink: try self.connectors.makeSink(settings))
+        return ManagedSink(base: try self.connectors.makeSink(settings))
     }
 
     // MARK: Removing
@@ -116,20 +116,8 @@ final class PrintedOutput: ListingResolver {
 /// A sink that exists only in the process that manages a job.
 ///
 /// Workers use the standard output sink instead and send their parts to this process.
-private struct ManagedSink: Sink {
-    let sink: any Sink
+private struct ManagedSink: ForwardingSink {
+    let base: any Sink
 
-    var summary: String { self.sink.summary }
-
-    func checkSpares(_ resources: [String]) throws(ConnectorError) { try self.sink.checkSpares(resources) }
-
-    func prepare() throws(ConnectorError) { try self.sink.prepare() }
-
-    func makeWriter(partition: Int, attempt: Int, contentType: SinkContent) throws(ConnectorError) -> any SinkWriter {
-        try self.sink.makeWriter(partition: partition, attempt: attempt, contentType: contentType)
-    }
-
-    func commit(_ parts: [SinkPart]) throws(ConnectorError) { try self.sink.commit(parts) }
-
-    func abort() { self.sink.abort() }
+    var ticket: String? { nil }
 }

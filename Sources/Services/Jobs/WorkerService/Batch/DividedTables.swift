@@ -7,30 +7,21 @@ internal import Synchronization
 ///
 /// A file may be split at any byte. A part starts with the first record that starts within it. Since quoted fields may
 /// contain line breaks, that record is found by scanning all preceding bytes for quotes, once for all parts.
-struct DividedTables: CapableSource {
-    private let source: any Source
+struct DividedTables: ForwardingSource {
+    let base: any Source
     private let starts: RecordStarts
 
     init(_ source: any Source, _ parts: TableParts) {
-        self.source = source
+        self.base = source
         self.starts = RecordStarts(source, parts)
     }
 
-    var summary: String { self.source.summary }
-    var sourceCapabilities: SourceCapabilities { self.source.capabilities.wrapped() }
-
-    func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {
-        try self.source.enumerateSplits(framing: framing, targetBytes: targetBytes)
-    }
-
-    func place(of split: Split) -> SplitPlace? { self.source.place(of: split) }
-
     func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
         // The positions in a topic are not bytes, and each of its splits starts with a record.
-        guard split.start > 0 || split.end != nil, !self.source.capabilities.decodesRecords else {
-            return try self.source.makeReader(for: split, framing: framing)
+        guard split.start > 0 || split.end != nil, !self.base.capabilities.decodesRecords else {
+            return try self.base.makeReader(for: split, framing: framing)
         }
-        return TablePartReader(self.source, split, self.starts)
+        return TablePartReader(self.base, split, self.starts)
     }
 }
 

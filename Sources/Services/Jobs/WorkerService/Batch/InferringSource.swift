@@ -9,7 +9,7 @@ internal import Synchronization
 /// reader scans the files itself when it first requests a split's location.
 ///
 /// Isolation: any thread. A lock is held during the scan, because every reader needs the result.
-package final class InferringSource: CapableSource, TypeInference {
+package final class InferringSource: ForwardingSource, TypeInference {
     private struct State {
         var isInferred = false
 
@@ -22,7 +22,7 @@ package final class InferringSource: CapableSource, TypeInference {
         var opened: (resource: String, reader: ReplayingReader)?
     }
 
-    private let source: any Source
+    package let base: any Source
     private let spread: (any SpreadSource)?
     private let request: InspectionRequest
     private let threadCount: Int
@@ -31,7 +31,7 @@ package final class InferringSource: CapableSource, TypeInference {
     private static let splitBytes: Int64 = 16 << 20
 
     private init(_ source: any Source, _ spread: (any SpreadSource)?, _ request: InspectionRequest, threadCount: Int) {
-        (self.source, self.spread, self.request, self.threadCount) = (source, spread, request, threadCount)
+        (self.base, self.spread, self.request, self.threadCount) = (source, spread, request, threadCount)
     }
 
     /// Wraps `source` for type inference, or returns it unchanged if `step` does not infer types or it is a stream
@@ -54,24 +54,7 @@ package final class InferringSource: CapableSource, TypeInference {
         return InferringSource(source, spread, InspectionRequest(inspection, of: call), threadCount: threadCount)
     }
 
-    package var summary: String { self.source.summary }
-    package var sourceCapabilities: SourceCapabilities { self.source.capabilities.wrapped { $0.inference = self } }
-
-    package func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {
-        try self.source.enumerateSplits(framing: framing, targetBytes: targetBytes)
-    }
-
-    package func enumerateSplits(
-        framing: Framing,
-        targetBytes: Int64,
-        noting note: (String) -> Void
-    ) throws(ConnectorError) -> [Split] {
-        try self.source.enumerateSplits(framing: framing, targetBytes: targetBytes, noting: note)
-    }
-
-    package func missingInput() throws(ConnectorError) -> String? { try self.source.missingInput() }
-
-    package func sampleSplits() -> [Split] { self.source.sampleSplits() }
+    package var sourceCapabilities: SourceCapabilities { self.base.capabilities.wrapped { $0.inference = self } }
 
     package func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
         let opened = try self.state.withLock { state throws(ConnectorError) -> ReplayingReader? in
@@ -79,11 +62,11 @@ package final class InferringSource: CapableSource, TypeInference {
             return state.opened?.resource == split.resource ? state.opened.take()?.reader : nil
         }
         if let opened { return opened }
-        return try self.source.makeReader(for: split, framing: framing)
+        return try self.base.makeReader(for: split, framing: framing)
     }
 
     package func place(of split: Split) -> SplitPlace? {
-        guard var place = self.source.place(of: split) else { return nil }
+        guard var place = self.base.place(of: split) else { return nil }
         let schema = self.state.withLock { state in
             // Ignore errors here, because they recur and are reported when the split is opened.
             try? self.inferOnDemand(&state)
@@ -112,7 +95,7 @@ package final class InferringSource: CapableSource, TypeInference {
     private func inferOnDemand(_ state: inout State) throws(ConnectorError) {
         guard !state.isInferred else { return }
         let framing = Framing.lines(lengthLimit: CompiledJob.lineBytesLimit)
-        let splits = try self.source.enumerateSplits(framing: framing, targetBytes: Self.splitBytes)
+        let splits = try self.base.enumerateSplits(framing: framing, targetBytes: Self.splitBytes)
         try self.infer(TableParts.withWholeTables(splits), &state, isCancelled: { false }, noting: { _ in })
     }
 
@@ -123,12 +106,12 @@ package final class InferringSource: CapableSource, TypeInference {
         noting note: (String) -> Void
     ) throws(ConnectorError) {
         let inspection = self.request.inspection
-        let isFile = { (split: Split) in self.source.place(of: split)?.isRepeatable == true }
+        let isFile = { (split: Split) in self.base.place(of: split)?.isRepeatable == true }
         let files = splits.filter(isFile)
-        let pipe = splits.first { self.source.place(of: $0)?.isRepeatable == false }
+        let pipe = splits.first { self.base.place(of: $0)?.isRepeatable == false }
         var evidence: TableEvidence?
         if !files.isEmpty || pipe != nil && splits.count > 1 {
-            let scan = TableScan(self.source, inspection, threadCount: self.threadCount, isCancelled: isCancelled)
+            let scan = TableScan(self.base, inspection, threadCount: self.threadCount, isCancelled: isCancelled)
             if let spread = self.spread {
                 evidence = try spread.evidence(of: files, self.request, local: scan, noting: note)
             } else {
@@ -136,8 +119,8 @@ package final class InferringSource: CapableSource, TypeInference {
             }
             // Opening a second pipe now could deadlock with a writer that writes to the pipes sequentially.
             if let pipe {
-                let reader = try ReplayingReader(self.source.makeReader(for: pipe, framing: .stream))
-                var collector = CSVInspection.Collector(inspection, split: pipe, place: self.source.place(of: pipe))
+                let reader = try ReplayingReader(self.base.makeReader(for: pipe, framing: .stream))
+                var collector = CSVInspection.Collector(inspection, split: pipe, place: self.base.place(of: pipe))
                 _ = collector.add(reader.first)
                 evidence?.merge(collector.finish(isAtEnd: reader.first.count < reader.first.capacity))
                 state.opened = (pipe.resource, reader)

@@ -40,8 +40,8 @@ package final class OutputHold: Sendable {
 }
 
 /// A sink whose output is withheld by an ``OutputHold``.
-package final class HeldStreamSink: StreamSink, CapableSink {
-    private let base: any StreamSink
+package final class HeldStreamSink: ForwardingStreamSink {
+    package let base: any StreamSink
     private let hold: OutputHold
     private let spill: (any SpillStore)?
 
@@ -53,15 +53,6 @@ package final class HeldStreamSink: StreamSink, CapableSink {
         self.hold = hold
         self.spill = spill
     }
-
-    package var summary: String { self.base.summary }
-    package var sinkCapabilities: SinkCapabilities { self.base.capabilities.wrapped() }
-    package var recordForm: OutputForm { self.base.recordForm }
-    package var showsAtOnce: Bool { self.base.showsAtOnce }
-    package func prepareStream() throws(ConnectorError) { try self.base.prepareStream() }
-    package func commitEpoch(_ tokens: [String]) throws(ConnectorError) { try self.base.commitEpoch(tokens) }
-    package func endStream() throws(ConnectorError) { try self.base.endStream() }
-    package func abortStream() { self.base.abortStream() }
 
     package func makeStreamWriter(
         subtask: Int,
@@ -75,8 +66,8 @@ package final class HeldStreamSink: StreamSink, CapableSink {
 }
 
 /// A writer that buffers the records of one subtask until they may be displayed.
-final class HeldStreamWriter: StreamWriter {
-    private let base: any StreamWriter
+final class HeldStreamWriter: ForwardingWriter {
+    let base: any StreamWriter
     private let hold: OutputHold
     private var records: HeldRecords
     private var isReleased = false
@@ -120,12 +111,6 @@ final class HeldStreamWriter: StreamWriter {
         guard try self.release() else { return false }
         return try self.base.flush()
     }
-
-    func endEpoch(_ checkpoint: Int64) throws(ConnectorError) -> [String] { try self.base.endEpoch(checkpoint) }
-
-    var warning: String? { self.base.warning }
-
-    func close() { self.base.close() }
 }
 
 /// A FIFO buffer of records that spills to disk when it grows large.

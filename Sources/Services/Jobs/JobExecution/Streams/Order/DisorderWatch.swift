@@ -63,28 +63,9 @@ final class DisorderWatch: Sendable {
 }
 
 /// An at-least-once sink whose records pass a ``DisorderWatch``.
-struct WatchedSink: StreamSink, CapableSink {
+struct WatchedSink: ForwardingStreamSink {
     let base: any StreamSink
     let watch: DisorderWatch
-
-    var summary: String { self.base.summary }
-    var sinkCapabilities: SinkCapabilities { self.base.capabilities.wrapped() }
-    var recordForm: OutputForm { self.base.recordForm }
-    var showsAtOnce: Bool { self.base.showsAtOnce }
-
-    func prepareStream() throws(ConnectorError) { try self.base.prepareStream() }
-
-    func resumeStream(keeping tokens: [String]) throws(ConnectorError) { try self.base.resumeStream(keeping: tokens) }
-
-    func newestEpoch(besides tokens: [String]) throws(ConnectorError) -> Int64? {
-        try self.base.newestEpoch(besides: tokens)
-    }
-
-    func commitEpoch(_ tokens: [String]) throws(ConnectorError) { try self.base.commitEpoch(tokens) }
-
-    func endStream() throws(ConnectorError) { try self.base.endStream() }
-
-    func abortStream() { self.base.abortStream() }
 
     func makeStreamWriter(
         subtask: Int,
@@ -95,8 +76,8 @@ struct WatchedSink: StreamSink, CapableSink {
     }
 }
 
-private final class WatchedWriter: StreamWriter {
-    private let base: any StreamWriter
+private final class WatchedWriter: ForwardingWriter {
+    let base: any StreamWriter
     private let watch: DisorderWatch
 
     init(_ base: any StreamWriter, _ watch: DisorderWatch) {
@@ -110,12 +91,4 @@ private final class WatchedWriter: StreamWriter {
         self.watch.update { $0.add(records, first..<first + count, now: now) }
         return count
     }
-
-    func flush() throws(ConnectorError) -> Bool { try self.base.flush() }
-
-    func endEpoch(_ checkpoint: Int64) throws(ConnectorError) -> [String] { try self.base.endEpoch(checkpoint) }
-
-    var warning: String? { self.base.warning }
-
-    func close() { self.base.close() }
 }
