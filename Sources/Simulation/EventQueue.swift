@@ -26,7 +26,6 @@ package struct EventQueue<Event> {
     package init() {}
 
     package var isEmpty: Bool { self.heap.isEmpty }
-    package var nextTime: Int64? { self.heap.first?.time }
 
     /// Schedules an event.
     ///

@@ -59,7 +59,9 @@ package struct StreamDestination: Sendable {
         }
         let sink = try open(self.sinkSettings)
         guard case .parts(let parts) = self.encoding else { return sink }
-        guard let encoded = sink.capabilities.variants.encoded else { throw self.sinkSettings.error("it cannot write files") }
+        guard let encoded = sink.capabilities.variants.encoded else {
+            throw self.sinkSettings.error("it cannot write files")
+        }
         return encoded(parts)
     }
 

@@ -226,9 +226,6 @@ final class ProgramContext: Sendable {
         }
     }
 
-    /// How long a job waits for disk space to be freed on a node before it fails.
-    static let spaceMilliseconds: Int64 = 60_000
-
     /// Creates the driver that runs a compiled job, either in this process or in several worker processes.
     private func makeJob(
         _ compiled: CompiledJob,
@@ -255,17 +252,10 @@ final class ProgramContext: Sendable {
                 note: note
             )
         }
-        var settings = DistributedJob.Settings()
-        settings.workerCount = processCount
-        if let cluster = self.options.cluster {
-            (settings.host, settings.place, settings.security) = (cluster.host, cluster.place, cluster.security)
-            let tickets = [endpoints.sink.ticket, endpoints.deadLetters?.ticket].compactMap(\.self)
-            settings.mayCommit = { cluster.mayCommit(tickets) }
-            settings.keepsOutput = cluster.keepsOutput
-            if let limit = cluster.restartLimit { settings.coordination.restartLimit = limit }
-        } else {
-            settings.outputDirectory = self.spillDirectory
-        }
+        var settings = self.settings(
+            workerCount: processCount,
+            [endpoints.sink, endpoints.deadLetters].compactMap(\.self)
+        )
         var description = try self.description(
             of: .job(definition),
             memoryBytes: compiled.graph.memory.limitBytes,
@@ -274,7 +264,7 @@ final class ProgramContext: Sendable {
         )
         let input = self.locatedInput(of: definition, endpoints, compiled, after: earlier)
         if let input { settings.places = input.places }
-        if self.options.cluster != nil { description.spaceMilliseconds = Self.spaceMilliseconds }
+        if self.options.cluster != nil { description.spaceMilliseconds = ClusterRunOptions.spaceMilliseconds }
         // A later job may read an earlier job's output, which can differ when the program runs again, so the later job
         // must not reuse stored outputs.
         if !earlier.isEmpty { description.outputKey = self.uuid() }
@@ -291,9 +281,24 @@ final class ProgramContext: Sendable {
         )
     }
 
-    private func inferring(_ source: any Source, _ definition: JobDefinition, _ compiled: CompiledJob, spread: (any SpreadSource)? = nil) -> any Source {
+    func settings(workerCount: Int, _ sinks: [any Sink]) -> DistributedJob.Settings {
+        .init(workerCount: workerCount, cluster: self.options.cluster, sinks: sinks, directory: self.spillDirectory)
+    }
+
+    private func inferring(
+        _ source: any Source,
+        _ definition: JobDefinition,
+        _ compiled: CompiledJob,
+        spread: (any SpreadSource)? = nil
+    ) -> any Source {
         let call = definition.input.settings(overwriting: false)
-        return InferringSource.wrapping(spread ?? source, spread: spread, of: call, decodedBy: compiled.decode, threadCount: self.threadCount)
+        return InferringSource.wrapping(
+            spread ?? source,
+            spread: spread,
+            of: call,
+            decodedBy: compiled.decode,
+            threadCount: self.threadCount
+        )
     }
 
     /// Returns the job's input together with the cluster nodes that can access it, or nil if all nodes can access the

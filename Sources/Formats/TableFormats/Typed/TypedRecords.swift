@@ -44,7 +44,8 @@ package enum TypedRecords {
                 return TypedRecordSink(try connector.makeSink(call, writing: schema), fields: schema.fields)
             }
         }
-        guard let files = sink.capabilities.variants.files, let parts = try Self.parts(of: call, summary: sink.summary) else {
+        guard let files = sink.capabilities.variants.files, let parts = try Self.parts(of: call, summary: sink.summary)
+        else {
             return sink
         }
         return try Self.checking(call) { () throws(QueryError) in
@@ -66,7 +67,8 @@ package enum TypedRecords {
                 return Self.transcoding(try connector.makeStreamSink(call, writing: schema), fields: schema.fields)
             }
         }
-        guard let encoded = sink.capabilities.variants.encoded, let parts = try Self.parts(of: call, summary: sink.summary)
+        guard let encoded = sink.capabilities.variants.encoded,
+            let parts = try Self.parts(of: call, summary: sink.summary)
         else { return sink }
         return encoded(parts)
     }

@@ -114,14 +114,7 @@ extension ProgramContext {
         let bytes = self.processBytes(of: dataflow)
         var description = try self.description(of: .dataflow(dataflow), memoryBytes: bytes, limits: limits, at: range)
         description.plan = planned.workerPlan
-        var settings = DistributedJob.Settings()
-        if let cluster = self.options.cluster {
-            settings = PlannedDataflow.settings(of: job, on: cluster)
-            description.spaceMilliseconds = Self.spaceMilliseconds
-        } else {
-            settings.outputDirectory = self.spillDirectory
-        }
-        settings.workerCount = processCount
+        if self.options.cluster != nil { description.spaceMilliseconds = ClusterRunOptions.spaceMilliseconds }
         // The plan depends on the sizes of the files, so the stored outputs of an earlier run must not be reused.
         description.outputKey = self.uuid()
         return DistributedJob(
@@ -129,7 +122,7 @@ extension ProgramContext {
             graph: job,
             spill: self.makeSpillStore(),
             description: description,
-            settings: settings,
+            settings: self.settings(workerCount: processCount, job.sinks),
             launcher: self.options.cluster?.launcher.reportingAllExits
                 ?? ChildWorkerLauncher(scratchDirectory: self.spillDirectory),
             trace: self.options.trace,

@@ -95,13 +95,7 @@ package struct WorkerProgram: Sendable {
         var prepared = PreparedJob(
             job: job,
             endpoints: endpoints,
-            outputs: OutputStore(
-                disk: LocalDisk(),
-                directory: description.outputDirectory,
-                key: description.outputKey,
-                entropy: SystemEntropy(),
-                waitingForSpace: description.spaceMilliseconds
-            ),
+            outputs: description.makeOutputStore(),
             threadCount: description.threadCount,
             recordBytesLimit: description.recordMemoryBytes,
             failure: { text.failure(of: $0) }

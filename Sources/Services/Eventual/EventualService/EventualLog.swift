@@ -81,7 +81,7 @@ struct EventualLog: Sendable {
     private static func read(_ file: any DiskFile, _ restore: (EventualRecord) -> Void) throws(EnvironmentError) -> Bool
     {
         let size = try file.size
-        let start = try self.read(self.magic.count, at: 0, of: file)
+        let start = try file.read(at: 0, count: self.magic.count)
         guard start.count == self.magic.count else { return true }
         guard start == self.magic || !start.starts(with: self.magic.dropLast(2)) else {
             throw EnvironmentError(
@@ -92,12 +92,12 @@ struct EventualLog: Sendable {
         }
         var (offset, isIntact) = (Int64(start.count), start == self.magic)
         while offset < size {
-            let header = try self.read(self.headerBytes, at: offset, of: file)
+            let header = try file.read(at: offset, count: self.headerBytes)
             guard header.count == self.headerBytes else { return false }
             let (length, checksum) = (Int(self.number(header[..<4])), self.number(header[4...]))
             offset += Int64(self.headerBytes)
             guard length > 0, Int64(length) <= size - offset else { return false }
-            let bytes = try self.read(length, at: offset, of: file)
+            let bytes = try file.read(at: offset, count: length)
             offset += Int64(length)
             if self.checksum(bytes) == checksum, let record = try? EventualRecord(bytes) {
                 restore(record)
@@ -106,16 +106,6 @@ struct EventualLog: Sendable {
             }
         }
         return isIntact
-    }
-
-    private static func read(_ count: Int, at offset: Int64, of file: any DiskFile) throws(EnvironmentError) -> [UInt8]
-    {
-        var bytes = [UInt8](repeating: 0, count: count)
-        let result = unsafe bytes.withUnsafeMutableBytes { buffer in
-            Result { () throws(EnvironmentError) in try unsafe file.read(at: offset, into: buffer) }
-        }
-        bytes.removeLast(count - (try result.get()))
-        return bytes
     }
 
     private static func number(_ bytes: ArraySlice<UInt8>) -> UInt32 {
@@ -142,11 +132,7 @@ struct EventualLog: Sendable {
                 bytes += encoded
             }
             self.isSynced = false
-            let offset = self.offset
-            let result = unsafe bytes.withUnsafeBytes { buffer in
-                Result { () throws(EnvironmentError) in try unsafe file.write(buffer, at: offset) }
-            }
-            try result.get()
+            try file.write(bytes, at: self.offset)
         }
         if syncs { try self.sync() }
         // These records include a header with this run's identity, so later runs may safely reuse that identity.

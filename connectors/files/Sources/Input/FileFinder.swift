@@ -158,7 +158,7 @@ struct FileFinder {
         self.skippedDirectories = []
         self.emptyDirectories = []
         // A file name may contain literal wildcard characters, as in "a[1].txt".
-        if try Self.status(text) != nil {
+        if try OutputDirectory.status(text) != nil {
             try self.add(Self.normalised(text), isNamed: true, depth: 0)
         } else {
             let pattern = GlobPattern(text)
@@ -204,7 +204,7 @@ struct FileFinder {
             let path = Self.join(directory, name)
             if !rest.isEmpty {
                 try self.expand(rest, below: path, depth: depth + 1)
-            } else if try Self.status(path) != nil {
+            } else if try OutputDirectory.status(path) != nil {
                 try self.add(path, isNamed: true, depth: depth)
             }
         case .wildcard(let tokens):
@@ -230,7 +230,7 @@ struct FileFinder {
         if !rest.isEmpty { try self.expand(rest, below: directory, depth: depth + 1) }
         for name in try Self.names(directory, where: { !GlobPattern.isHidden($0) }) where !self.isDone {
             let path = Self.join(directory, name)
-            let status = try Self.status(path, followsLinks: false)
+            let status = try OutputDirectory.status(path, followsLinks: false)
             if status?.kind == .directory {
                 try self.expand(components, below: path, depth: depth + 1)
             } else if rest.isEmpty {
@@ -324,7 +324,7 @@ struct FileFinder {
         guard depth <= Self.depthLimit else { throw Self.tooDeep(directory) }
         for name in try Self.names(directory, where: { !GlobPattern.isHidden($0) }) where !self.isDone {
             let path = Self.join(directory, name)
-            let status = try Self.status(path, followsLinks: false)
+            let status = try OutputDirectory.status(path, followsLinks: false)
             switch status?.kind {
             case .directory where self.isRecursive != false: try self.addAll(in: path, depth: depth + 1)
             case .file: try self.add(path, isNamed: false, depth: depth, status)
@@ -338,7 +338,7 @@ struct FileFinder {
     ///
     /// A dangling link is reported as an error.
     private mutating func addLinked(_ path: String, depth: Int) throws(ConnectorError) {
-        if try Self.status(path)?.kind == .directory { return }
+        if try OutputDirectory.status(path)?.kind == .directory { return }
         try self.add(path, isNamed: false, depth: depth)
     }
 }
@@ -356,14 +356,6 @@ extension FileFinder {
         let names = path.split(separator: "/").filter { $0 != "." }.joined(separator: "/")
         if path.hasPrefix("/") { return "/" + names }
         return names.isEmpty ? "." : names
-    }
-
-    private static func status(_ path: String, followsLinks: Bool = true) throws(ConnectorError) -> FileStatus? {
-        do {
-            return try FileStatus.ifExists(path, followsLinks: followsLinks)
-        } catch {
-            throw error.error("access '\(path)'")
-        }
     }
 
     /// Returns the names in a directory that satisfy `isWanted`.

@@ -1,10 +1,14 @@
 package import ConnectorKit
 package import CoreTypes
+internal import JobsCore
 package import SecureChannels
 package import WorkerService
 
 /// The options for running jobs on the nodes of a cluster.
 package struct ClusterRunOptions: Sendable {
+    /// How long a job waits for space to be freed on a node's full disk before it fails.
+    package static let spaceMilliseconds: Int64 = 60_000
+
     package var launcher: any WorkerLauncher
 
     /// The address at which workers reach this process.
@@ -61,6 +65,30 @@ package struct ClusterRunOptions: Sendable {
         self.host = host
         self.mayCommit = mayCommit
         self.keepsOutput = keepsOutput
+    }
+}
+
+extension DistributedJob.Settings {
+    /// The maximum number of sink tickets in one job catalog command.
+    private static let ticketsPerCommand = 16
+
+    /// Creates the settings of a job on a cluster, or else of one that stores its shuffle outputs in `directory`.
+    package init(workerCount: Int, cluster: ClusterRunOptions?, sinks: [any Sink], directory: String) {
+        self.init()
+        self.workerCount = workerCount
+        guard let cluster else {
+            self.outputDirectory = directory
+            return
+        }
+        let tickets = sinks.compactMap(\.ticket)
+        (self.host, self.place, self.security) = (cluster.host, cluster.place, cluster.security)
+        self.keepsOutput = cluster.keepsOutput
+        self.mayCommit = {
+            stride(from: 0, to: max(tickets.count, 1), by: Self.ticketsPerCommand).allSatisfy { start in
+                cluster.mayCommit(Array(tickets[start...].prefix(Self.ticketsPerCommand)))
+            }
+        }
+        if let limit = cluster.restartLimit { self.coordination.restartLimit = limit }
     }
 }
 

@@ -83,7 +83,7 @@ package struct JobOutput: Sendable {
     /// The start of the `_SUCCESS` file, which marks the output as complete, or an empty string if there is none.
     private var summary: String {
         guard let file = try? self.disk.openFile("\(self.directory)/_SUCCESS"),
-            let text = try? file.bytes(at: 0, count: Self.summaryBytes)
+            let text = try? file.read(at: 0, count: Self.summaryBytes)
         else { return "" }
         return String(decoding: text, as: UTF8.self)
     }
@@ -109,7 +109,7 @@ package struct JobOutput: Sendable {
         let size = try file.size
         var byteCount = Self.pageBytes
         while page.next.offset < size {
-            let bytes = try file.bytes(at: page.next.offset, count: byteCount)
+            let bytes = try file.read(at: page.next.offset, count: byteCount)
             let isEnd = page.next.offset + Int64(bytes.count) >= size
             guard let end = isEnd ? bytes.count : bytes.lastIndex(of: UInt8(ascii: "\n")).map({ $0 + 1 }) else {
                 guard byteCount < Self.lineBytesLimit else {
@@ -134,20 +134,4 @@ package struct JobOutput: Sendable {
 
 extension JobOutput.Place {
     fileprivate init(part: String) { self.part = part }
-}
-
-extension DiskFile {
-    /// Reads `count` bytes, or fewer at the end of the file.
-    fileprivate func bytes(at offset: Int64, count: Int) throws(EnvironmentError) -> [UInt8] {
-        var problem: EnvironmentError?
-        let bytes = unsafe [UInt8](unsafeUninitializedCapacity: count) { buffer, found in
-            do throws(EnvironmentError) {
-                found = try unsafe self.read(at: offset, into: UnsafeMutableRawBufferPointer(buffer))
-            } catch {
-                problem = error
-            }
-        }
-        if let problem { throw problem }
-        return bytes
-    }
 }

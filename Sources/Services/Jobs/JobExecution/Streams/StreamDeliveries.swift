@@ -53,30 +53,11 @@ struct StreamDeliveries {
         self.disk = RetryingDisk(LocalDisk()) { job.state.withLock { $0.failure == nil ? $0.isStopping : nil } }
         self.endpoints = job.endpoints
         do throws(ConnectorError) {
-            let sink = try self.outbox(before: job.endpoints.sink, .output)
-            let alerts = try self.outbox(before: job.endpoints.alerts, .alerts)
-            var late: (any StreamSink)?
-            if let base = job.endpoints.late { late = try self.outbox(before: base, .late) }
-            var deadLetters: (any StreamSink)?
-            if let base = job.endpoints.deadLetters { deadLetters = try self.outbox(before: base, .deadLetters) }
-            var sides: [StreamEndpoints.Side] = []
-            for side in job.endpoints.sides {
-                let sink = try self.outbox(before: side.sink, .side(side.name))
-                sides.append(StreamEndpoints.Side(name: side.name, sink: sink))
+            self.endpoints = try job.endpoints.mappingSinks { sink, name throws(ConnectorError) in
+                try self.outbox(before: sink, name)
             }
-            self.endpoints = StreamEndpoints(
-                sources: job.endpoints.sources,
-                sink: sink,
-                alerts: alerts,
-                late: late,
-                deadLetters: deadLetters,
-                sides: sides,
-                tables: job.endpoints.tables,
-                spill: job.endpoints.spill,
-                cold: job.endpoints.cold
-            )
             if job.stream.order == .assumed {
-                self.endpoints = self.endpoints.held(sourceCount: job.stream.parallelism)
+                self.endpoints = try self.endpoints.held(sourceCount: job.stream.parallelism)
             }
         } catch {
             self.problem = error

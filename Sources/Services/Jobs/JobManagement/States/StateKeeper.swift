@@ -75,13 +75,7 @@ final class StateKeeper: Sendable {
             case .list(let path): return .names(try self.disk.list(try self.path(path)))
             case .size(let path): return .size(try self.disk.openFile(try self.path(path)).size)
             case .read(let path, let offset, let count):
-                let file = try self.disk.openFile(try self.path(path))
-                var bytes = [UInt8](repeating: 0, count: count)
-                let result = unsafe bytes.withUnsafeMutableBytes { buffer in
-                    Result { () throws(EnvironmentError) in try unsafe file.read(at: offset, into: buffer) }
-                }
-                bytes.removeLast(count - (try result.get()))
-                return .bytes(bytes)
+                return .bytes(try self.disk.openFile(try self.path(path)).read(at: offset, count: count))
             case .copy, .keepOnly, .progress, .save, .log, .trace, .slots, .runs, .files, .check, .results,
                 .find, .hasDirectory, .history, .load, .startups, .health, .inspect:
                 return .problem("the request is not a file request")

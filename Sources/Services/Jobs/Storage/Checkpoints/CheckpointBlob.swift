@@ -45,14 +45,6 @@ enum CheckpointBlob {
         return unsafe frame.withUnsafeBytes { unsafe CRC32.checksum($0, after: former) }
     }
 
-    fileprivate static func append(_ bytes: [UInt8], to file: any DiskFile) throws(EnvironmentError) {
-        // `withUnsafeBytes` does not preserve the error's type, so return the error in a `Result`.
-        let result = unsafe bytes.withUnsafeBytes { buffer in
-            Result { () throws(EnvironmentError) in try unsafe file.append(buffer) }
-        }
-        try result.get()
-    }
-
     static func bytes<Number: FixedWidthInteger>(of number: Number) -> [UInt8] {
         (0..<MemoryLayout<Number>.size).map { UInt8(truncatingIfNeeded: number >> Number($0 * 8)) }
     }
@@ -95,7 +87,7 @@ package final class BlobWriter {
     }
 
     private func write(_ bytes: [UInt8]) throws(EnvironmentError) {
-        try CheckpointBlob.append(bytes, to: self.file)
+        try self.file.append(bytes)
         self.hash.update(bytes)
     }
 

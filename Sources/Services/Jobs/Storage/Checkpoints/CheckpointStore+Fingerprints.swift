@@ -35,10 +35,7 @@ extension DiskCheckpointStore {
         // Remove any file left by a failed earlier attempt.
         try? self.disk.remove(path)
         let file = try self.disk.createFile(path)
-        let result = unsafe bytes.withUnsafeBytes { buffer in
-            Result { () throws(EnvironmentError) in try unsafe file.append(buffer) }
-        }
-        try result.get()
+        try file.append(bytes)
         if isDurable { try file.synchronize() }
     }
 

@@ -179,10 +179,7 @@ package struct DiskCheckpointStore: CheckpointStore {
         try self.writeTables(of: manifest)
         try? self.disk.remove("\(path).new")
         let file = try self.disk.createFile("\(path).new")
-        let result = unsafe bytes.withUnsafeBytes { buffer in
-            Result { () throws(EnvironmentError) in try unsafe file.append(buffer) }
-        }
-        try result.get()
+        try file.append(bytes)
         try file.synchronize()
         // The blobs' directory entries and the checkpoint directory itself must be durable before the manifest's entry
         // is.
@@ -282,12 +279,7 @@ package struct DiskCheckpointStore: CheckpointStore {
             guard size <= self.byteLimit else {
                 throw CheckpointError.damaged(path, "it exceeds the maximum size of a manifest")
             }
-            var bytes = [UInt8](repeating: 0, count: Int(size))
-            let result = unsafe bytes.withUnsafeMutableBytes { buffer in
-                Result { () throws(EnvironmentError) in try unsafe file.read(at: 0, into: buffer) }
-            }
-            bytes.removeLast(bytes.count - (try result.get()))
-            var manifest = try CheckpointManifest(parsing: bytes)
+            var manifest = try CheckpointManifest(parsing: file.read(at: 0, count: Int(size)))
             manifest.fingerprints = self.table(Self.fingerprintsName, of: number)
             manifest.counts = self.table(Self.countsName, of: number)
             guard manifest.number == number else {
@@ -335,13 +327,9 @@ package struct DiskCheckpointStore: CheckpointStore {
 
     /// Returns the first line of a small file, or nil if the file does not exist.
     private func line(_ name: String) throws(CheckpointError) -> String? {
-        var bytes = [UInt8](repeating: 0, count: Self.lineLimit)
+        let bytes: [UInt8]
         do {
-            let file = try self.disk.openFile("\(self.directory)/\(name)")
-            let result = unsafe bytes.withUnsafeMutableBytes { buffer in
-                Result { () throws(EnvironmentError) in try unsafe file.read(at: 0, into: buffer) }
-            }
-            bytes.removeLast(bytes.count - (try result.get()))
+            bytes = try self.disk.openFile("\(self.directory)/\(name)").read(at: 0, count: Self.lineLimit)
         } catch {
             if error.reason == .notFound { return nil }
             throw .disk(error)
@@ -356,11 +344,7 @@ package struct DiskCheckpointStore: CheckpointStore {
             try self.disk.createDirectory(self.directory)
             try? self.disk.remove("\(path).new")
             let file = try self.disk.createFile("\(path).new")
-            let bytes = Array(text.utf8)
-            let result = unsafe bytes.withUnsafeBytes { buffer in
-                Result { () throws(EnvironmentError) in try unsafe file.append(buffer) }
-            }
-            try result.get()
+            try file.append(Array(text.utf8))
             try file.synchronize()
             try self.disk.rename("\(path).new", to: path)
             try self.disk.synchronizeDirectory(self.directory)

@@ -21,23 +21,15 @@ package struct StatusFile {
         // Remove any temporary file that a crash has left.
         try? self.disk.remove("\(path).new")
         let file = try self.disk.createFile("\(path).new")
-        let bytes = Array(status.text.utf8)
-        let result = unsafe bytes.withUnsafeBytes { buffer in
-            Result { () throws(EnvironmentError) in try unsafe file.append(buffer) }
-        }
-        try result.get()
+        try file.append(Array(status.text.utf8))
         try self.disk.rename("\(path).new", to: path)
     }
 
     /// Returns the status, or nil if the file is missing or does not contain a status.
     package func read() throws(EnvironmentError) -> StreamStatus? {
-        var bytes = [UInt8](repeating: 0, count: StreamStatus.byteLimit)
+        let bytes: [UInt8]
         do {
-            let file = try self.disk.openFile("\(self.directory)/\(Self.name)")
-            let result = unsafe bytes.withUnsafeMutableBytes { buffer in
-                Result { () throws(EnvironmentError) in try unsafe file.read(at: 0, into: buffer) }
-            }
-            bytes.removeLast(bytes.count - (try result.get()))
+            bytes = try self.disk.openFile("\(self.directory)/\(Self.name)").read(at: 0, count: StreamStatus.byteLimit)
         } catch {
             if error.reason == .notFound { return nil }
             throw error

@@ -76,11 +76,8 @@ package struct ShuffleFile: Sendable {
         at offset: Int64
     ) throws(EnvironmentError) -> [UInt8] {
         guard offset >= 0 else { return [] }
-        var bytes = [UInt8](repeating: 0, count: count)
-        let result = unsafe bytes.withUnsafeMutableBytes { buffer in
-            Result { () throws(EnvironmentError) in try unsafe file.read(at: offset, into: buffer) }
-        }
-        return try result.get() == count ? bytes : []
+        let bytes = try file.read(at: offset, count: count)
+        return bytes.count == count ? bytes : []
     }
 
     private static func checksum(of bytes: [UInt8]) -> UInt32 {

@@ -60,6 +60,19 @@ package struct PreparedJob: Sendable {
     func findOutputs() -> [StoredOutput] { self.work.stages.count > 1 ? self.outputs.find() : [] }
 }
 
+extension JobDescription {
+    package func makeOutputStore() -> OutputStore {
+        let (path, key, wait) = (self.outputDirectory, self.outputKey, self.spaceMilliseconds)
+        return OutputStore(
+            disk: LocalDisk(),
+            directory: path,
+            key: key,
+            entropy: SystemEntropy(),
+            waitingForSpace: wait
+        )
+    }
+}
+
 /// The batch job or stream that a worker process has built from a job description.
 package enum PreparedWork: Sendable {
     case job(PreparedJob)

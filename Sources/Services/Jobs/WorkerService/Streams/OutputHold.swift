@@ -208,22 +208,11 @@ struct HeldRecords {
 
 extension StreamEndpoints {
     /// Returns endpoints that withhold all output until all input has been read.
-    package func held(sourceCount: Int) -> StreamEndpoints {
+    package func held(sourceCount: Int) throws(ConnectorError) -> StreamEndpoints {
         let hold = OutputHold(sourceCount: sourceCount)
-        let held: (any StreamSink) -> any StreamSink = { sink in
+        var endpoints = try self.mappingSinks { sink, _ in
             sink.showsAtOnce ? HeldStreamSink(sink, hold: hold, spill: self.spill) : sink
         }
-        var endpoints = StreamEndpoints(
-            sources: self.sources,
-            sink: held(self.sink),
-            alerts: held(self.alerts),
-            late: self.late.map(held),
-            deadLetters: self.deadLetters.map(held),
-            sides: self.sides.map { Side(name: $0.name, sink: held($0.sink)) },
-            tables: self.tables,
-            spill: self.spill,
-            cold: self.cold
-        )
         endpoints.hold = hold
         return endpoints
     }

@@ -8,13 +8,13 @@ internal import Storage
 /// The sources, sinks and storage that a stream uses.
 package struct StreamEndpoints: Sendable {
     package var sources: StreamSources
-    package let sink: any StreamSink
-    package let alerts: any StreamSink
-    package let late: (any StreamSink)?
-    package let deadLetters: (any StreamSink)?
+    package private(set) var sink: any StreamSink
+    package private(set) var alerts: any StreamSink
+    package private(set) var late: (any StreamSink)?
+    package private(set) var deadLetters: (any StreamSink)?
 
     /// The side outputs, in the order in which the program defines them.
-    package let sides: [Side]
+    package private(set) var sides: [Side]
 
     /// The sources of the stream's lookup tables, indexed by table number.
     package var tables: [TableSource]
@@ -58,6 +58,20 @@ package struct StreamEndpoints: Sendable {
         self.tables = tables
         self.spill = spill
         self.cold = cold
+    }
+
+    /// Returns a copy in which `wrap` has replaced each sink, in the order of ``sinks``.
+    package func mappingSinks(
+        _ wrap: (any StreamSink, WrittenOutput.Sink) throws(ConnectorError) -> any StreamSink
+    ) throws(ConnectorError) -> Self {
+        var copy = self
+        (copy.sink, copy.alerts) = (try wrap(self.sink, .output), try wrap(self.alerts, .alerts))
+        if let late { copy.late = try wrap(late, .late) }
+        if let deadLetters { copy.deadLetters = try wrap(deadLetters, .deadLetters) }
+        copy.sides = try self.sides.map { side throws(ConnectorError) in
+            Side(name: side.name, sink: try wrap(side.sink, .side(side.name)))
+        }
+        return copy
     }
 }
 

@@ -132,13 +132,6 @@ package struct PlannedDataflow {
     /// The content of `JobDescription.plan`, from which a worker derives the same plan.
     package var workerPlan: [UInt8] { self.facts.encoded }
 
-    /// Returns the settings of a job that runs on the given cluster.
-    package static func settings(of job: QueryJob, on cluster: ClusterRunOptions) -> DistributedJob.Settings {
-        var settings = DistributedJob.Settings()
-        StatementRun.configure(&settings, for: cluster, tickets: job.sinks.compactMap(\.ticket))
-        return settings
-    }
-
     /// Plans a dataflow in a worker process, and checks that the plan matches the manager's.
     package static func prepare(
         _ definition: DataflowDefinition,

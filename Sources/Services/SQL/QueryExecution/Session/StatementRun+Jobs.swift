@@ -35,12 +35,6 @@ extension StatementRun {
         help: "use a view, or write the rows to a file with COPY … TO 'name.parquet'"
     )
 
-    /// How long a job waits for space to be freed on a node's full disk before it fails.
-    private static let spaceMilliseconds: Int64 = 60_000
-
-    /// The maximum number of sink tickets in one job catalog command.
-    private static let ticketsPerCommand = 16
-
     private var options: QueryOptions { self.session.options }
 
     func plan(
@@ -200,7 +194,7 @@ extension StatementRun {
         description.tableBytes = planned.resources.tableBytes
         description.threadCount = planned.resources.threadCount
         description.spillDirectory = self.options.spillDirectory
-        if self.options.cluster != nil { description.spaceMilliseconds = Self.spaceMilliseconds }
+        if self.options.cluster != nil { description.spaceMilliseconds = ClusterRunOptions.spaceMilliseconds }
         return description
     }
 
@@ -210,18 +204,19 @@ extension StatementRun {
         _ planned: PlannedQuery,
         _ draft: JobDraft
     ) throws(QueryError) -> DistributedJob {
-        var settings = DistributedJob.Settings()
-        settings.workerCount = self.options.settings.workerCount ?? 1
+        let settings = DistributedJob.Settings(
+            workerCount: self.options.settings.workerCount ?? 1,
+            cluster: self.options.cluster?.options,
+            sinks: job.sinks,
+            directory: self.options.spillDirectory
+        )
         var launcher: any WorkerLauncher = ChildWorkerLauncher(scratchDirectory: self.options.spillDirectory)
         if let cluster = self.options.cluster {
-            Self.configure(&settings, for: cluster.options, tickets: job.sinks.compactMap(\.ticket))
             do {
                 launcher = try cluster.launcher(draft.inputs.compactMap(\.reference.filePatterns)).reportingAllExits
             } catch {
                 throw QueryError("input", error.message)
             }
-        } else {
-            settings.outputDirectory = self.options.spillDirectory
         }
         return DistributedJob(
             id: id,
@@ -232,20 +227,6 @@ extension StatementRun {
             launcher: launcher,
             trace: self.options.trace
         ) { [observer = self.session.observer] in observer.log(.warning, "job \(job.name): \($0)") }
-    }
-
-    static func configure(
-        _ settings: inout DistributedJob.Settings,
-        for cluster: ClusterRunOptions,
-        tickets: [String]
-    ) {
-        (settings.host, settings.place, settings.security) = (cluster.host, cluster.place, cluster.security)
-        settings.mayCommit = {
-            stride(from: 0, to: max(tickets.count, 1), by: Self.ticketsPerCommand).allSatisfy { start in
-                cluster.mayCommit(Array(tickets[start...].prefix(Self.ticketsPerCommand)))
-            }
-        }
-        if let limit = cluster.restartLimit { settings.coordination.restartLimit = limit }
     }
 }
 

@@ -74,7 +74,7 @@ final class MemberServer: Sendable {
             case .read(let path, let offset, let count):
                 return .bytes(
                     try self.withFile(path) { file throws(EnvironmentError) in
-                        try Self.read(file, at: offset, count: count)
+                        try file.read(at: offset, count: count)
                     }
                 )
             case .makeWriter(let number, let sink, let subtask, let content):
@@ -142,19 +142,6 @@ final class MemberServer: Sendable {
             } catch {
                 throw ConnectorError(.external, retry: .never, "\(error)")
             }
-        }
-
-        private static func read(
-            _ file: any DiskFile,
-            at offset: Int64,
-            count: Int
-        ) throws(EnvironmentError) -> [UInt8] {
-            var bytes = [UInt8](repeating: 0, count: count)
-            let result = unsafe bytes.withUnsafeMutableBytes { buffer in
-                Result { () throws(EnvironmentError) in try unsafe file.read(at: offset, into: buffer) }
-            }
-            bytes.removeLast(count - (try result.get()))
-            return bytes
         }
 
         func close() {

@@ -100,13 +100,7 @@ package enum WorkerQuery {
     static func prepared(_ job: QueryJob, _ description: JobDescription, relayedSinks: Set<Int>) -> PreparedJob {
         var prepared = PreparedJob(
             graph: job,
-            outputs: OutputStore(
-                disk: LocalDisk(),
-                directory: description.outputDirectory,
-                key: description.outputKey,
-                entropy: SystemEntropy(),
-                waitingForSpace: description.spaceMilliseconds
-            ),
+            outputs: description.makeOutputStore(),
             threadCount: description.threadCount,
             recordBytesLimit: Self.rowBytesLimit
         )
