@@ -32,7 +32,7 @@ struct WorkerQueryTests {
         )
         let bound = try context.bind(SQLParser.statements(text.source.bytes)[0])
         draft.add(bound, at: 0, session.catalog, views: session.viewStatements)
-        return run.description(of: try run.plan(draft), draft)
+        return run.batches.description(of: try run.batches.plan(draft), draft)
     }
 
     private static func refusal(of description: JobDescription) -> String? {

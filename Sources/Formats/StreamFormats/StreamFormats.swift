@@ -9,7 +9,7 @@ internal import TableKit
 /// The entry point for reading and writing tables as streams.
 package struct StreamFormats: Sendable {
     let formats: FormatCatalog
-    let connectors: any ConnectorResolver
+    package let connectors: any ConnectorResolver
 
     package init(formats: FormatCatalog, connectors: any ConnectorResolver) {
         self.formats = formats

@@ -2,7 +2,7 @@ package import Columns
 internal import ConnectorKit
 internal import Engine
 package import FluentSyntax
-package import JobExecution
+internal import JobExecution
 package import JobPlan
 internal import JobsCore
 internal import QueryPlan

@@ -1,5 +1,6 @@
 internal import Columns
 package import ConnectorKit
+package import Expressions
 package import FluentSyntax
 package import JobExecution
 internal import ObjectStorage
@@ -40,6 +41,12 @@ package final class QuerySession {
         self.observer = observer
     }
 
+    package var time: TimeContext {
+        var time = TimeContext(self.zones, zone: self.settings.zone)
+        time.dateOrder = self.settings.dateOrder
+        return time
+    }
+
     /// Parses all statements in a SQL text, and then runs them in order until one fails.
     ///
     /// If `combinesWrites` is set, statements that write to external tables and files are deferred and run as one job.
@@ -63,8 +70,9 @@ package final class QuerySession {
             var reference = TableReference(paths: [path], options: options.mapValues { TableOption(.text($0)) })
             reference.connector = reference.options.removeValue(forKey: "connector")?.text?.lowercased()
             reference.format = reference.options.removeValue(forKey: "format")?.text?.lowercased()
-            if let schema = try run.schema(of: reference, isWritten: false) { return try run.describe(schema.fields) }
-            try run.describe(try run.table(reference).fields)
+            let schema = try run.resolver.schema(of: reference, isWritten: false)
+            let fields = if let schema { schema.fields } else { try run.resolver.table(reference).fields }
+            try run.results.describe(fields)
         }
         .outcome
     }
@@ -76,13 +84,16 @@ package final class QuerySession {
         let (outcome, findings) = self.perform(source, output: nil, cancellation) {
             run,
             statements throws(QueryError) in
-            defer { if cancellation.isCancelled { run.findings.mayHaveUncheckedStream = run.hasUnboundedInput } }
+            let search = UncheckedStreamSearch(run: run)
+            defer {
+                if cancellation.isCancelled { run.progress.findings.mayHaveUncheckedStream = search.hasUnboundedInput }
+            }
             let hasPassed: @Sendable () -> Bool = { cancellation.isCancelled }
             try PendingDeadline.run(until: hasPassed) { () throws(QueryError) in
                 var isComplete = false
-                defer { if !isComplete { run.findUncheckedStream(in: statements) } }
+                defer { if !isComplete { search.findStream(in: statements) } }
                 try run.execute(statements, combinesWrites: true)
-                isComplete = run.findings.warning == nil
+                isComplete = run.progress.findings.warning == nil
             }
         }
         var result = findings
@@ -110,9 +121,9 @@ package final class QuerySession {
                 } else {
                     try body(run, statements)
                 }
-                return (.finished, run.findings)
+                return (.finished, run.progress.findings)
             } catch {
-                return (run.outcome(of: error), run.findings)
+                return (run.outcome(of: error), run.progress.findings)
             }
         }
     }

@@ -1,109 +1,54 @@
 internal import Expressions
-internal import StreamFormats
 internal import Columns
 internal import CoreTypes
-internal import Environment
 internal import FluentSyntax
 internal import JobExecution
 internal import JobsCore
-internal import Platform
 internal import QueryPlan
 internal import SQLBinder
 internal import SQLSyntax
 internal import Synchronization
 internal import TableFormats
-internal import TableKit
 
-/// The execution state for one batch of statements submitted to a ``QuerySession``.
-final class StatementRun {
+/// The execution of one batch of statements in order, which defers the writes that can run as one job.
+final class StatementRun: StatementComponent {
     /// The maximum total size of the in-memory tables on a node, whose memory is shared with other jobs.
     private static let nodeTableBytesLimit = 256 << 20
 
-    /// The error that interrupts binding if a statement reads a file that a deferred statement writes.
-    static let dependency = QueryError(
-        "depends-on-output",
-        "this one reads the output of an earlier statement",
-        help: "it runs after that output has been committed, so the statements of the file do not run as one atomic job"
-    )
-
-    let session: QuerySession
-    let text: QueryText
-    let cancellation: QueryCancellation
-    let formats: FormatCatalog
-
-    let results: Results
-
-    /// The rows of `EXPLAIN`, `DESCRIBE` or `SHOW`, unless they are printed.
-    var textRows: [[String]] = []
-    var writtenRows: Int64 = 0
-    var positional: PositionalParameters?
-    var findings = QueryFindings()
-    var askedSchemas: Set<TableReference> = []
-    var scope: StoredScope?
-    var batches = RecordedStatements()
-
-    /// The tables of databases that earlier statements have written.
-    var committedTables: Set<String> = []
-
-    /// A job failure that has already been rendered.
-    ///
-    /// It is reported instead of the error that ends the run.
-    var jobFailure: QueryFailure?
-
-    /// The offset of the current statement, to which errors without a source range are attributed.
-    var offset = 0
-
-    /// Whether the run is in its validation phase, in which an error means that the statement itself is invalid.
-    var isValidating = true
-
-    /// The job that receives the statement currently being bound.
-    var draft = JobDraft()
-
-    /// The deferred statements, which write files and have not run yet.
-    private(set) var deferred: JobDraft?
-
-    /// The warnings of the binder so far, which may bind a statement or a view several times.
-    private var warnings: Set<QueryError> = []
-
-    /// The files that the statements checked so far would write if they were run.
-    private(set) var unwritten: [TableReference] = []
-
-    /// The planner generation of the checkpoint from which a stream in these statements would resume.
-    private(set) lazy var storedGeneration = self.session.options.streaming.plannerGeneration(
-        of: self.text.streamName,
-        self.session.options.settings,
-        ifUnrecorded: 1
-    )
+    let resolver: StatementResolver
+    let binder: StatementBinder
+    let batches: BatchQueryRunner
+    private let ledger: StatementLedger
 
     convenience init(_ session: QuerySession, text: QueryText, output: ResultOutput?, cancellation: QueryCancellation) {
-        self.init(session, text: text, results: output.map { .printed($0) } ?? .none, cancellation: cancellation)
+        let results: StatementRequest.Results = output.map { .printed($0) } ?? .none
+        self.init(StatementRequest(session, text: text, results: results, cancellation: cancellation))
     }
 
-    init(_ session: QuerySession, text: QueryText, results: Results, cancellation: QueryCancellation) {
-        let isPrinted = if case .printed = results { true } else { false }
-        self.session = session
-        self.text = text
-        self.results = results
-        self.cancellation = cancellation
-        self.formats = FormatCatalog(
-            connectors: session.connectors,
-            readsPipes: isPrinted && session.options.settings.workerCount == nil
-        ) { [observer = session.observer] in observer.log(.warning, $0) }
-        self.usePinnedObjects()
+    init(_ request: StatementRequest) {
+        (self.resolver, self.ledger) = (StatementResolver(request), StatementLedger(request))
+        self.batches = BatchQueryRunner(progress: self.resolver.progress, ledger: self.ledger)
+        self.binder = StatementBinder(self.resolver, self.batches)
     }
 
-    var streamFormats: StreamFormats { StreamFormats(formats: self.formats, connectors: self.session.connectors) }
+    var request: StatementRequest { self.resolver.request }
+    var progress: StatementProgress { self.resolver.progress }
+    var results: ResultDelivery { ResultDelivery(batches: self.batches, streams: self.streams) }
+    private var streams: StreamQueryRunner { StreamQueryRunner(progress: self.progress, ledger: self.ledger) }
+    private var draft: JobDraft { self.resolver.draft }
+    private var deferred: JobDraft? { self.resolver.deferred }
 
     func outcome(of error: QueryError) -> QueryOutcome {
         switch error.cause {
         case .cancelled: return .cancelled
         case .readerGone: return .readerGone
         case .query, .transient, .permanent:
-            self.warnOfCommits()
+            self.ledger.warnOfCommits()
+            let (offset, isRefusal) = (self.progress.offset, self.progress.isValidating)
             if error.cause == .transient {
-                self.session.observer.foundOutage(self.text.failure(error, at: self.offset).text)
+                self.session.observer.foundOutage(self.text.failure(error, at: offset).text)
             }
-            return .failed(self.jobFailure ?? self.text.failure(error, at: self.offset, isRefusal: self.isValidating))
+            return .failed(self.progress.jobFailure ?? self.text.failure(error, at: offset, isRefusal: isRefusal))
         }
     }
 
@@ -111,18 +56,22 @@ final class StatementRun {
         for statement in statements {
             guard !self.cancellation.isCancelled else { throw .cancelled }
             let writes = self.writesFiles(statement)
-            if try self.skipIfFinished(statement, writes: writes) { continue }
+            if try self.ledger.skipIfFinished(statement, writes: writes, after: self.deferred, self.runDeferred) {
+                continue
+            }
             var isDeferred = writes && (combinesWrites || self.deferred != nil)
             guard var bound = try self.bind(statement, isDeferred: isDeferred) else { return }
-            if statement.isQuery, let view = self.text.view { return try self.run(view, self.draft) }
+            if statement.isQuery, let view = self.text.view {
+                return try ViewQueryRunner(batches: self.batches, streams: self.streams).run(view, self.draft)
+            }
             // A stream never ends, so it must start together with the statements that follow it.
             if !isDeferred, self.draft.isStream, writes || (combinesWrites && statement.isQuery) {
                 if self.deferred != nil { bound = try self.bind(statement, isDeferred: true) ?? bound }
                 isDeferred = true
             }
-            self.isValidating = false
-            if isDeferred { self.deferred = self.draft } else { try self.execute(bound) }
-            if self.isRecordedJobComplete { try self.runDeferred() }
+            self.progress.isValidating = false
+            if isDeferred { self.resolver.deferred = self.draft } else { try self.execute(bound) }
+            if self.ledger.isComplete(self.deferred) { try self.runDeferred() }
             switch bound {
             case .createView(let view): self.session.viewStatements[view.name.lowercased()] = statement
             case .createTable(let table, nil) where table.external != nil || table.enforcesModifiers:
@@ -140,7 +89,7 @@ final class StatementRun {
             if case .table(let definition, _) = self.session.catalog[self.session.catalog.resolve(name).text] {
                 definition.external != nil
             } else {
-                self.scope != nil
+                self.resolver.scope != nil
             }
         default: false
         }
@@ -148,44 +97,14 @@ final class StatementRun {
 
     // MARK: Binding
 
-    /// Binds a statement and adds it to ``draft``, after running the deferred statements if it depends on them.
+    /// Binds a statement, after running the deferred statements if it depends on them.
     ///
     /// - Returns: The statement, or nil if it is only being checked and reads a file that has not been written.
     private func bind(_ statement: Statement, isDeferred: Bool) throws(QueryError) -> BoundStatement? {
-        (self.offset, self.isValidating) = (statement.range.lowerBound, true)
-        self.draft = (isDeferred ? self.deferred : nil) ?? JobDraft()
-        self.draft.settings = self.session.settings
-        self.draft.identifiers.storedGeneration = self.storedGeneration
-        _ = self.draft.identifiers.usesGeneration(self.session.neededGeneration)
-        do throws(QueryError) {
-            var context = BindingContext(
-                catalog: self.session.catalog,
-                resolver: self,
-                identifiers: self.draft.identifiers,
-                parameters: self.session.options.parameters,
-                nowMicroseconds: self.draft.nowMicroseconds
-            )
-            context.evaluate = self.evaluate
-            context.clock = { SystemWallClock().millisecondsSince1970 * 1_000 }
-            context.warn = self.report
-            context.positional = self.positional
-            let bound = try self.bind(statement, in: context)
-            self.session.neededGeneration = self.draft.identifiers.neededGeneration
-            if let target = bound.target, self.mustFollowDeferred(target.reference),
-                self.deferred?.conflicts(with: target) == true
-                    || self.mayChange(target.reference, self.deferred, isWritten: true)
-            {
-                throw Self.dependency
-            }
-            self.draft.schemas = self.session.schemas
-            self.draft.add(bound, at: self.offset, self.session.catalog, views: self.session.viewStatements)
-            if bound.query != nil { self.draft.members[self.draft.members.count - 1].record = context.record }
-            try self.refuseStream(bound, self.draft)
-            return bound
-        } catch {
-            guard error.code == Self.dependency.code else { throw self.draft.explained(error, in: statement) }
+        do { return try self.binder.bind(statement, isDeferred: isDeferred) } catch {
+            guard error.code == StatementResolver.dependency.code else { throw error }
             guard self.deferred != nil else {
-                self.findings.warning = self.uncheckedWarning(error)
+                self.progress.findings.warning = self.uncheckedWarning(error)
                 return nil
             }
             guard self.deferred?.isEndless != true else {
@@ -194,86 +113,48 @@ final class StatementRun {
                     + "never ends"
                 throw QueryError("unsupported", message, help: "run it separately, or use a view instead of the files")
             }
-            self.deferred?.hasDependants = true
+            self.resolver.deferred?.hasDependants = true
             try self.runDeferred()
             return try self.bind(statement, isDeferred: isDeferred)
         }
     }
 
-    /// Binds a prepared statement without running it.
-    func bind(_ statement: Statement, with parameters: PositionalParameters) throws(QueryError) -> JobDraft {
-        self.positional = parameters
-        guard try self.bind(statement, isDeferred: false) != nil else { throw Self.dependency }
-        if statement.isQuery { try self.refuseStream(self.draft) }
-        return self.draft
-    }
-
-    /// Returns whether the deferred statements must finish before another statement can use their input or output.
-    ///
-    /// Streaming statements that are connected by a topic can run together.
-    private func mustFollowDeferred(_ reference: TableReference) -> Bool {
-        self.deferred?.isStream != true || reference.filePatterns != nil
-    }
-
-    private func report(_ warning: QueryError) {
-        guard self.warnings.insert(warning).inserted else { return }
-        guard self.output != nil else {
-            return self.findings.streamWarnings.append(self.text.warning(warning, at: self.offset))
-        }
-        self.session.observer.log(
-            .warning,
-            "\(self.text.jobName(at: warning.range?.lowerBound ?? self.offset)): \(warning)"
-        )
-    }
-
     private func uncheckedWarning(_ cause: QueryError) -> Diagnostic {
         Diagnostic(
             .warning,
-            Self.dependency.code,
+            cause.code,
             "this statement and the following ones were not checked, because \(cause.message)",
             help: cause.help,
-            at: SourceRange(start: self.offset, end: self.offset)
+            at: SourceRange(start: self.progress.offset, end: self.progress.offset)
         )
     }
 
-    /// Runs a query in this process, because the statement that is being bound needs its result.
-    private func evaluate(_ plan: LogicalPlan) throws(QueryError) -> [ColumnBatch] {
-        guard self.output != nil else {
-            let help = "list the values of PIVOT with IN (…), and write LIMIT and OFFSET as constants"
-            throw QueryError(Self.dependency.code, "the plan of this one depends on the data", help: help)
-        }
-        self.isValidating = false
-        let rows = try self.rows(of: plan, self.draft.identifiers, at: self.offset)
-        self.isValidating = true
-        return rows
-    }
-
-    func runDeferred() throws(QueryError) {
-        guard let draft = self.deferred.take() else { return }
-        (self.offset, self.isValidating) = (draft.members[0].offset, false)
-        if draft.isStream { try self.runStream(draft) } else { _ = try self.run(draft) { _ in } }
-        if self.output == nil { self.unwritten += draft.targets.map(\.reference) }
+    private func runDeferred() throws(QueryError) {
+        guard let draft = self.resolver.deferred.take() else { return }
+        (self.progress.offset, self.progress.isValidating) = (draft.members[0].offset, false)
+        if draft.isStream { try self.streams.run(draft) } else { _ = try self.batches.run(draft) { _ in } }
+        if self.output == nil { self.resolver.unwritten += draft.targets.map(\.reference) }
     }
 
     // MARK: Statements
 
     private func execute(_ statement: BoundStatement) throws(QueryError) {
         switch statement {
-        case .query(let query): try self.show(query, of: self.draft)
+        case .query(let query): try self.results.show(query, of: self.draft)
         case .createTable, .insert, .copy: _ = try self.store(statement)
         case .createView(let view): self.define(.view(view))
         case .createFunction(let function, let range):
-            self.isValidating = true
+            self.progress.isValidating = true
             self.session.catalog.functions[function.name] = try UserFunction(compiling: function, at: range)
         case .dropFunction(let name): self.session.catalog.functions[name] = nil
         case .setEnvironment(let environment, let dropped):
             for name in dropped { self.remove(name) }
             self.session.catalog.environment = environment
         case .drop(let names): for name in names { self.remove(name) }
-        case .describe(let fields): try self.describe(fields)
-        case .showTables: try self.show(["name"], rows: self.session.catalog.entries.map { [$0.name] })
+        case .describe(let fields): try self.results.describe(fields)
+        case .showTables: try self.results.show(["name"], rows: self.session.catalog.entries.map { [$0.name] })
         case .set(Dialect.setting, let value):
-            self.isValidating = true
+            self.progress.isValidating = true
             self.session.catalog.dialect = try Dialect(named: value)
         case .set(let name, let value): try self.set(name, to: value)
         case .nothing: break
@@ -285,12 +166,12 @@ final class StatementRun {
             guard self.output?.format != .table else {
                 return try self.output?.write(Array(lines.joined(separator: "\n").utf8)) ?? ()
             }
-            try self.show(["plan"], rows: lines.filter { !$0.isEmpty }.map { [$0] })
+            try self.results.show(["plan"], rows: lines.filter { !$0.isEmpty }.map { [$0] })
         }
     }
 
     private func set(_ name: String, to value: String) throws(QueryError) {
-        self.isValidating = true
+        self.progress.isValidating = true
         var settings = self.session.settings
         try settings.set(name, to: value, zones: self.session.zones)
         guard settings != self.session.settings else { return }
@@ -300,22 +181,25 @@ final class StatementRun {
             throw QueryError("unsupported", message, help: "move SET before the first INSERT")
         }
         try self.runDeferred()
-        if exchange(&self.session.settings, with: settings).zone != settings.zone { try self.rebindComputedColumns() }
+        if exchange(&self.session.settings, with: settings).zone != settings.zone {
+            try self.binder.rebindComputedColumns()
+        }
     }
 
     private func explain(_ statement: BoundStatement, isAnalysed: Bool) throws(QueryError) -> String? {
         guard self.draft.isStream else {
-            return isAnalysed ? try self.store(statement, needsJob: true) : try self.plan(self.draft).graph.text()
+            return isAnalysed
+                ? try self.store(statement, needsJob: true) : try self.batches.plan(self.draft).graph.text()
         }
         guard !isAnalysed else {
-            self.isValidating = true
+            self.progress.isValidating = true
             throw QueryError(
                 "unsupported",
                 "EXPLAIN ANALYZE is not supported for a streaming query",
                 help: "use EXPLAIN to see the plan, and weir why to inspect the running job"
             )
         }
-        let explained = try self.planStream(self.draft).explained
+        let explained = try self.streams.plan(self.draft).explained
         return explained.plan + explained.warnings.map { "warning: \($0)\n" }.joined()
     }
 
@@ -332,23 +216,23 @@ final class StatementRun {
         var job: FinishedJob?
         if self.draft.isStream {
             guard table == nil else {
-                self.isValidating = true
+                self.progress.isValidating = true
                 let help = "use a view, or INSERT into a table that has a connector"
                 throw QueryError("unsupported", "cannot store the result of a stream in an in-memory table", help: help)
             }
-            try self.runStream(self.draft)
+            try self.streams.run(self.draft)
         } else if let table, let query = statement.query {
             if !needsJob, let rows = try query.plan.literalRows() {
-                self.writtenRows = rows.reduce(0) { $0 + Int64($1.count) }
+                self.progress.writtenRows = rows.reduce(0) { $0 + Int64($1.count) }
                 try table.insert(rows)
             } else {
                 let rows = CollectedRows(limitBytes: self.freeTableBytes, table: table.definition.name)
-                job = try self.run(self.draft, receive: rows.add)
+                job = try self.batches.run(self.draft, receive: rows.add)
                 try table.insert(rows.take())
             }
         } else if statement.query != nil {
-            job = try self.run(self.draft) { _ in }
-            if self.output == nil { self.unwritten += self.draft.targets.map(\.reference) }
+            job = try self.batches.run(self.draft) { _ in }
+            if self.output == nil { self.resolver.unwritten += self.draft.targets.map(\.reference) }
         }
         if case .createTable(let definition, _) = statement { self.define(.table(definition, contents: nil)) }
         if let table {
@@ -376,43 +260,6 @@ final class StatementRun {
         self.session.catalog.remove(name)
         self.session.tables[name.lowercased()] = nil
         self.session.viewStatements[name.lowercased()] = nil
-    }
-}
-
-extension StatementRun: TableResolver {
-    /// Interrupts binding if the deferred statements must run before a table is read.
-    func checkIndependence(of reference: TableReference) throws(QueryError) {
-        if self.mayChange(reference, self.deferred, isWritten: false) { throw Self.dependency }
-    }
-
-    func table(_ reference: TableReference) throws(QueryError) -> any Table {
-        guard !self.cancellation.isCancelled else { throw .cancelled }
-        try self.checkAccess(to: reference)
-        let written = (self.deferred?.targets.map(\.reference) ?? []) + self.unwritten
-        guard !self.mustFollowDeferred(reference) || !written.contains(where: reference.overlaps) else {
-            throw Self.dependency
-        }
-        try self.checkIndependence(of: reference)
-        if let known = self.draft.inputs.first(where: { $0.reference == reference }) { return known.table }
-        if self.output == nil, let patterns = reference.filePatterns { self.findings.inputs.append(patterns) }
-        do throws(QueryError) {
-            var description: [UInt8] = []
-            var table = try self.draft.settings.table(reference, self.streamFormats) { reference throws(QueryError) in
-                let opened = try self.formats.open(reference)
-                description = opened.description
-                return JSONColumnsTable.wrapping(opened.table, generation: self.storedGeneration)
-            }
-            // These jobs run in one process, so no worker has to open the same snapshot.
-            if self.draft.settings.mode == .batch, self.session.server != nil || self.text.view != nil {
-                table = try (table as? StreamInputTable)?.openCurrentRows() ?? table
-            }
-            self.draft.inputs.append(JobDraft.Input(reference: reference, table: table, description: description))
-            return table
-        } catch {
-            // Only errors in options have a source range. Other errors concern the files, not the statement.
-            self.isValidating = error.range != nil || (try? self.streamFormats.isStreamOnly(reference)) != false
-            throw self.scope?.masking(error) ?? error
-        }
     }
 }
 

@@ -80,8 +80,8 @@ extension QuerySession {
         }
         if let known, try known.version == self.planVersion() { return known.statement }
         return try self.withRun(text, cancellation) { run throws(QueryError) in
-            let statement = try run.prepare(parameterTypes)
-            self.statements.snapshots = run.scope.map { Array($0.tables.values) } ?? []
+            let statement = try StatementDescriber(binder: run.binder).prepare(parameterTypes)
+            self.statements.snapshots = run.resolver.scope.map { Array($0.tables.values) } ?? []
             return statement
         }
     }
@@ -124,7 +124,7 @@ extension QuerySession {
         defer { ticket.held?.leave() }
         if statement.needsAdmission { try ticket.acquire(cancellation) }
         return try self.withRun(statement.text, cancellation) { run throws(QueryError) in
-            try run.open(statement, values, &ticket)
+            try CursorOpener(run: run).open(statement, values, &ticket)
         }
     }
 
@@ -184,7 +184,7 @@ extension QuerySession {
         _ cancellation: QueryCancellation,
         _ body: (StatementRun) throws(QueryError) -> Value
     ) throws(QueryError) -> Value {
-        let run = StatementRun(self, text: text, results: .columns, cancellation: cancellation)
+        let run = StatementRun(StatementRequest(self, text: text, results: .columns, cancellation: cancellation))
         do { return try run.caller.run { () throws(QueryError) in try body(run) } } catch {
             throw text.masked(self.advising(error))
         }

@@ -50,13 +50,7 @@ package struct StreamDraft {
     /// The maximum length of a destination name, which is limited because it is used in file names.
     private static let nameLimit = 80
 
-    init(
-        _ draft: JobDraft,
-        text: QueryText,
-        formats: StreamFormats,
-        connectors: any ConnectorResolver,
-        generation: Int?
-    ) {
+    init(_ draft: JobDraft, text: QueryText, formats: StreamFormats, generation: Int?) {
         var counts: [String: Int] = [:]
         self.outputs = draft.outputs.map { query, target in
             let name = Self.fileName(target.map { $0.table?.name.lowercased() ?? "copy" } ?? "result")
@@ -78,7 +72,7 @@ package struct StreamDraft {
         self.view = draft.targets.isEmpty ? text.view : nil
         self.identifiers = draft.identifiers
         self.formats = formats
-        self.connectors = connectors
+        self.connectors = formats.connectors
         self.stateTimeToLive = draft.settings.stateTimeToLive
         self.generation = generation
         self.source = text.displayed

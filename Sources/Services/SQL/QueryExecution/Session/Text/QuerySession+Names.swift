@@ -38,7 +38,7 @@ extension QuerySession {
         let text = QueryText(SourceFile(name: "<input>", text: "DESCRIBE \(source)"))
         let context = BindingContext(
             catalog: self.catalog,
-            resolver: StatementRun(self, text: text, output: nil, cancellation: QueryCancellation()),
+            resolver: StatementRun(self, text: text, output: nil, cancellation: QueryCancellation()).resolver,
             identifiers: PlanIdentifiers(),
             parameters: self.options.parameters,
             nowMicroseconds: 0

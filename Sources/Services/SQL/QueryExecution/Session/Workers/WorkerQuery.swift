@@ -74,13 +74,7 @@ package enum WorkerQuery {
             }
             if let stream = plan.stream {
                 let planned = try streams?.plan(
-                    StreamDraft(
-                        draft,
-                        text: text,
-                        formats: streamFormats,
-                        connectors: connectors,
-                        generation: stream.generation
-                    )
+                    StreamDraft(draft, text: text, formats: streamFormats, generation: stream.generation)
                 )
                 guard let planned, WorkerPlan.digest(of: planned.explained) == plan.digest else {
                     throw Self.differentPlan

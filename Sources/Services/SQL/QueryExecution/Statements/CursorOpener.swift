@@ -10,15 +10,19 @@ internal import SQLBinder
 internal import SQLSyntax
 internal import WorkerService
 
-extension StatementRun {
+/// The execution of a prepared statement, whose rows the client reads from a cursor.
+struct CursorOpener: StatementComponent {
+    let run: StatementRun
+    var request: StatementRequest { self.run.request }
+
     /// Runs a prepared statement, and takes over the ticket if the work continues in the background.
     func open(
         _ statement: PreparedStatement,
         _ values: [ParameterValue],
         _ ticket: inout AdmissionTicket
     ) throws(QueryError) -> StatementResult {
-        let latest = self.session.statements.latest.take()
-        guard let syntax = statement.syntax == nil ? try self.onlyStatement() : statement.syntax else {
+        let (latest, describer) = (self.session.statements.latest.take(), StatementDescriber(binder: self.run.binder))
+        guard let syntax = statement.syntax == nil ? try describer.onlyStatement() : statement.syntax else {
             return StatementResult([])
         }
         guard syntax.isQuery else { return try self.perform(statement, syntax, values) }
@@ -26,7 +30,7 @@ extension StatementRun {
         if let latest, latest.statement === statement, .now < latest.expiry {
             draft = latest.draft
         } else {
-            draft = try self.bindQuery(statement, syntax, with: PositionalParameters(values)).draft
+            draft = try describer.bindQuery(statement, syntax, with: PositionalParameters(values)).draft
         }
         let query = try self.conforming(draft.members[0].query, to: statement, draft.identifiers)
         draft.members[0].query = query
@@ -46,20 +50,20 @@ extension StatementRun {
         _ syntax: Statement,
         _ values: [ParameterValue]
     ) throws(QueryError) -> StatementResult {
-        let fields = statement.fields ?? []
-        if statement.isSubscription {
-            guard try self.subscriptionFields(syntax) == fields else { throw Self.changedColumns }
-            return StatementResult(fields, rest: try self.subscribe(syntax))
+        let (fields, commands) = (statement.fields ?? [], StoredCommandRunner(self.run.resolver))
+        if statement.isSubscription, let commands {
+            guard try commands.subscriptionFields(syntax) == fields else { throw Self.changedColumns }
+            return StatementResult(fields, rest: try commands.subscribe(syntax))
         }
         self.session.statements.changeCount += 1
-        if self.session.storedCommand(syntax) != nil {
-            self.textRows = try self.perform(stored: syntax)
+        if self.session.storedCommand(syntax) != nil, let commands {
+            self.run.progress.textRows = try commands.perform(syntax)
         } else {
-            self.positional = PositionalParameters(values)
-            try self.execute([syntax], combinesWrites: false)
+            self.run.binder.positional = PositionalParameters(values)
+            try self.run.execute([syntax], combinesWrites: false)
         }
-        let result = StatementResult(fields, batches: Self.batches(of: self.textRows))
-        result.writtenRows = self.writtenRows
+        let result = StatementResult(fields, batches: ResultDelivery.batches(of: self.run.progress.textRows))
+        result.writtenRows = self.run.progress.writtenRows
         return result
     }
 
@@ -102,10 +106,10 @@ extension StatementRun {
 
     private func start(_ draft: JobDraft, _ ticket: inout AdmissionTicket) throws(QueryError) -> ResultBuffer {
         try ticket.acquire(self.cancellation)
-        let spill = JobSpillStore(self.resources(processCount: nil).spill, counters: WorkerCounters())
+        let spill = JobSpillStore(self.run.batches.resources(processCount: nil).spill, counters: WorkerCounters())
         let buffer = ResultBuffer(draft.members[0].query.fields, spill: spill, spilled: self.session.statements.spilled)
-        let job = try self.plan(draft, receive: buffer.add).makeJob(text: self.text, at: 0)
-        let driver = LocalJob(id: JobID(rawValue: job.name), graph: job, threadCount: self.session.options.threadCount)
+        let job = try self.run.batches.plan(draft, receive: buffer.add).makeJob(text: self.text, at: 0)
+        let driver = LocalJob(id: JobID(rawValue: job.name), graph: job, threadCount: self.options.threadCount)
         let (text, cancellation, observer, held) = (self.text, self.cancellation, self.session.observer, ticket.held)
         buffer.whenClosed(driver.cancel)
         do {

@@ -11,8 +11,13 @@ internal import StreamFormats
 internal import TableKit
 internal import Units
 
-/// The scripts of materialized views.
-extension StatementRun {
+/// The writing of a materialized view's script, once its query has been bound.
+struct GenerationBuilder: StatementComponent {
+    let request: StatementRequest
+    let draft: JobDraft
+    let context: BindingContext
+    let scope: StoredScope
+
     private static let viewOptions = [
         "allow_partial", "allow_stale", "freshness", "max_size", "order_by", "parallelism", "refresh", "retain",
     ]
@@ -28,36 +33,34 @@ extension StatementRun {
     /// The intervals in milliseconds at which a batch view can be refreshed.
     private static let refreshIntervals: ClosedRange<Int64> = 1_000...366 * 86_400_000
 
-    /// Writes and plans the script of a view whose query has been bound.
+    /// Writes and plans the script of a view.
     func generation(
         of view: StoredObject,
         _ query: Statement,
-        options written: [OptionSyntax],
-        _ context: BindingContext,
-        _ scope: StoredScope
+        options written: [OptionSyntax]
     ) throws(QueryError) -> Generation {
         let (definition, entropy) = (view.definition, SystemEntropy())
-        let (job, options) = try Self.options(written, values: context.values(of: written), of: view)
-        try self.checkInputs(isBatch: job.isBatch, context, scope)
-        var head = job.header + "SET dialect = '\(context.catalog.dialect.rawValue)';\n"
+        let (job, options) = try Self.options(written, values: self.context.values(of: written), of: view)
+        try self.checkInputs(isBatch: job.isBatch)
+        var head = job.header + "SET dialect = '\(self.context.catalog.dialect.rawValue)';\n"
         if let zone = self.session.settings.zone { head += "SET timezone = '\(zone)';\n" }
-        if case let limit = context.catalog.environment.recursionLimit, limit != SQLLimits.iterations {
+        if case let limit = self.context.catalog.environment.recursionLimit, limit != SQLLimits.iterations {
             head += "SET recursion_limit = \(limit);\n"
         }
         let path = definition.searchPath.map { "\"\($0.replacing("\"", with: "\"\""))\"" }
         if !path.isEmpty { head += "SET search_path = \(path.joined(separator: ", "));\n" }
         let script =
             head + String(decoding: query.source[query.rangeWithHint], as: UTF8.self) + "\n;"
-            + PinnedObjects.lines(for: definition.dependencies.map(\.key), in: scope.catalog)
+            + PinnedObjects.lines(for: definition.dependencies.map(\.key), in: self.scope.catalog)
         guard script.utf8.count <= JobSubmission.sourceBytesLimit else {
             let limit = JobSubmission.sourceBytesLimit >> 20
             throw QueryError("limit-exceeded", "the view and the definitions that it uses exceed \(limit) MiB")
         }
         let id = entropy.next().hexadecimal(digitCount: 16) + entropy.next().hexadecimal(digitCount: 16)
         var generation = Generation(id: id, script: script, definition: definition)
-        (generation.options, generation.createdAt) = (options, context.nowMicroseconds / 1_000)
-        do { generation.isStreaming = try self.plan(script: Array(script.utf8), scope) } catch {
-            var error = scope.masking(error)
+        (generation.options, generation.createdAt) = (options, self.context.nowMicroseconds / 1_000)
+        do { generation.isStreaming = try self.plan(script: Array(script.utf8)) } catch {
+            var error = self.scope.masking(error)
             if !job.isBatch, self.draft.isEndless,
                 Self.streamRefusals.contains(error.code)
             {
@@ -67,12 +70,12 @@ extension StatementRun {
             error.range = error.range.map { ($0.lowerBound + shift..<$0.upperBound + shift).clamped(to: query.range) }
             throw error
         }
-        self.explainLimits(of: generation, query, scope)
+        self.explainLimits(of: generation, query)
         return generation
     }
 
     /// Warns about the parts of a view that its author may expect to stay current, but that do not.
-    private func explainLimits(of generation: Generation, _ query: Statement, _ scope: StoredScope) {
+    private func explainLimits(of generation: Generation, _ query: Statement) {
         if query.hasIgnoredOrder {
             self.notify("ORDER BY without LIMIT has no effect in a materialized view; sort in the queries that read it")
         }
@@ -89,8 +92,8 @@ extension StatementRun {
             )
         }
         var names = MentionedNames(in: Array(query.source[query.range]))
-        for key in scope.catalog.expansion(of: generation.definition.dependencies.map(\.key)) {
-            if let view = scope.catalog[key], view.kind == .view { names.add(Array(view.definition.text.utf8)) }
+        for key in self.scope.catalog.expansion(of: generation.definition.dependencies.map(\.key)) {
+            if let view = self.scope.catalog[key], view.kind == .view { names.add(Array(view.definition.text.utf8)) }
         }
         guard !names.calls.isDisjoint(with: Self.clockCalls) || !names.words.isDisjoint(with: Self.clockWords) else {
             return
@@ -102,10 +105,10 @@ extension StatementRun {
     }
 
     /// Plans a script as its job will, and returns whether it is a stream.
-    private func plan(script: [UInt8], _ scope: StoredScope) throws(QueryError) -> Bool {
+    private func plan(script: [UInt8]) throws(QueryError) -> Bool {
         var options = self.session.options
-        options.parameters.merge(scope.catalog.secretParameters(for: script)) { $1 }
-        options.viewTables = { [tables = scope.tables] view throws(QueryError) in
+        options.parameters.merge(self.scope.catalog.secretParameters(for: script)) { $1 }
+        options.viewTables = { [tables = self.scope.tables] view throws(QueryError) in
             guard let table = tables[view.key.name] else { throw CatalogState.outdated }
             return table
         }
@@ -117,11 +120,13 @@ extension StatementRun {
         return try session.planView(script, cancellation: self.cancellation).isStream
     }
 
-    private func checkInputs(isBatch: Bool, _ context: BindingContext, _ scope: StoredScope) throws(QueryError) {
+    private func checkInputs(isBatch: Bool) throws(QueryError) {
         func refusal(_ subject: String, _ help: String) -> QueryError {
             QueryError("unsupported", "a materialized view cannot \(subject)", help: help)
         }
-        guard !context.record.readsSession, scope.tables.keys.allSatisfy({ scope.catalog[.relation($0)] != nil }) else {
+        guard !self.context.record.readsSession,
+            self.scope.tables.keys.allSatisfy({ self.scope.catalog[.relation($0)] != nil })
+        else {
             throw refusal("read system tables or the properties of a session", "use CREATE VIEW")
         }
         guard self.session.settings.stateTimeToLive == nil else {
@@ -131,7 +136,7 @@ extension StatementRun {
             )
         }
         guard !isBatch, self.draft.isEndless else { return }
-        if let name = scope.tables.keys.min() {
+        if let name = self.scope.tables.keys.min() {
             let help = "put the shared query in a plain view and read that, or add WITH (refresh = '1 min')"
             throw refusal("both follow a stream and read the materialized view '\(name)'", help)
         }

@@ -7,43 +7,19 @@ internal import TableKit
 internal import SQLBinder
 
 /// The delivery of results, which is the only part of a statement that depends on its client.
-extension StatementRun {
-    enum Results {
-        /// The statements are only checked.
-        case none
-        /// The rows are formatted as lines.
-        case printed(ResultOutput)
-        /// The caller reads the rows from a ``StatementResult``.
-        case columns
-    }
+struct ResultDelivery: StatementComponent {
+    let batches: BatchQueryRunner
+    let streams: StreamQueryRunner
+    var request: StatementRequest { self.batches.request }
 
     static let describedColumns = ["column_name", "column_type", "null"]
     private static let publishedRowLimit = 100
 
-    /// The destination of printed results, or nil if the statements are only checked.
-    var output: ResultOutput? {
-        switch self.results {
-        case .none: nil
-        case .printed(let output): output.printingTimes(in: self.session.time)
-        case .columns: ResultOutput(.csv) { _ in false }
-        }
-    }
-
-    /// Throws if a client that waits for the end of its statement would start a stream.
-    func refuseStream(_ draft: JobDraft) throws(QueryError) {
-        guard case .columns = self.results, draft.isStream else { return }
-        let help =
-            draft.targets.isEmpty
-            ? "use CREATE MATERIALIZED VIEW, or SET mode = 'batch' to read the present rows of a topic or a database"
-            : "run it with weir submit"
-        throw QueryError("unsupported", "the statement reads an unbounded table, so it would never end", help: help)
-    }
-
     func show(_ query: BoundQuery, of draft: JobDraft) throws(QueryError) {
-        if draft.isStream { return try self.runStream(draft) }
+        if draft.isStream { return try self.streams.run(draft) }
         guard let output, self.session.options.cluster == nil else { return try self.publish(draft) }
         let printer = try ResultPrinter(query.fields, trimming: query.trimmedColumns, to: output, formats: self.formats)
-        _ = try self.run(draft, receive: printer.show)
+        _ = try self.batches.run(draft, receive: printer.show)
         try printer.finish()
     }
 
@@ -51,7 +27,7 @@ extension StatementRun {
     private func publish(_ draft: JobDraft) throws(QueryError) {
         var draft = draft
         draft.redirect(to: TableReference(connector: StandardConnector.output, format: "csv"))
-        guard let summary = try self.run(draft, receive: { _ in })?.summary else { return }
+        guard let summary = try self.batches.run(draft, receive: { _ in })?.summary else { return }
         let lines = (try? JobOutput(directory: summary.output).page(from: JobOutput.Place()).lines) ?? []
         let shown = lines.prefix(Self.publishedRowLimit + 1)
         let count = "\(Quantity.exact(summary.outputRecords)) \(summary.outputRecords == 1 ? "row" : "rows")"
@@ -68,7 +44,7 @@ extension StatementRun {
 
     /// Delivers rows of text without truncation.
     func show(_ names: [String], rows: [[String]]) throws(QueryError) {
-        if case .columns = self.results { return self.textRows = rows }
+        if case .columns = self.request.results { return self.batches.progress.textRows = rows }
         guard var output = self.output else { return }
         (output.rowLimit, output.widthLimit) = (nil, nil)
         let printer = try ResultPrinter(names.map { Field($0, .text) }, to: output, formats: self.formats)

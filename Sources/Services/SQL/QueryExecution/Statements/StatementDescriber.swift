@@ -5,7 +5,11 @@ internal import QueryPlan
 internal import SQLBinder
 internal import SQLSyntax
 
-extension StatementRun {
+/// The inference of the parameters and columns of a prepared statement.
+struct StatementDescriber: StatementComponent {
+    let binder: StatementBinder
+    var request: StatementRequest { self.binder.request }
+
     private static let parameterLimit = 65_535
 
     /// How long the binding of a statement without parameters is used for its execution.
@@ -41,7 +45,8 @@ extension StatementRun {
         statement.parameterPostgresTypes = statement.parameters.map { PostgresType($0.type) }
         guard let syntax else { return statement }
         if let stored {
-            statement.fields = stored.isSubscription ? try self.subscriptionFields(syntax) : stored.fields
+            let commands = StoredCommandRunner(self.binder.resolver)
+            statement.fields = stored.isSubscription ? try commands?.subscriptionFields(syntax) : stored.fields
             for (position, field) in (statement.fields ?? []).enumerated() {
                 statement.postgresTypes[position] = PostgresType(field)
             }
@@ -64,7 +69,7 @@ extension StatementRun {
             let (conversions, parameters) = (NullConversions(), PositionalParameters(values))
             var failure: QueryError?
             do {
-                _ = try conversions.observe { () throws(QueryError) in try self.bind(syntax, with: parameters) }
+                _ = try conversions.observe { () throws(QueryError) in try self.binder.bind(syntax, with: parameters) }
             } catch {
                 guard error.cause == .query else { throw error }
                 failure = error
@@ -120,7 +125,8 @@ extension StatementRun {
                 if values.isEmpty, !query.plan.tables.contains(where: { $0 is any KeyedTable }) {
                     self.session.statements.latest = (statement, draft, .now + Self.bindingLifetime)
                 }
-                if draft.inputs.isEmpty, self.scope?.tables.isEmpty != false, draft.members[0].record.results.isEmpty,
+                if draft.inputs.isEmpty, self.binder.resolver.scope?.tables.isEmpty != false,
+                    draft.members[0].record.results.isEmpty,
                     self.text.source.bytes.count <= limit.textBytes
                 {
                     self.session.statements.described =
@@ -143,7 +149,7 @@ extension StatementRun {
         with parameters: PositionalParameters
     ) throws(QueryError) -> (draft: JobDraft, inline: InlineQuery?) {
         let version = try self.session.planVersion()
-        let draft = try self.bind(syntax, with: parameters)
+        let draft = try self.binder.bind(syntax, with: parameters)
         let (query, bytes) = (draft.members[0].query, self.text.source.bytes)
         guard let inline = InlineQuery(query.plan) else { return (draft, nil) }
         if statement.fields ?? query.fields == query.fields,
@@ -193,7 +199,7 @@ extension Statement {
 
     fileprivate var textColumns: [String]? {
         switch self.kind {
-        case .describe: StatementRun.describedColumns
+        case .describe: ResultDelivery.describedColumns
         case .showTables: ["name"]
         case .explain: ["QUERY PLAN"]
         default: nil

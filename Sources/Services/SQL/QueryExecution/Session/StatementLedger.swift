@@ -8,64 +8,71 @@ internal import SQLSyntax
 internal import TableFormats
 internal import TableKit
 
-/// The statements of this run that write, and that a later run must not repeat.
-struct RecordedStatements {
-    /// The key of each statement in the ``BatchLedger``, by its offset.
-    var keys: [Int: String] = [:]
-
-    /// The missing files that this run writes again.
-    var rebuilt: Set<String> = []
+/// The record of the statements that write, which a later run must not repeat.
+final class StatementLedger: StatementComponent {
+    let request: StatementRequest
 
     /// The input of the streams that have ended, which is also that of the later statements.
     var upstream = UpstreamInput()
 
-    /// The output IDs of the skipped jobs, each of which is reported once.
-    var reported: Set<String> = []
-}
+    /// The tables of databases that earlier statements have written.
+    private var committedTables: Set<String> = []
 
-extension StatementRun {
+    /// The key of each statement in the ``BatchLedger``, by its offset.
+    private var keys: [Int: String] = [:]
+
+    /// The missing files that this run writes again.
+    private var rebuilt: Set<String> = []
+
+    /// The output IDs of the skipped jobs, each of which is reported once.
+    private var reported: Set<String> = []
+
+    init(_ request: StatementRequest) { self.request = request }
+
     private var recorder: BatchRecorder? { self.output == nil ? nil : self.session.options.streaming.batches }
 
     private func keys(of draft: JobDraft?) -> [String] {
-        draft?.members.compactMap { self.batches.keys[$0.offset] } ?? []
+        draft?.members.compactMap { self.keys[$0.offset] } ?? []
     }
 
     private func entry(of draft: JobDraft?) -> BatchLedger.Entry? {
         self.keys(of: draft).first.flatMap { self.recorder?.ledger[$0] }
     }
 
-    /// Whether the deferred statements are those of an earlier commit, which must not be combined with others.
-    var isRecordedJobComplete: Bool {
-        self.deferred?.isStream == false
-            && self.entry(of: self.deferred)?.keys.isSubset(of: self.keys(of: self.deferred)) == true
+    /// Returns whether the deferred statements are those of an earlier commit, which must not be combined with others.
+    func isComplete(_ deferred: JobDraft?) -> Bool {
+        deferred?.isStream == false && self.entry(of: deferred)?.keys.isSubset(of: self.keys(of: deferred)) == true
     }
 
     /// Returns whether an earlier run has finished a statement, which is then not bound, because its input may be gone.
-    func skipIfFinished(_ statement: Statement, writes: Bool) throws(QueryError) -> Bool {
+    ///
+    /// It first calls `runDeferred` if the deferred statements belong to another commit.
+    func skipIfFinished(
+        _ statement: Statement,
+        writes: Bool,
+        after deferred: JobDraft?,
+        _ runDeferred: () throws(QueryError) -> Void
+    ) throws(QueryError) -> Bool {
         guard let recorder else { return false }
         let (key, offset) = (recorder.nextKey(self.identity(of: statement)), statement.range.lowerBound)
-        self.batches.keys[offset] = key
+        self.keys[offset] = key
         guard writes else { return false }
         let entry = recorder.ledger[key]
-        if self.deferred?.isEndless == false, self.entry(of: self.deferred)?.outputID != entry?.outputID {
-            try self.runDeferred()
-        }
+        if deferred?.isEndless == false, self.entry(of: deferred)?.outputID != entry?.outputID { try runDeferred() }
         return self.skip(entry, at: offset)
     }
 
     private func skip(_ entry: BatchLedger.Entry?, at offset: Int) -> Bool {
-        guard let recorder, let entry, entry.isFinished, !entry.isOutdated(by: self.batches.upstream) else {
+        guard let recorder, let entry, entry.isFinished, !entry.isOutdated(by: self.upstream) else {
             return false
         }
-        if entry.intermediates.contains(where: {
-            self.batches.rebuilt.contains($0) || JobOutput(directory: $0).isMissing
-        }) {
-            self.batches.rebuilt.formUnion(entry.intermediates)
+        if entry.intermediates.contains(where: { self.rebuilt.contains($0) || JobOutput(directory: $0).isMissing }) {
+            self.rebuilt.formUnion(entry.intermediates)
             return false
         }
         let (name, observer) = (self.text.jobName(at: offset), self.session.observer)
         observer.log(.info, "the statement at \(name) finished in an earlier run; change its text to run it again")
-        if self.batches.reported.insert(entry.outputID).inserted {
+        if self.reported.insert(entry.outputID).inserted {
             observer.jobEnded(recorder.skip(entry, id: JobID(rawValue: name), name: name, output: ""))
         }
         return true
@@ -103,8 +110,8 @@ extension StatementRun {
         let (caller, keys) = (self.caller(ofJobAt: offset), self.keys(of: draft))
         if earlier == nil { try self.refuseRepetition(of: draft, recorder) }
         var job: FinishedJob?
-        defer { if let job, let key = keys.first { recorder.note(self.batches.upstream, of: key, after: job.summary) } }
-        guard earlier?.isFinished != true || earlier?.isOutdated(by: self.batches.upstream) != true,
+        defer { if let job, let key = keys.first { recorder.note(self.upstream, of: key, after: job.summary) } }
+        guard earlier?.isFinished != true || earlier?.isOutdated(by: self.upstream) != true,
             var attempt = recorder.attempt(keys, outputID: caller.outputID, warn: { caller.warn?($0) })
         else {
             job = try run()
@@ -128,8 +135,7 @@ extension StatementRun {
     }
 
     private func refuseRepetition(of draft: JobDraft, _ recorder: BatchRecorder) throws(QueryError) {
-        guard
-            let member = draft.members.first(where: { self.batches.keys[$0.offset].map(recorder.wasStreamed) == true })
+        guard let member = draft.members.first(where: { self.keys[$0.offset].map(recorder.wasStreamed) == true })
         else { return }
         throw QueryError(
             "job-failed",
@@ -144,5 +150,25 @@ extension StatementRun {
         let outer = ConnectorCaller.current ?? self.caller
         let id = BatchAttempt.current?.entry.outputID ?? outer.outputID.map { "\($0)-\(offset)" }
         return ConnectorCaller(outputID: id, warn: outer.warn, isCancelled: outer.isCancelled)
+    }
+
+    /// Returns the names of the tables of databases that a job writes.
+    private func databaseTables(of draft: JobDraft) -> Set<String> {
+        let targets = draft.targets.filter { self.formats.connector(of: $0.reference).traits.hasTypedRows }
+        return Set(targets.compactMap { $0.table?.name ?? $0.reference.paths.first })
+    }
+
+    func noteCommit(of draft: JobDraft) { self.committedTables.formUnion(self.databaseTables(of: draft)) }
+
+    func warnOfKeptRows(_ draft: JobDraft) {
+        guard self.session.options.settings.overwritesOutput else { return }
+        for name in self.databaseTables(of: draft).sorted() { self.notify(JobWarning.notOverwritten(name)) }
+    }
+
+    /// Names the tables whose rows a second run would write again after a failure.
+    func warnOfCommits() {
+        guard !self.committedTables.isEmpty else { return }
+        let names = self.committedTables.sorted().joined(separator: ", ")
+        self.notify("the output of earlier statements to \(names) was already committed, and remains")
     }
 }

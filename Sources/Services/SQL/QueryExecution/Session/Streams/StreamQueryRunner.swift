@@ -4,21 +4,21 @@ internal import Columns
 internal import ConnectorKit
 internal import CoreTypes
 internal import Engine
-internal import Environment
 internal import FluentSyntax
 internal import JobExecution
 internal import JobsCore
-internal import Platform
 internal import SQLBinder
 internal import SQLSyntax
 internal import TableKit
 internal import WorkerService
 
 /// The planning and running of streaming jobs.
-extension StatementRun {
-    private var options: QueryOptions { self.session.options }
+struct StreamQueryRunner: StatementComponent {
+    let progress: StatementProgress
+    let ledger: StatementLedger
+    var request: StatementRequest { self.ledger.request }
 
-    func planStream(_ draft: JobDraft) throws(QueryError) -> any PlannedStream {
+    func plan(_ draft: JobDraft) throws(QueryError) -> any PlannedStream {
         guard let backend = self.options.streams else {
             throw QueryError(
                 "unsupported",
@@ -26,32 +26,26 @@ extension StatementRun {
                 help: "use weir run or weir sql"
             )
         }
-        self.isValidating = true
+        self.progress.isValidating = true
         try SQLParser.refuseHints(in: self.text.source.bytes)
         for (name, view) in draft.members[0].views where view.source != self.text.source.bytes {
             do { try SQLParser.refuseHints(in: Array(view.source[view.range])) } catch {
                 throw QueryError(error.code, "in the view '\(name)': \(error.message)", help: error.help)
             }
         }
-        let formats = self.streamFormats
-        let generation = draft.identifiers.generation
-        let planned = try backend.plan(
-            StreamDraft(
-                draft,
-                text: self.text,
-                formats: formats,
-                connectors: self.session.connectors,
-                generation: generation
-            )
-        )
-        self.isValidating = false
+        let planned = try backend.plan(self.streamDraft(draft))
+        self.progress.isValidating = false
         return planned
+    }
+
+    func streamDraft(_ draft: JobDraft) -> StreamDraft {
+        StreamDraft(draft, text: self.text, formats: self.streamFormats, generation: draft.identifiers.generation)
     }
 
     /// Runs a stream until its input ends or it is stopped, or just records its plan if the statements are only being
     /// checked.
-    func runStream(_ draft: JobDraft) throws(QueryError) {
-        try self.refuseStream(draft)
+    func run(_ draft: JobDraft) throws(QueryError) {
+        try self.request.refuseStream(draft)
         var draft = draft
         let shown = draft.members.indices.filter { draft.members[$0].target == nil }
         guard shown.count <= 1 else {
@@ -65,11 +59,11 @@ extension StatementRun {
                 table: nil
             )
         }
-        let planned = try self.planStream(draft)
+        let planned = try self.plan(draft)
         let warnings = planned.explained.warnings.map { self.text.warning($0, at: draft.members[0].offset) }
         guard let output else {
-            self.findings.streams.append(planned.explained)
-            self.findings.streamWarnings += warnings
+            self.progress.findings.streams.append(planned.explained)
+            self.progress.findings.streamWarnings += warnings
             return
         }
         guard self.options.cluster == nil else {
@@ -81,20 +75,20 @@ extension StatementRun {
         }
         let query = draft.members.first { $0.target == nil && self.text.view == nil }?.query
         // An interactive query runs only for a short time, so the growth of its state does not matter.
-        for warning in warnings where query == nil { self.session.observer.log(.warning, warning.message) }
+        for warning in warnings where query == nil { self.notify(warning.message) }
         let result = try query.map { query throws(QueryError) in
             try StreamResult(query, updates: planned.updatesResult, to: output, formats: self.formats)
         }
-        try self.recordStreamed(draft)
+        try self.ledger.recordStreamed(draft)
         let summary = try self.run(planned, draft, result: result)
-        self.batches.upstream.add(summary.stream?.status)
+        self.ledger.upstream.add(summary.stream?.status)
         if summary.state != .failed { try result?.finish() } else { result?.hide() }
         switch summary.state {
         case .finished: return
         case .cancelled: throw .cancelled
         default:
             if summary.isReaderGone { throw QueryError("output", summary.failure, cause: .readerGone) }
-            self.jobFailure = self.text.failure(ofStream: summary.failure)
+            self.progress.jobFailure = self.text.failure(ofStream: summary.failure)
             throw QueryError("job-failed", summary.failure.inSQLTerms)
         }
     }
@@ -109,9 +103,9 @@ extension StatementRun {
         let stream = try planned.compile(resources)
         let warn: @Sendable (String) -> Void = { observer.log(.warning, "stream \(name): \($0)") }
         let distribution = try self.distribution(planned, draft, resources, note: warn)
-        self.warnOfKeptRows(draft)
+        self.ledger.warnOfKeptRows(draft)
         let endpoints = planned.endpoints(result: result, overwrites: options.settings.overwritesOutput)
-        let id = JobID(rawValue: "job-" + String(SystemEntropy().next() >> 32 | 1 << 31, radix: 16))
+        let id = JobID.random()
         let source = self.text.displayed
         let usesEventTime = draft.inputs.contains { $0.reference.watermark != nil }
         let view = self.text.view.map {
@@ -180,10 +174,8 @@ extension StatementRun {
     ) throws(QueryError) -> StreamDistribution? {
         let processCount = min(self.options.settings.workerCount ?? 1, resources.parallelism)
         guard processCount > 1 else { return nil }
-        guard WorkerPlan.tableBytes(of: draft) <= Self.sentTableBytesLimit else { throw Self.tablesTooLarge }
-        var description = JobDescription()
-        (description.sourceName, description.source) = (self.text.source.name, self.text.source.bytes)
-        description.jobName = planned.explained.name
+        if WorkerPlan.tableBytes(of: draft) > WorkerPlan.tableBytesLimit { throw WorkerPlan.tablesTooLarge }
+        var description = self.request.description(ofJob: planned.explained.name)
         description.plan = WorkerPlan.encoded(
             draft,
             text: self.text,
@@ -194,11 +186,8 @@ extension StatementRun {
                 generation: planned.generation
             )
         )
-        description.parameters = self.options.parameters
-        description.timeZones = self.session.zones.files
         (description.parallelism, description.threadCount) = (resources.parallelism, resources.threadCount)
         (description.memoryBytes, description.tableBytes) = (resources.memoryBytes, resources.tableBytes)
-        description.spillDirectory = resources.spillDirectory
         var settings = DistributedStream.Settings()
         (settings.processCount, settings.description) = (processCount, description)
         if let cluster = self.options.streamCluster {

@@ -29,20 +29,25 @@ extension QuerySession {
         try DeepStack.run {
             Result { () throws(QueryError) in try run.execute(try text.statements(), combinesWrites: true) }
         }.get()
-        guard let fields = run.findings.viewFields else {
+        guard let fields = run.progress.findings.viewFields else {
             let message = "the plan of a materialized view must not depend on the data"
-            throw QueryError("unsupported", message, help: run.findings.warning?.help ?? "")
+            throw QueryError("unsupported", message, help: run.progress.findings.warning?.help ?? "")
         }
-        return (fields, !run.findings.streams.isEmpty)
+        return (fields, !run.progress.findings.streams.isEmpty)
     }
 }
 
-extension StatementRun {
+/// The running of the job of a materialized view.
+struct ViewQueryRunner: StatementComponent {
+    let batches: BatchQueryRunner
+    let streams: StreamQueryRunner
+    var request: StatementRequest { self.batches.request }
+
     /// Runs the query of a materialized view, whose rows are stored in checkpoints.
     func run(_ view: ViewJob, _ draft: JobDraft) throws(QueryError) {
         var draft = draft
         draft.members[0].query.plan = draft.members[0].query.plan.unsorted
-        self.findings.viewFields = draft.members[0].query.fields
+        self.batches.progress.findings.viewFields = draft.members[0].query.fields
         guard draft.settings.stateTimeToLive == nil else {
             throw QueryError(
                 "unsupported",
@@ -56,20 +61,11 @@ extension StatementRun {
             let message = "the job of a materialized view needs checkpoints, and runs in one process"
             throw QueryError("unsupported", message, help: "use CREATE MATERIALIZED VIEW on a node")
         }
-        if draft.isStream { return try self.runStream(draft) }
+        if draft.isStream { return try self.streams.run(draft) }
         guard view.retain == nil else { throw ViewJob.retentionError }
-        self.isValidating = false
+        self.batches.progress.isValidating = false
         if let verifier = options.streams as? any ViewVerifier {
-            let (connectors, generation) = (self.session.connectors, draft.identifiers.generation)
-            return try verifier.verify(
-                batchView: StreamDraft(
-                    draft,
-                    text: self.text,
-                    formats: self.streamFormats,
-                    connectors: connectors,
-                    generation: generation
-                )
-            )
+            return try verifier.verify(batchView: self.streams.streamDraft(draft))
         }
         do { try self.runBatch(view, draft) } catch {
             throw error as? QueryError ?? QueryError("job-failed", "\(error)", cause: .permanent)
@@ -86,7 +82,7 @@ extension StatementRun {
         // The previous worker may have been lost after its commit.
         let existing = try store?.list()
         guard existing?.numbers.isEmpty != false else { return }
-        let job = try self.run(draft) { rows throws(QueryError) in
+        let job = try self.batches.run(draft) { rows throws(QueryError) in
             try writer.withLock { writer throws(QueryError) in try writer.add(ChangeBatch(rows)) }
         }
         guard job != nil, let store, let existing else { return }

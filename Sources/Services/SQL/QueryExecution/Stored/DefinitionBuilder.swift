@@ -1,8 +1,6 @@
 internal import CatalogCore
 internal import Columns
-internal import Environment
 internal import Expressions
-internal import Platform
 internal import QueryPlan
 internal import SQLBinder
 internal import SQLSyntax
@@ -10,14 +8,18 @@ internal import StreamFormats
 internal import TableFormats
 
 /// The `CREATE` statements of a stored catalog.
-extension StatementRun {
+struct DefinitionBuilder: StatementComponent {
+    let resolver: StatementResolver
+    let server: ServerCatalog
+    var request: StatementRequest { self.resolver.request }
+
     /// The number of times that a definition is bound while other statements change its inputs.
     private static let bindingLimit = 3
 
     /// The maximum number of columns that PostgreSQL's clients accept.
     private static let columnLimit = 1_664
 
-    func create(_ statement: Statement, _ server: ServerCatalog) throws(QueryError) {
+    func create(_ statement: Statement) throws(QueryError) {
         if case .createTable(let creation, let table) = statement.kind, table.options == nil {
             throw QueryError(
                 "unsupported",
@@ -27,22 +29,22 @@ extension StatementRun {
                 at: creation.name.range
             )
         }
-        guard server.isAdmin else { throw .needsAdmin(to: "change the catalog") }
-        try server.views.checkCanChangeCatalog()
+        guard self.server.isAdmin else { throw .needsAdmin(to: "change the catalog") }
+        try self.server.views.checkCanChangeCatalog()
         switch statement.kind {
         case .stored(.createSecret(let creation, let value)):
-            try server.store.update { state throws(QueryError) in
+            try self.server.store.update { state throws(QueryError) in
                 try state.createSecret(creation.name.key, value: value, creation.mode)
             }
         case .createSchema(let name, let isOptional):
             if isOptional, CatalogEnvironment.isDefault(name.key) { return }
-            try Self.checkIsOwn(schema: name)
-            try self.create(.schema, name, isOptional ? .skip : .fail, statement, server)
-        case .createTable(let new, _): try self.create(.table, new.name, new.mode, statement, server)
-        case .createView(let new, _, _): try self.create(.view, new.name, new.mode, statement, server)
-        case .createFunction(let new, _): try self.create(.function, new.name, new.mode, statement, server)
+            try StoredCommandRunner.checkIsOwn(schema: name)
+            try self.create(.schema, name, isOptional ? .skip : .fail, statement)
+        case .createTable(let new, _): try self.create(.table, new.name, new.mode, statement)
+        case .createView(let new, _, _): try self.create(.view, new.name, new.mode, statement)
+        case .createFunction(let new, _): try self.create(.function, new.name, new.mode, statement)
         case .stored(.createView(let new, _, _, _)):
-            try self.create(.materializedView, new.name, new.mode, statement, server)
+            try self.create(.materializedView, new.name, new.mode, statement)
         default: throw QueryError("internal", "the statement does not define an object")
         }
     }
@@ -51,20 +53,19 @@ extension StatementRun {
         _ kind: StoredObject.Kind,
         _ name: Name,
         _ mode: CreationMode,
-        _ statement: Statement,
-        _ server: ServerCatalog
+        _ statement: Statement
     ) throws(QueryError) {
         for attempt in 1...Self.bindingLimit {
-            let scope = self.use(try server.store.latest(), of: server)
-            (scope.isDefining, self.draft) = (true, JobDraft())
+            let scope = self.resolver.use(try self.server.store.latest(), of: self.server)
+            (scope.isDefining, self.resolver.draft) = (true, JobDraft())
             var (object, state) = (try self.newObject(kind, name, statement), scope.catalog)
             do throws(QueryError) {
                 if try state.needsCreation(kind, object.key, mode, text: object.definition.text) {
-                    try self.session.time.at(self.draft.nowMicroseconds).apply { () throws(QueryError) in
+                    try self.session.time.at(self.resolver.draft.nowMicroseconds).apply { () throws(QueryError) in
                         try self.resolve(&object, statement, scope)
                     }
                     guard !self.cancellation.isCancelled else { throw .cancelled }
-                    state = try server.store.update { state throws(QueryError) in
+                    state = try self.server.store.update { state throws(QueryError) in
                         try state.create(object, mode, boundIn: scope.catalog)
                     }
                 }
@@ -73,13 +74,18 @@ extension StatementRun {
                 throw error
             }
             if mode == .replace, let view = state[object.key], view.current != nil, view.pending == nil {
-                return try server.views.rebuildIfFailed(view, cancellation: self.cancellation, warn: self.notify)
+                return try self.server.views.rebuildIfFailed(view, cancellation: self.cancellation, warn: self.notify)
             }
             // A refresh that is under way is not the work of this statement.
             guard kind == .materializedView, let view = state[object.key], let pending = view.pending,
                 view.current == nil || mode == .replace && view.definition != pending.definition
             else { return }
-            return try server.views.wait(for: pending.id, of: view, cancellation: self.cancellation, warn: self.notify)
+            return try self.server.views.wait(
+                for: pending.id,
+                of: view,
+                cancellation: self.cancellation,
+                warn: self.notify
+            )
         }
     }
 
@@ -99,7 +105,7 @@ extension StatementRun {
         if kind.namespace == .relation, let schema = name.schema ?? environment.existingPath.first,
             !CatalogEnvironment.isDefault(schema)
         {
-            try Self.checkIsOwn(schema: Name(schema, at: name.range))
+            try StoredCommandRunner.checkIsOwn(schema: Name(schema, at: name.range))
             guard environment.schemas.contains(schema) else {
                 let help = "create it with CREATE SCHEMA"
                 throw QueryError("unknown-schema", "unknown schema '\(schema)'", help: help, at: name.range)
@@ -126,14 +132,9 @@ extension StatementRun {
     /// Binds a definition, and records its columns and dependencies.
     private func resolve(_ object: inout StoredObject, _ statement: Statement, _ scope: StoredScope) throws(QueryError)
     {
-        var context = BindingContext(
-            catalog: self.session.catalog,
-            resolver: self,
-            identifiers: self.draft.identifiers,
-            nowMicroseconds: self.draft.nowMicroseconds
-        )
-        context.clock = { SystemWallClock().millisecondsSince1970 * 1_000 }
-        if let server = self.session.server { context.listStored = { server.listing(of: scope.catalog) } }
+        var context = self.resolver.makeContext(for: self.resolver.draft)
+        context.parameters = [:]
+        context.listStored = { self.server.listing(of: scope.catalog) }
         context.warn = { self.notify($0.description) }
         context.evaluate = { _ throws(QueryError) in
             let help = "list the values of PIVOT with IN (…), and write LIMIT and OFFSET as constants"
@@ -168,26 +169,32 @@ extension StatementRun {
         object.definition.dependencies = scope.used.sorted { $0.key < $1.key }.map { .init($0, columnCount: $1) }
         guard case .stored(.createView(_, _, let options, let query)) = statement.kind else { return }
         object.definition.settings["timezone"] = self.session.settings.zone
-        object.pending = try self.generation(of: object, query, options: options, context, scope)
+        let builder = GenerationBuilder(
+            request: self.request,
+            draft: self.resolver.draft,
+            context: context,
+            scope: scope
+        )
+        object.pending = try builder.generation(of: object, query, options: options)
     }
 
     private func resolve(_ table: TableDefinition, isDeclared: Bool, in definition: inout Definition) throws(QueryError)
     {
         guard var reference = table.external else { return }
-        try self.scope?.checkAccess(to: reference)
+        try self.resolver.scope?.checkAccess(to: reference)
         // This checks the names of the connector and its options, and contacts nothing.
         _ = try self.streamFormats.isStreamOnly(reference)
         var fields = table.fields
         if !isDeclared, reference.fields == nil || reference.hasInferredFields {
             (reference.fields, reference.primaryKey, reference.watermark) = (nil, [], nil)
-            definition.inferred = try self.schema(of: reference, isWritten: false)
+            definition.inferred = try self.resolver.schema(of: reference, isWritten: false)
             if definition.inferred == nil {
-                definition.inferred = RowSchema(fields: try self.table(reference).fields)
+                definition.inferred = RowSchema(fields: try self.resolver.table(reference).fields)
             }
             fields = definition.inferred?.fields ?? []
         } else if reference.isOfFiles {
             // The paths of files can add columns. A table that cannot be read may still be meant for writing.
-            do { fields += try self.table(reference).fields.dropFirst(fields.count) } catch {
+            do { fields += try self.resolver.table(reference).fields.dropFirst(fields.count) } catch {
                 self.notify("the table cannot be read at the moment: \(error)")
             }
         }

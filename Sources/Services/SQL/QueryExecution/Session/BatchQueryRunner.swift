@@ -24,18 +24,11 @@ struct FinishedJob {
     }
 }
 
-extension StatementRun {
-    /// The maximum size of the in-memory tables that are sent to each worker process of a job.
-    static let sentTableBytesLimit = 8 << 20
-    private static let tablesReason =
-        "the in-memory tables that it reads exceed \(Quantity.memory(Int64(sentTableBytesLimit)))"
-    static let tablesTooLarge = QueryError(
-        "limit-exceeded",
-        "cannot send the query to the workers: \(tablesReason)",
-        help: "use a view, or write the rows to a file with COPY … TO 'name.parquet'"
-    )
-
-    private var options: QueryOptions { self.session.options }
+/// The planning and running of batch jobs.
+struct BatchQueryRunner: StatementComponent {
+    let progress: StatementProgress
+    let ledger: StatementLedger
+    var request: StatementRequest { self.ledger.request }
 
     func plan(
         _ draft: JobDraft,
@@ -78,9 +71,9 @@ extension StatementRun {
     /// Returns the number of worker processes of a job, or nil if it runs in this process.
     private func processCount(for draft: JobDraft) throws(QueryError) -> Int? {
         guard !self.options.isClusterWorker, let count = self.options.settings.workerCount else { return nil }
-        guard WorkerPlan.tableBytes(of: draft) > Self.sentTableBytesLimit else { return count }
-        guard self.options.cluster == nil else { throw Self.tablesTooLarge }
-        self.session.observer.log(.warning, "the query runs without worker processes: \(Self.tablesReason)")
+        guard WorkerPlan.tableBytes(of: draft) > WorkerPlan.tableBytesLimit else { return count }
+        guard self.options.cluster == nil else { throw WorkerPlan.tablesTooLarge }
+        self.notify("the query runs without worker processes: \(WorkerPlan.tablesReason)")
         return nil
     }
 
@@ -94,7 +87,7 @@ extension StatementRun {
         _ draft: JobDraft,
         receive: @escaping @Sendable (ColumnBatch) throws(QueryError) -> Void
     ) throws(QueryError) -> FinishedJob? {
-        try self.recording(draft) { () throws(QueryError) in try self.runJob(draft, receive: receive) }
+        try self.ledger.recording(draft) { () throws(QueryError) in try self.runJob(draft, receive: receive) }
     }
 
     private func runJob(
@@ -104,22 +97,19 @@ extension StatementRun {
         let planned = try self.plan(draft, receive: receive)
         let offset = draft.members[0].offset
         guard self.output != nil else {
-            self.findings.plans.append(ExplainedJob(name: self.text.jobName(at: offset), graph: planned.graph))
+            self.progress.findings.plans.append(ExplainedJob(name: self.text.jobName(at: offset), graph: planned.graph))
             return nil
         }
-        self.warnOfKeptRows(draft)
+        self.ledger.warnOfKeptRows(draft)
         let job = planned.makeJob(text: self.text, at: offset)
-        let id = JobID(rawValue: "job-" + String(SystemEntropy().next() >> 32 | 1 << 31, radix: 16))
-        let observer = self.session.observer
+        let (id, observer, caller) = (JobID.random(), self.session.observer, self.ledger.caller(ofJobAt: offset))
         let summary: JobSummary
         if planned.resources.isDistributed {
-            let driver = try self.caller(ofJobAt: offset).run { () throws(QueryError) in
-                try self.makeDriver(job, id: id, planned, draft)
-            }
+            let driver = try caller.run { () throws(QueryError) in try self.makeDriver(job, id: id, planned, draft) }
             observer.jobStarted(job.name) { driver.snapshot() }
             summary = self.cancellation.running(driver.run) { driver.cancel() }
         } else {
-            let driver = self.caller(ofJobAt: offset).run {
+            let driver = caller.run {
                 LocalJob(id: id, graph: job, threadCount: self.options.threadCount, trace: self.options.trace)
             }
             observer.jobStarted(job.name) { driver.snapshot() }
@@ -127,9 +117,11 @@ extension StatementRun {
         }
         observer.jobEnded(summary)
         guard summary.state == .finished else { throw self.error(of: summary, job) }
-        self.writtenRows = summary.outputRecords
-        if case .columns = self.results, let warning = summary.skippedRecordsWarning { observer.log(.warning, warning) }
-        self.committedTables.formUnion(self.databaseTables(of: draft))
+        self.progress.writtenRows = summary.outputRecords
+        if case .columns = self.request.results, let warning = summary.skippedRecordsWarning {
+            observer.log(.warning, warning)
+        }
+        self.ledger.noteCommit(of: draft)
         let reported = summary.operators.map { stage in
             let busy = 1_000 * (stage.busyMicroseconds ?? 0)
             return StageMeasurement(
@@ -145,22 +137,12 @@ extension StatementRun {
         )
     }
 
-    /// The caller that connectors see while the statements run.
-    var caller: ConnectorCaller {
-        let (observer, cancellation) = (self.session.observer, self.cancellation)
-        return ConnectorCaller(
-            outputID: self.options.cluster?.options.outputID,
-            warn: { observer.log(.warning, $0) },
-            isCancelled: { cancellation.isCancelled }
-        )
-    }
-
     /// Runs a query with a small result in this process, without reporting it as a job.
     func rows(of plan: LogicalPlan, _ identifiers: PlanIdentifiers, at offset: Int) throws(QueryError) -> [ColumnBatch]
     {
-        let message = "the values of the pivot exceed \(Quantity.memory(Int64(Self.sentTableBytesLimit)))"
+        let message = "the values of the pivot exceed \(Quantity.memory(Int64(WorkerPlan.tableBytesLimit)))"
         let tooLarge = QueryError("limit-exceeded", message, help: "use shorter values as column names")
-        let rows = CollectedRows(limitBytes: Self.sentTableBytesLimit, error: tooLarge)
+        let rows = CollectedRows(limitBytes: WorkerPlan.tableBytesLimit, error: tooLarge)
         let resources = self.resources(processCount: nil)
         let graph = try QueryPlanner.plan([(plan, true)], identifiers: identifiers, options: resources.planning)
         let job = PlannedQuery(graph: graph, destinations: [.callback(rows.add)], resources: resources).makeJob(
@@ -174,26 +156,21 @@ extension StatementRun {
     }
 
     private func error(of summary: JobSummary, _ job: QueryJob) -> QueryError {
-        // A worker process sends its error as rendered text, whereas the sinks and the coordinator send a plain message.
+        // A worker process sends its error as rendered text, but the sinks and the coordinator send a plain message.
         if job.firstError == nil, summary.failure.hasPrefix(self.text.source.name + ":") {
-            self.jobFailure = QueryFailure(text: summary.failure, diagnostic: nil, isRefusal: false)
+            self.progress.jobFailure = QueryFailure(text: summary.failure, diagnostic: nil, isRefusal: false)
         }
         return job.error(of: summary)
     }
 
     /// Returns the description of a job that is sent to worker processes.
     func description(of planned: PlannedQuery, _ draft: JobDraft) -> JobDescription {
-        var description = JobDescription()
-        (description.sourceName, description.source) = (self.text.source.name, self.text.source.bytes)
-        description.jobName = self.text.jobName(at: draft.members[0].offset)
+        var description = self.request.description(ofJob: self.text.jobName(at: draft.members[0].offset))
         description.plan = WorkerPlan.encoded(draft, text: self.text, digest: WorkerPlan.digest(of: planned.graph))
-        description.parameters = self.options.parameters
-        description.timeZones = self.session.zones.files
         description.parallelism = planned.resources.planning.parallelism
         description.memoryBytes = Int64(planned.resources.planning.memoryBytes)
         description.tableBytes = planned.resources.tableBytes
         description.threadCount = planned.resources.threadCount
-        description.spillDirectory = self.options.spillDirectory
         if self.options.cluster != nil { description.spaceMilliseconds = ClusterRunOptions.spaceMilliseconds }
         return description
     }
@@ -237,4 +214,22 @@ extension QueryJob {
         if summary.isReaderGone { return QueryError("output", summary.failure, cause: .readerGone) }
         return self.firstError ?? QueryError("job-failed", summary.failure.inSQLTerms)
     }
+}
+
+extension JobID {
+    static func random() -> JobID {
+        JobID(rawValue: "job-" + String(SystemEntropy().next() >> 32 | 1 << 31, radix: 16))
+    }
+}
+
+extension WorkerPlan {
+    /// The maximum size of the in-memory tables that are sent to each worker process of a job.
+    static let tableBytesLimit = 8 << 20
+    fileprivate static let tablesReason =
+        "the in-memory tables that it reads exceed \(Quantity.memory(Int64(tableBytesLimit)))"
+    static let tablesTooLarge = QueryError(
+        "limit-exceeded",
+        "cannot send the query to the workers: \(tablesReason)",
+        help: "use a view, or write the rows to a file with COPY … TO 'name.parquet'"
+    )
 }
