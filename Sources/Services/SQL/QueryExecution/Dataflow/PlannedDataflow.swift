@@ -6,8 +6,6 @@ internal import JobExecution
 package import JobPlan
 internal import JobsCore
 internal import QueryPlan
-internal import Storage
-internal import WireFormat
 package import WorkerService
 
 /// A batch dataflow that has been planned as query stages.

@@ -1,7 +1,6 @@
 internal import Columns
 internal import ConnectorKit
 internal import CoreTypes
-internal import Environment
 internal import FluentSyntax
 internal import JobExecution
 internal import JobsCore

@@ -1,7 +1,6 @@
 internal import CatalogCore
 internal import Columns
 internal import Expressions
-internal import FluentSyntax
 internal import QueryPlan
 internal import SQLBinder
 internal import SQLSyntax

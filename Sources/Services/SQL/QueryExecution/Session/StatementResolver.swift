@@ -2,7 +2,6 @@ internal import CatalogCore
 internal import Columns
 internal import ConnectorKit
 internal import CoreTypes
-internal import Environment
 internal import FluentSyntax
 internal import JobExecution
 internal import Platform

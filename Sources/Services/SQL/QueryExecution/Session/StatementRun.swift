@@ -1,14 +1,11 @@
-internal import Expressions
 internal import Columns
 internal import CoreTypes
 internal import FluentSyntax
 internal import JobExecution
-internal import JobsCore
 internal import QueryPlan
 internal import SQLBinder
 internal import SQLSyntax
 internal import Synchronization
-internal import TableFormats
 
 /// The execution of one batch of statements in order, which defers the writes that can run as one job.
 final class StatementRun: StatementComponent {

@@ -1,5 +1,4 @@
 internal import Columns
-internal import ConnectorKit
 internal import CoreTypes
 internal import Expressions
 internal import JobExecution

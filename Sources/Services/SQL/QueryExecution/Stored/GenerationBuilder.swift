@@ -1,8 +1,6 @@
 internal import CatalogCore
 internal import Columns
 internal import CoreTypes
-internal import Environment
-internal import JobExecution
 internal import JobsCore
 internal import Platform
 internal import SQLBinder

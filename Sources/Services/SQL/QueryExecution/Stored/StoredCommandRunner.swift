@@ -1,7 +1,5 @@
 internal import CatalogCore
 internal import Columns
-internal import FluentSyntax
-internal import JobExecution
 internal import SQLBinder
 internal import SQLSyntax
 

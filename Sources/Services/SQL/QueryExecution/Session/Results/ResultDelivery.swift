@@ -1,5 +1,4 @@
 internal import Columns
-internal import ConnectorKit
 internal import CoreTypes
 package import JobExecution
 internal import JobsCore

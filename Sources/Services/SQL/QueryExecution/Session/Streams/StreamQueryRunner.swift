@@ -1,12 +1,10 @@
-internal import TableFormats
-internal import QueryPlan
 internal import Columns
 internal import ConnectorKit
 internal import CoreTypes
-internal import Engine
 internal import FluentSyntax
 internal import JobExecution
 internal import JobsCore
+internal import QueryPlan
 internal import SQLBinder
 internal import SQLSyntax
 internal import TableKit

@@ -1,4 +1,3 @@
-internal import Columns
 internal import SQLBinder
 internal import SQLSyntax
 internal import StreamFormats
