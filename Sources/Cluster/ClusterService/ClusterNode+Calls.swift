@@ -5,7 +5,6 @@ import FoundationEssentials
 import NIOCore
 import Platform
 import RaftCore
-import Synchronization
 
 /// Requests to replicated groups, from clients of this node and from other nodes.
 extension ClusterNode {
@@ -24,7 +23,7 @@ extension ClusterNode {
         _ request: GroupRequest,
         group: String
     ) throws(ClusterError) -> [UInt8] {
-        let reply = PendingReply()
+        let reply = AwaitedValue<Result<[UInt8], ClusterError>>()
         self.post { $0.call(request, group: group, reply.give) }
         return try reply.take().get()
     }
@@ -274,24 +273,6 @@ extension ClusterNode {
             guard let call = self.calls[number] else { continue }
             let isKnown = call.place == .waiting || !call.request.isCommand
             self.finish(number, .failure(isKnown ? .unavailable(group: call.group) : .unknownOutcome))
-        }
-    }
-}
-
-/// A reply that the event loop passes to a waiting thread.
-final class PendingReply: Sendable {
-    private let result = Mutex<Result<[UInt8], ClusterError>?>(nil)
-    private let wakeup = Wakeup()
-
-    func give(_ result: Result<[UInt8], ClusterError>) {
-        self.result.withLock { $0 = result }
-        self.wakeup.signal()
-    }
-
-    func take() -> Result<[UInt8], ClusterError> {
-        while true {
-            if let result = self.result.withLock({ $0 }) { return result }
-            self.wakeup.wait()
         }
     }
 }

@@ -2,6 +2,7 @@ import ClusterMessages
 package import ClusterCore
 package import CoreTypes
 import FoundationEssentials
+internal import Platform
 
 /// A pending request to a specific node.
 struct NodeRequest {
@@ -45,7 +46,7 @@ extension ClusterNode {
         _ service: ServiceKind,
         milliseconds: Int64
     ) -> [Result<[UInt8], ClusterError>] {
-        let replies = requests.map { _ in PendingReply() }
+        let replies = requests.map { _ in AwaitedValue<Result<[UInt8], ClusterError>>() }
         self.post { own in
             for (request, reply) in zip(requests, replies) {
                 own.ask(request, of: node, service, milliseconds: milliseconds, reply.give)

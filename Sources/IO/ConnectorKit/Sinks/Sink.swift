@@ -82,6 +82,14 @@ public protocol SinkWriter: AnyObject {
     func discard()
 }
 
+extension SinkWriter {
+    package func write(all bytes: [UInt8]) throws(ConnectorError) {
+        try unsafe bytes.withUnsafeBufferPointer { bytes throws(ConnectorError) in
+            try unsafe self.write(UnsafeRawBufferPointer(bytes))
+        }
+    }
+}
+
 /// A finished partition that has not been committed yet.
 public struct SinkPart: Hashable, Sendable {
     public let partition: Int

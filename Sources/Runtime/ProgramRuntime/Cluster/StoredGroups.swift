@@ -2,7 +2,6 @@ internal import ClusterCore
 internal import ClusterService
 internal import Platform
 internal import RaftKV
-internal import Synchronization
 
 /// The Raft groups of a program without a cluster, stored in a directory.
 ///
@@ -57,33 +56,8 @@ final class StoredGroups: GroupAccess {
     private func wait(
         for body: @escaping @Sendable (ClusterNode) async throws(ClusterError) -> Void
     ) throws(ClusterError) {
-        let completion = Completion()
-        // tidy:allow bridges to a thread that waits
-        Task { [node] in
-            do throws(ClusterError) {
-                try await body(node)
-                completion.finish(.success(()))
-            } catch {
-                completion.finish(.failure(error))
-            }
-        }
-        try completion.wait().get()
-    }
-}
-
-private final class Completion: Sendable {
-    private let result = Mutex<Result<Void, ClusterError>?>(nil)
-    private let wakeup = Wakeup()
-
-    func finish(_ result: Result<Void, ClusterError>) {
-        self.result.withLock { $0 = result }
-        self.wakeup.signal()
-    }
-
-    func wait() -> Result<Void, ClusterError> {
-        while true {
-            if let result = self.result.withLock({ $0 }) { return result }
-            self.wakeup.wait()
-        }
+        try AwaitedValue { [node] () async -> Result<Void, ClusterError> in
+            do throws(ClusterError) { return .success(try await body(node)) } catch { return .failure(error) }
+        }.take().get()
     }
 }

@@ -1,7 +1,6 @@
 package import ClusterService
 package import DataCore
 package import Platform
-internal import Synchronization
 
 /// An interface to the transactional store, which is either local to this process or replicated across a cluster.
 ///
@@ -92,38 +91,20 @@ extension DataLog {
     }
 
     package func askNodesAndWait(_ request: [UInt8]) throws(ClusterError) -> [[UInt8]] {
-        let replies = Awaited<[[UInt8]]>()
+        let replies = AwaitedValue<Result<[[UInt8]], ClusterError>>()
         self.askNodes(request, replies.give)
         return try replies.take().get()
     }
 
     package func commitAndWait(_ transaction: DataTransaction) throws(ClusterError) -> DataOutcome {
-        let reply = Awaited<DataOutcome>()
+        let reply = AwaitedValue<Result<DataOutcome, ClusterError>>()
         self.commit([DataRequest(transaction, reply.give)])
         return try reply.take().get()
     }
 
     package func askAndWait(_ query: DataQuery) throws(ClusterError) -> [UInt8] {
-        let reply = Awaited<[UInt8]>()
+        let reply = AwaitedValue<Result<[UInt8], ClusterError>>()
         self.ask(query, reply.give)
         return try reply.take().get()
-    }
-}
-
-/// A one-shot result that a thread can block on until it is available.
-final class Awaited<Value: Sendable>: Sendable {
-    private let result = Mutex<Result<Value, ClusterError>?>(nil)
-    private let wakeup = Wakeup()
-
-    func give(_ result: Result<Value, ClusterError>) {
-        self.result.withLock { $0 = result }
-        self.wakeup.signal()
-    }
-
-    func take() -> Result<Value, ClusterError> {
-        while true {
-            if let result = self.result.withLock({ $0 }) { return result }
-            self.wakeup.wait()
-        }
     }
 }

@@ -1,6 +1,7 @@
 internal import ClusterCore
 package import ClusterService
 package import DataCore
+internal import Platform
 internal import Synchronization
 
 /// The on-disk transactional store of a standalone program, implemented as a single-node cluster that accepts no
@@ -19,7 +20,7 @@ package final class StoredDataLog: DataLog {
         self.node = ClusterNode(configuration: .alone(in: directory), services: [.data], log: { logFilter($0) })
         self.log = ClusterDataLog(self.node)
         do throws(ClusterError) {
-            let started = Awaited<Void>()
+            let started = AwaitedValue<Result<Void, ClusterError>>()
             // tidy:allow bridges to a blocking thread
             Task { [node] in
                 do throws(ClusterError) {
@@ -43,7 +44,7 @@ package final class StoredDataLog: DataLog {
     /// All committed data is already on disk.
     package func close() {
         self.log.stop()
-        let ended = Awaited<Void>()
+        let ended = AwaitedValue<Result<Void, ClusterError>>()
         // tidy:allow bridges to a blocking thread
         Task { [node] in
             await node.stop()

@@ -74,14 +74,6 @@ final class FolderStreamWriter: StreamWriter {
     }
 }
 
-extension SinkWriter {
-    func write(all bytes: [UInt8]) throws(ConnectorError) {
-        try unsafe bytes.withUnsafeBufferPointer { bytes throws(ConnectorError) in
-            try unsafe self.write(UnsafeRawBufferPointer(bytes))
-        }
-    }
-}
-
 extension OutputDirectory {
     /// Commits the remaining drafts of a ``FolderStreamWriter``'s token, or returns false if its list is already gone.
     func publishFolders(listedIn token: String, pending: PendingParts) throws(ConnectorError) -> Bool {

@@ -41,19 +41,10 @@ final class GatheredSink: ForwardingSink {
             case .finished:
                 throw ConnectorError(.internal, retry: .never, "a worker wrote to a part that it had already finished")
             case .written(let writer):
-                try unsafe piece.bytes.withUnsafeBytes { bytes in
-                    Result { () throws(ConnectorError) in try unsafe writer.write(bytes) }
-                }.get()
+                try writer.write(all: piece.bytes)
                 return true
             case .kept(_, let run):
-                var rest = piece.bytes[...]
-                while !rest.isEmpty {
-                    let block = Array(rest.prefix(SpillLimits.blockBytes))
-                    rest = rest.dropFirst(block.count)
-                    try unsafe block.withUnsafeBytes { bytes in
-                        Result { () throws(SpillError) in try unsafe run.append(bytes) }
-                    }.get()
-                }
+                try run.append(all: piece.bytes)
                 return false
             }
         }

@@ -11,23 +11,12 @@ package final class DelegatedStreams: Sendable {
     /// A handle with which the program's top-level code waits for or cancels a stream.
     package final class Ticket: Sendable {
         package let number: UInt64
-        private let outcome = Mutex<ProgramResult??>(nil)
-        private let wakeup = Wakeup()
+        fileprivate let outcome = AwaitedValue<ProgramResult?>()
 
         fileprivate init(_ number: UInt64) { self.number = number }
 
-        fileprivate func complete(_ result: ProgramResult?) {
-            self.outcome.withLock { $0 = .some(result) }
-            self.wakeup.signal()
-        }
-
         /// Blocks until the stream has ended, and returns its result or nil if its worker reported none.
-        package func wait() -> ProgramResult? {
-            while true {
-                if let result = self.outcome.withLock({ $0 }) { return result }
-                self.wakeup.wait()
-            }
-        }
+        package func wait() -> ProgramResult? { self.outcome.take() }
     }
 
     private struct State {
@@ -56,7 +45,7 @@ package final class DelegatedStreams: Sendable {
             state.lastNumber += 1
             let ticket = Ticket(known ?? state.lastNumber)
             guard !state.isClosed else {
-                ticket.complete(nil)
+                ticket.outcome.give(nil)
                 return ticket
             }
             if known == nil {
@@ -86,7 +75,7 @@ package final class DelegatedStreams: Sendable {
             state.isEvaluated = false
             return exchange(&state.tickets, with: [])
         }
-        for ticket in tickets { ticket.complete(nil) }
+        for ticket in tickets { ticket.outcome.give(nil) }
     }
 
     // MARK: The supervising run
@@ -103,7 +92,7 @@ package final class DelegatedStreams: Sendable {
             state.open.removeAll { $0.number == number }
             return state.tickets.firstIndex { $0.number == number }.map { state.tickets.remove(at: $0) }
         }
-        ticket?.complete(result)
+        ticket?.outcome.give(result)
     }
 
     /// Ends all current and future streams once it is known that no more workers will be started.
@@ -112,6 +101,6 @@ package final class DelegatedStreams: Sendable {
             (state.open, state.isClosed) = ([], true)
             return exchange(&state.tickets, with: [])
         }
-        for ticket in tickets { ticket.complete(result) }
+        for ticket in tickets { ticket.outcome.give(result) }
     }
 }

@@ -146,11 +146,9 @@ package final class ShuffleFileWriter {
         try self.write()
         let index = ShuffleFile.index(self.blocks, label: label)
         let bytes = index + ShuffleFile.trailer(of: index)
-        // `withUnsafeBytes` does not preserve the error's type, so return the error in a `Result`.
-        let outcome = unsafe bytes.withUnsafeBytes { bytes in
-            Result { () throws(SpillError) in try unsafe self.append(bytes) }
+        try unsafe bytes.withUnsafeBufferPointer { bytes throws(SpillError) in
+            try unsafe self.append(UnsafeRawBufferPointer(bytes))
         }
-        try outcome.get()
         do throws(EnvironmentError) {
             try self.disk.rename(self.path, to: path)
         } catch {

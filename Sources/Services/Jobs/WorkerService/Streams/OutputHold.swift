@@ -139,25 +139,12 @@ struct HeldRecords {
         guard self.bytes.count >= Self.memoryLimit, let spill = self.spill else { return }
         do throws(SpillError) {
             if self.run == nil { self.run = try spill.makeRun() }
-            if let run = self.run { try Self.write(self.bytes, to: run) }
+            try self.run?.append(all: self.bytes)
         } catch {
             throw Self.failure(error)
         }
         self.pieceSizes.append(self.bytes.count)
         self.bytes.removeAll(keepingCapacity: true)
-    }
-
-    private static func write(_ bytes: [UInt8], to run: any SpillRunWriter) throws(SpillError) {
-        // `withUnsafeBytes` does not preserve the error's type, so return the error in a `Result`.
-        let result = unsafe bytes.withUnsafeBytes { bytes in
-            Result { () throws(SpillError) in
-                for start in stride(from: 0, to: bytes.count, by: SpillLimits.blockBytes) {
-                    let end = min(start + SpillLimits.blockBytes, bytes.count)
-                    try unsafe run.append(UnsafeRawBufferPointer(rebasing: bytes[start..<end]))
-                }
-            }
-        }
-        try result.get()
     }
 
     /// Replaces the block's content with the next records, or returns false if there are none.
@@ -203,6 +190,18 @@ struct HeldRecords {
 
     private static func failure(_ error: SpillError) -> ConnectorError {
         ConnectorError(.external, retry: .never, error.message)
+    }
+}
+
+extension SpillRunWriter {
+    /// Appends any number of bytes, in blocks of the maximum size.
+    package func append(all bytes: [UInt8]) throws(SpillError) {
+        for start in stride(from: 0, to: bytes.count, by: SpillLimits.blockBytes) {
+            try unsafe bytes[start...].prefix(SpillLimits.blockBytes).withUnsafeBufferPointer {
+                block throws(SpillError) in
+                try unsafe self.append(UnsafeRawBufferPointer(block))
+            }
+        }
     }
 }
 
