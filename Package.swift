@@ -732,8 +732,8 @@ let testTargets: [Target] = [
         [
             "ProgramRuntime", "ClusterService", "ConnectorCatalog", "ConnectorKit", "JobsCore", "CoreTypes",
             "Credentials", "Environment", "FluentSyntax", "JobPlan", "JobExecution", "Platform", "ClusterCore",
-            "RaftKV",
-            "ActorSimulation", "Telemetry", "SeedKit",
+            "RaftKV", "ActorSimulation", "Telemetry", "SeedKit", "Columns", "Engine", "EngineTestKit", "StreamFormats",
+            "TableFormats", "TableKit", "WorkerService",
         ]
     ),
     tests(

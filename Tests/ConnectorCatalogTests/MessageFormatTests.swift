@@ -173,7 +173,6 @@ private final class MemoryLog: ConnectorFactory, LogSource, LogReader, StreamSin
     func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader { throw self.unused }
     func makeLogReader(wake: @escaping @Sendable () -> Void) -> any LogReader { self }
     func makeStreamReader(wake: @escaping @Sendable () -> Void) -> any StreamReader { self }
-    func logWarnings(to log: @escaping @Sendable (String) -> Void) {}
     func add(_ splits: [StreamSplit]) {}
     func setPaused(_ split: Int, _ isPaused: Bool) {}
     func endPosition(of split: Int) -> Int64? { Int64(self.records.count) }

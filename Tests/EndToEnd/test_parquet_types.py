@@ -1,4 +1,4 @@
-"""Checks the types that SQL writes to Parquet.
+"""Checks the types that SQL writes to Parquet, and the errors in its rows.
 
 Running this file as a program, with the binary of release 5b432a24, recorded Tests/Released/wide-parquet.
 """
@@ -102,6 +102,25 @@ class ParquetTypes(test_file_output.WithFiles):
             self.assertEqual(self.weir("sql", f"FROM '{folder}/types.parquet'", *options).stderr.count("has nanoseconds"), 1)
         exact = self.weir("sql", f"SELECT count(*) FROM '{folder}/types.parquet'; FROM '{folder}/int96.parquet'")
         self.assertNotIn("nanoseconds", exact.stderr)
+
+
+class ParquetErrors(test_file_output.WithFiles):
+    def test_a_stream_reports_the_row_of_an_error_as_a_batch_job_does(self):
+        self.weir("sql", "COPY (SELECT i AS ts, 3 - i AS n FROM range(6) t(i)) TO 'in.parquet'")
+        source, division = """(distributed-files "in.parquet" :format 'parquet)""", "(/ 6 (get row :n))"
+        programs = {
+            "stream": f"(define-stream-processor p :source {source} :sink (stdout) :time :ts (map (lambda (row) {division})))",
+            "batch": f"""(define-mapreduce p :input {source} :output (stdout) :map (lambda (key row) (emit 1 {division})))
+                         (submit-job p)""",
+        }
+        for name, text in programs.items():
+            with self.subTest(name):
+                (self.root / f"{name}.fl").write_text(text)
+
+                error = self.weir("run", f"{name}.fl", code=1).stderr
+
+                self.assertIn("row 4 of in.parquet", error)
+                self.assertNotIn("offset", error)
 
 
 if __name__ == "__main__":

@@ -24,10 +24,10 @@ struct ParquetRecordTests {
         }
     }
 
-    private func source(_ scratch: Scratch, _ options: [String: String] = [:]) throws -> any DecodingSource {
+    private func source(_ scratch: Scratch, _ options: [String: String] = [:]) throws -> any Source {
         let options = options.merging(["format": "parquet"]) { first, _ in first }.mapValues { SettingValue.string($0) }
         let call = ConnectorSettings(name: "distributed-files", arguments: [.string(scratch.path)], options: options)
-        return try #require(try TypedRecords.source(call, of: FilesConnector()) as? any DecodingSource)
+        return try #require(try TypedRecords.source(call, of: FilesConnector()))
     }
 
     /// Returns the lines of all splits, or the error.
@@ -74,7 +74,8 @@ struct ParquetRecordTests {
             ([:], "total", "set :decimals 'text"), ([:], "totl", "did you mean 'total'?"),
         ]
         for (options, field, expected) in cases {
-            let text = self.text(of: try self.source(scratch, options).reading([field], required: [field]))
+            let projected = try self.source(scratch, options).capabilities.variants.projected?([field], [field])
+            let text = self.text(of: try #require(projected))
 
             #expect(text.contains(expected))
         }
@@ -97,7 +98,7 @@ struct ParquetRecordTests {
         let source = try self.source(scratch)
 
         let isComplete = self.text(of: source, splitBytes: 10_000) == (0..<count).map { "{\"n\":\($0)}\n" }.joined()
-        let record = try source.record(at: 68_000 << 18 + 12, in: reference.paths[0])
+        let record = try source.capabilities.findRecord?(68_000 << 18 + 12, reference.paths[0])
 
         #expect(isComplete)
         #expect(record?.row == 68_002)
