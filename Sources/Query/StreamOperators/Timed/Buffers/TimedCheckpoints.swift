@@ -37,9 +37,6 @@ final class TimedCheckpoints {
         self.keys = keys
     }
 
-    /// The greatest watermark that has been restored.
-    var restoredWatermark: Int64 { self.restoredWatermarks.reduce(.min) { max($0, $1 ?? .min) } }
-
     private var headerName: String { self.name + "-header" }
 
     func owns(piece: String) -> Bool { piece == self.name || piece == self.headerName }
