@@ -76,6 +76,24 @@ class IcebergChanges(lake.WithCatalog):
         self.resume(text=INPUT + table("id BIGINT") + "INSERT INTO t SELECT id FROM input;")
         self.assertEqual(self.ids(), [1, 2])
 
+    def test_declared_floats_and_uuids_keep_their_types(self):
+        key, declared = "A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11", table("id BIGINT, rating REAL, u UUID")
+        condition = f"rating = 4.1 AND rating >= 4.1 AND u = '{key}'"
+
+        self.rows(declared + f"INSERT INTO t SELECT 1, 4.1::DOUBLE, '{key}'")
+
+        self.assertEqual([field["type"] for field in self.metadata["schemas"][0]["fields"]], ["long", "float", "uuid"])
+        self.assertEqual(self.ids(condition), [1])
+        self.assertEqual(len(self.rows(declared + f"SELECT id FROM t WHERE {condition}")), 1)
+        self.assertEqual(len(self.rows(f"SELECT id FROM iceberg_scan('shop.t') WHERE {condition}")), 1)
+
+    def test_narrow_declarations_append_to_a_table_with_wide_columns(self):
+        self.rows(table("id BIGINT, rating DOUBLE, u TEXT") + "INSERT INTO t SELECT 1, 4.1, 'a'")
+
+        self.rows(table("id BIGINT, rating REAL, u UUID") + "INSERT INTO t SELECT 2, 4.1, 'b'")
+
+        self.assertEqual(self.ids("rating = 4.1"), [1, 2])
+
     def test_a_batch_job_commits_nothing_if_its_column_is_replaced(self):
         self.once(lambda commit: self.alter(column(3, "v")) or commit())
         self.refuses(table("id BIGINT, v BIGINT") + "INSERT INTO t VALUES (1, 2)", "'v' was replaced")

@@ -146,7 +146,7 @@ package final class IcebergConnector: TableConnector {
                 guard var schema = declared else { return RowSchema(fields: columns.map(\.field)) }
                 for (index, source) in try ScannedTable.sources(of: schema.fields, in: columns).enumerated() {
                     let stored = columns[source].field
-                    schema.fields[index].narrow = stored.narrow.cast(from: stored.type, to: schema.fields[index].type)
+                    if stored.type == schema.fields[index].type { schema.fields[index].narrow = stored.narrow }
                 }
                 return schema
             }

@@ -311,8 +311,10 @@ extension Binder {
             // Released queries concatenate text with the text of a list, but they cannot contain a list literal.
             let canAppend =
                 isListText || other.type == .null || [SQLType.list(.text), .list(.null)].contains(list.type)
-            if other.type == .text, !isListText, self.dialect == .weir, !self.nested.isInMacro {
-                self.warnOfListAndText(appends: canAppend && self.nested.hasListLiteral, at: self.range(of: syntax))
+            if other.type == .text, canAppend, !isListText, self.dialect == .weir, !self.nested.isInMacro,
+                self.nested.hasListLiteral || side == 0
+            {
+                self.warnOfListAndText(appends: self.nested.hasListLiteral, at: self.range(of: syntax))
             }
             guard self.nested.hasListLiteral || self.dialect == .postgres, canAppend else { return nil }
         }
