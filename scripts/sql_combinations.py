@@ -168,7 +168,10 @@ def type_queries() -> Iterator[tuple[str, list[str]]]:
         setup = f"""{TABLES} CREATE TABLE t (id INT, v {kind.name}); INSERT INTO t VALUES (1, {a}), (2, {b});
             CREATE VIEW t_view AS SELECT * FROM t; CREATE TABLE t_copy AS SELECT * FROM t;
             CREATE VIEW t_union AS SELECT v FROM t UNION ALL SELECT {a};"""
-        sources = (carrier.format(a=a, b=b, t="t", text=f"'{kind.first}'") for carrier in CARRIERS)
+        # Weir has lists of lists instead of arrays with two dimensions, and refuses to order JSON values.
+        omitted = ["array"] * kind.name.endswith("[]") + ["max(v)"] * (kind.name == "JSONB[]")
+        carriers = (carrier for carrier in CARRIERS if not any(word in carrier.lower() for word in omitted))
+        sources = (carrier.format(a=a, b=b, t="t", text=f"'{kind.first}'") for carrier in carriers)
         # The cast to text makes both engines print a boolean in the same way.
         yield setup, [f"SELECT {', '.join(f'({probe})::TEXT' for probe in kind.probes)} FROM ({source}) s" for source in sources]
     values = {kind.name: kind.value(kind.first) for kind in TYPES}

@@ -23,8 +23,8 @@ QUERIES = [
     ("SELECT max(json_build_object('n', n) ->> 'n') AS v, count(*) AS n FROM t", ("0.25" + 18 * "0", 2), ("0.25", 2)),
     ("SELECT jsonb_object_agg(id, code) ->> '1' AS v, count(*) AS n FROM t", ("7", 2), ("7", 2)),
     ("SELECT a.code AS v, count(*) AS n FROM t a JOIN t b USING (id) WHERE a.code ~ '^[0-9]+$' GROUP BY 1", ("7", 2), ("7", 2)),
-    ("SELECT count(*) > 0 AS v, sum(CASE WHEN id > 0 THEN (SELECT sum(2 / t.id) FROM t b WHERE b.id = t.id) END)::INT AS n FROM t",
-     (True, 3), (True, 3)),
+    ("SELECT count(*) > 0 AS v, sum(CASE WHEN id > 0 THEN (SELECT sum(2 * b.id / t.id) FROM t b WHERE b.id = t.id) END)::INT AS n FROM t",
+     (True, 4), (True, 4)),
 ]
 
 

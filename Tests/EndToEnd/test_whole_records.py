@@ -12,7 +12,7 @@ from serving import eventually
 VALUES = [None, True, 0, -7, 2**63 - 1, 1.5, 1e300, -0.0, "", "plain", 'a "b" \\ \n\x01', "é😀", "x" * 300, [], [1, [2, {}]], {"a": {"b": None}}]
 PROGRAM = """(define-stream-processor copy :source (distributed-files "input.jsonl" {follow})
   :sink (distributed-path "out" :format 'json) :time :ts
-  (filter (lambda (r) (odd? (get r :ts))))
+  (filter (lambda (r) (= 1 (mod (get r :ts) 2))))
   (map (lambda (r) (if (= 0 (mod (get r :ts) 7)) [(get r :ts)] (assoc r :double (* 2 (get r :ts)))))))"""
 
 

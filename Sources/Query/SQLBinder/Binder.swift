@@ -2,6 +2,7 @@ internal import Columns
 internal import Expressions
 internal import QueryPlan
 internal import SQLSyntax
+internal import StreamQuery
 
 /// The binder for one SQL statement, which resolves names, checks types and builds the logical plan.
 final class Binder {
@@ -96,6 +97,8 @@ final class Binder {
         copy.details = column.details
         return copy
     }
+
+    var readsStream: Bool { self.externalTables.values.contains { $0 is any StreamTable } }
 
     func name(of columnID: Int) -> String { self.context.identifiers.names[columnID] }
 

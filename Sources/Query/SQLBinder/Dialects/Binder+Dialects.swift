@@ -217,7 +217,7 @@ extension Binder {
     /// Formats a number that is about to be converted to text, if the dialect prints it without trailing zeros.
     func textOperand(_ value: Expression) throws(QueryError) -> Expression {
         guard self.dialect == .postgres, value.type.hasTrimmedText else { return value }
-        if value.type.isDecimal, value.readsColumns {
+        if value.type.isDecimal, value.readsColumns, value.kind != .call("::numeric") {
             let message = "NUMERIC without a precision has no trailing zeros as text, so 10.50 becomes 10.5"
             let help = "specify a precision and a scale, or write round(x, 2)"
             self.warn(QueryError("numeric-text", message, help: help, at: value.range))

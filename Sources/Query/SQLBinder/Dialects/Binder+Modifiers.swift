@@ -100,14 +100,17 @@ extension Binder {
     ) throws(QueryError) -> Expression? {
         guard self.dialect == .postgres else { return nil }
         if value.type == .double, type.isDecimal { return .makeDecimal(value, as: type, at: range) }
-        if type == .list(.json), value.stringValue?.hasPrefix("{") == true,
-            let texts = try? Expression.makeCast(value, to: .list(.text)),
-            let array = try? Expression.makeCast(texts, to: type), array.literalValue != nil, self.usesGeneration(3)
-        {
-            // The elements of an array literal are the texts of JSON values, and not JSON strings.
-            return array
-        }
+        if type == .list(.json), let array = self.jsonArray(value) { return array }
         return type == .text && value.type.hasTrimmedText ? try self.textOperand(value) : nil
+    }
+
+    /// Converts an array literal, whose elements are the texts of JSON values and not JSON strings.
+    func jsonArray(_ literal: Expression) -> Expression? {
+        guard literal.stringValue?.hasPrefix("{") == true,
+            let texts = try? Expression.makeCast(literal, to: .list(.text)),
+            let array = try? Expression.makeCast(texts, to: .list(.json)), array.literalValue != nil
+        else { return nil }
+        return self.usesGeneration(3) ? array : nil
     }
 
     /// Applies a modifier to a value of its type.

@@ -2,7 +2,6 @@ internal import Columns
 internal import Expressions
 internal import QueryPlan
 internal import SQLSyntax
-internal import StreamQuery
 
 extension Binder {
     /// Replaces `DISTINCT` in a frame that starts with its partition by a filter for the first row of each value.
@@ -14,13 +13,14 @@ extension Binder {
         _ scope: Scope
     ) throws(QueryError) {
         guard window.call.isDistinct, window.start == .unbounded else { return }
-        // These ignore duplicates, and streams have always run them without the filter.
-        let isStream = self.externalTables.values.contains { $0 is any StreamTable }
-        guard !isStream || !["min", "max", "bool_and", "bool_or", "bit_and", "bit_or"].contains(window.call.function)
-        else { return }
-        let call = WindowCall(AggregateCall("row_number", [], type: .bigint))
         // A ROWS frame can end between peers, which both windows must therefore order in the same way.
         let splitsPeers = window.unit == .rows && window.end != .unbounded
+        // A stream can number its rows only by time, and has always run these functions without the filter.
+        let ignoresDuplicates = ["min", "max", "bool_and", "bool_or", "bit_and", "bit_or"].contains(
+            window.call.function
+        )
+        if self.readsStream, ignoresDuplicates || splitsPeers || window.end == .unbounded || order.isEmpty { return }
+        let call = WindowCall(AggregateCall("row_number", [], type: .bigint))
         if splitsPeers { order.append(SortKey(try self.add(call, partition: partition, order: order, syntax, scope))) }
         let (number, filter) = (self.makeColumn("row_number", .bigint), window.call.filter?.conjuncts ?? [])
         let first = WindowSpecification(

@@ -298,6 +298,7 @@ extension Binder {
         }
         guard call.function == "json_agg", !name.hasPrefix("json"), let type = arguments.first?.type,
             name == "histogram" || name == "collect" || type != .json && self.usesGeneration(2)
+                || arguments[0].modifier == .jsonb && self.usesGeneration(3)
         else { return call }
         return AggregateCall("array_agg", arguments, type: .list(type))
     }

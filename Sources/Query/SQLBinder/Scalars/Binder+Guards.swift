@@ -1,7 +1,6 @@
 internal import Columns
 internal import Expressions
 internal import QueryPlan
-internal import StreamQuery
 
 extension Binder {
     /// The maximum size, in nodes, of a condition that is copied into the join of a subquery.
@@ -18,7 +17,8 @@ extension Binder {
     func guardSubqueries(in choice: Expression, from firstID: Int, _ scope: Scope) {
         guard [.conditional, .coalesce, .and, .or].contains(choice.kind) else { return }
         // A condition on other columns would tie a subquery to more tables, and restrict the order of their joins.
-        let isFree = scope.clause.name != "ON" && (choice.kind == .conditional || choice.kind == .coalesce)
+        let isChoice = choice.kind == .conditional || choice.kind == .coalesce
+        let isFree = isChoice && scope.clause.name != "ON"
         let keyIDs = Set(scope.boundKeys.values.flatMap(\.columnIDs))
         let ids = choice.arguments.map { $0.columnIDs.filter { $0 >= firstID && !keyIDs.contains($0) } }
         var uses: [Int: Int] = [:]
@@ -30,8 +30,13 @@ extension Binder {
             let isCopied = self.isRepeatable(tested) && (isComplete || !tested.needsGuard)
             let taken = isResult && isCopied ? [tested] : []
             for id in ids[index] where uses[id] == 1 {
-                self.protect(id, by: reached + taken, isFree: isFree, scope)
-                if isFree { self.restrict(id, to: reached, taken, scope) }
+                let conditions = isFree ? reached + taken : self.related(reached + taken, to: id, scope)
+                self.protect(id, by: conditions, isFree: isFree, scope)
+                if isFree {
+                    self.restrict(id, to: reached, taken, scope)
+                } else if isChoice || !self.readsStream {
+                    self.restrict(id, to: conditions, [], since: 3, scope)
+                }
             }
             guard choice.kind != .conditional || isResult else { continue }
             guard isCopied, reached.count < Self.guardLimit else {
@@ -46,13 +51,28 @@ extension Binder {
         }
     }
 
+    /// Returns the conditions that read only the outer columns of a subquery.
+    private func related(_ conditions: [Expression], to id: Int, _ scope: Scope) -> [Expression] {
+        guard !conditions.isEmpty, let outer = scope.attachments[id]?.outerIDs else { return [] }
+        let firstOmitted = conditions.firstIndex { !$0.readsOnly(outer) } ?? conditions.count
+        return conditions.enumerated().filter { position, condition in
+            condition.readsColumns && condition.readsOnly(outer) && (position < firstOmitted || !condition.needsGuard)
+        }.map(\.element)
+    }
+
     private func isRepeatable(_ value: Expression) -> Bool {
         value.fits(nodes: Self.guardNodeLimit, levels: Self.guardNodeLimit) && value.isPure
             && !self.readsLambdaParameter(value)
     }
 
     /// Makes a scalar subquery return no rows unless the conditions hold, so that it cannot return too many.
-    private func restrict(_ id: Int, to reached: [Expression], _ taken: [Expression], _ scope: Scope) {
+    private func restrict(
+        _ id: Int,
+        to reached: [Expression],
+        _ taken: [Expression],
+        since generation: Int = 1,
+        _ scope: Scope
+    ) {
         guard case .subquery(.single(let range), var plan, let old) = scope.attachments[id], !plan.hasAtMostOneRow,
             old.fits(nodes: Self.guardLimit * Self.guardNodeLimit, levels: Self.guardNodeLimit)
         else { return }
@@ -61,7 +81,7 @@ extension Binder {
         if (reached + taken).contains(where: \.needsGuard), self.usesGeneration(3) {
             conditions = [Expression(.conditional, [.all(reached + taken), .always, .never], type: .boolean)]
         }
-        guard !conditions.isEmpty else { return }
+        guard !conditions.isEmpty, self.usesGeneration(generation) else { return }
         // Even rows that skip the subquery are compared with all its rows, and two suffice to detect the error.
         if old == .always, plan.outerColumnIDs.isEmpty { plan = plan.limited(count: 2) }
         scope.attachments[id] = .subquery(
@@ -74,19 +94,23 @@ extension Binder {
     /// Makes the operations of a subquery that can fail return NULL unless the conditions hold.
     private func protect(_ id: Int, by conditions: [Expression], isFree: Bool, _ scope: Scope) {
         guard !conditions.isEmpty, case .subquery(var kind, let plan, let old) = scope.attachments[id] else { return }
-        var outer = plan.outerColumnIDs.union(old.columnIDs)
-        if case .mark(_, let test) = kind { test.addColumnIDs(to: &outer) }
-        outer.subtract(plan.columns.map(\.id))
-        let usable = conditions.prefix { isFree || !$0.needsGuard || $0.readsOnly(outer) }
-            .filter { isFree || $0.readsOnly(outer) && $0.readsColumns }
-        guard !usable.isEmpty else { return }
-        let isStream = self.externalTables.values.contains { $0 is any StreamTable }
-        var protection = Protection(condition: .all(Array(usable)), outer: outer, followsRows: !isStream)
+        let outer = scope.attachments[id]?.outerIDs ?? []
+        var protection = Protection(condition: .all(conditions), outer: outer, followsRows: !self.readsStream)
         let protected = protection.apply(to: plan, isSingle: isFree && plan.hasAtMostOneRow)
         if case .mark(let column, let test) = kind { kind = .mark(column, test: protection.apply(to: test)) }
         let condition = protection.apply(to: old)
         guard protection.hasChanged, self.usesGeneration(3) else { return }
         scope.attachments[id] = .subquery(kind, protected, condition: condition)
+    }
+}
+
+extension Attachment {
+    /// The columns of the enclosing queries that a subquery reads.
+    fileprivate var outerIDs: Set<Int> {
+        guard case .subquery(let kind, let plan, let condition) = self else { return [] }
+        var ids = plan.outerColumnIDs.union(condition.columnIDs)
+        if case .mark(_, let test) = kind { test.addColumnIDs(to: &ids) }
+        return ids.subtracting(plan.columns.map(\.id))
     }
 }
 

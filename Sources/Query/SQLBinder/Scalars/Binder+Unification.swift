@@ -17,6 +17,9 @@ extension Binder {
             if adapted.contains(where: { $0 == nil }) { modifier = nil }
             if modifier != nil, self.usesGeneration(3) { values = adapted.compactMap(\.self) }
         }
+        if modifier == .jsonb, values.contains(where: { $0.type == .list(.json) }) {
+            values = values.map { self.jsonArray($0) ?? $0 }
+        }
         let origin = values.lazy.compactMap(self.origin).first
         values = try Expression.unify(values, at: range)
         guard let type = values.first?.type else { return TypeDetails() }
