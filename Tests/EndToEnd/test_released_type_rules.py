@@ -45,7 +45,8 @@ class TypeRules(harness.WithDirectory):
         self.assertNotRegex(errors, "changed since checkpoint|has no state for")
         for index, (query, *results) in enumerate(QUERIES):
             changes = released.records(folder, f"out/{index}/part-*")
-            added, removed = (collections.Counter(tuple(row[side].values()) for row in changes if row[side]) for side in ("after", "before"))
+            added, removed = (
+                collections.Counter(tuple(row[side].values()) for row in changes if row[side]) for side in ("after", "before"))
             self.assertEqual(added - removed, {results[generation - 2]: 1}, query)
 
     def test_a_stream_of_the_previous_release_keeps_its_results(self):

@@ -9,7 +9,8 @@ import test_released_state as released
 from limits import WAIT_SECONDS
 from serving import eventually
 
-VALUES = [None, True, 0, -7, 2**63 - 1, 1.5, 1e300, -0.0, "", "plain", 'a "b" \\ \n\x01', "é😀", "x" * 300, [], [1, [2, {}]], {"a": {"b": None}}]
+VALUES = [None, True, 0, -7, 2**63 - 1, 1.5, 1e300, -0.0, "", "plain", 'a "b" \\ \n\x01', "é😀", "x" * 300,
+          [], [1, [2, {}]], {"a": {"b": None}}]
 PROGRAM = """(define-stream-processor copy :source (distributed-files "input.jsonl" {follow})
   :sink (distributed-path "out" :format 'json) :time :ts
   (filter (lambda (r) (= 1 (mod (get r :ts) 2))))
@@ -23,7 +24,8 @@ class WholeRecords(harness.WithDirectory):
         self.folder.mkdir()
         generator = random.Random(1)
         records = [{"ts": number} | {f"f{field}": generator.choice(VALUES) for field in range(number // 50 % 4)} for number in range(count)]
-        (self.folder / "input.jsonl").write_text("".join(json.dumps(record, ensure_ascii=record["ts"] % 3 == 0) + "\n" for record in records))
+        lines = (json.dumps(record, ensure_ascii=record["ts"] % 3 == 0) + "\n" for record in records)
+        (self.folder / "input.jsonl").write_text("".join(lines))
         (self.folder / "job.fl").write_text(PROGRAM.format(follow=follow))
         results = (record | {"double": 2 * record["ts"]} if record["ts"] % 7 else [record["ts"]] for record in records[1::2])
         return sorted(map(json.dumps, results))
