@@ -95,7 +95,7 @@ class Rotations(InDirectory):
             self.append(text(number, number + 1))
 
             self.assertEqual(self.resume(stream(f'"logs/app.log" :follow true {option}')), entries(number, number + 1))
-            self.assertEqual("set the option rotates to true" in self.stderr, "false" in option, self.stderr)
+            self.assertEqual("was rewritten" in self.stderr, "false" in option, self.stderr)
 
     def test_a_log_that_is_removed_without_a_copy_gets_one_warning(self):
         self.append(text(0, 2))

@@ -87,6 +87,14 @@ class IcebergChanges(lake.WithCatalog):
         self.assertEqual(len(self.rows(declared + f"SELECT id FROM t WHERE {condition}")), 1)
         self.assertEqual(len(self.rows(f"SELECT id FROM iceberg_scan('shop.t') WHERE {condition}")), 1)
 
+    def test_a_column_that_is_declared_as_json_returns_the_values_that_were_written(self):
+        self.rows(table("id BIGINT, j TEXT") + "INSERT INTO t VALUES (1, 'plain')")
+
+        self.rows(table("id BIGINT, j JSON") + """INSERT INTO t VALUES (2, '{"a":1}'), (3, '"text"'), (4, NULL)""")
+
+        rows = self.rows(table("id BIGINT, j JSON") + "FROM t ORDER BY id")
+        self.assertEqual([row["j"] for row in rows], ["plain", {"a": 1}, "text", None])
+
     def test_narrow_declarations_append_to_a_table_with_wide_columns(self):
         self.rows(table("id BIGINT, rating DOUBLE, u TEXT") + "INSERT INTO t SELECT 1, 4.1, 'a'")
 

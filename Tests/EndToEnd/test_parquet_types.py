@@ -74,7 +74,8 @@ class ParquetTypes(test_file_output.WithFiles):
 
             self.assertEqual(warnings.count("read as integers"), len(expected) + 2)
             self.assertEqual(self.rows(f"SELECT {advice.pop('trip')} FROM '{PERIODS}', unnest(trip.legs) u(x)"), [("00:01:30",)])
-            self.assertEqual(dict(zip(advice, self.rows(f"SELECT {', '.join(advice.values())} FROM '{PERIODS}'")[0])), expected)
+            row = self.rows(f"SELECT {', '.join(advice.values())} FROM '{PERIODS}'")[0]
+            self.assertEqual(dict(zip(advice, row, strict=True)), expected)
             self.assertRegex(warnings, r"'fiscal'.* frequency Q-JAN.*\.dt\.to_timestamp\(\)")
 
     def test_other_columns_beside_durations_and_periods_cause_no_warning(self):

@@ -190,7 +190,7 @@ class SQLOverHTTP(harness.WithCluster):
 
         for text, place, definitions in ((script, "locally", "temporary"), ("FROM revenue", "on the node", "temporary"),
                                          ("DROP VIEW IF EXISTS noted", "on the node", "stored")):
-            self.assertRegex(notes(text), rf"\Anote: the session runs {place}, and its definitions are {definitions}; add --remote.*\n\Z")
+            self.assertRegex(notes(text), rf"\Anote: the session runs {place}, and its definitions are {definitions}.*; --remote .*\n\Z")
         self.assertEqual(notes(script, "--remote"), "")
         self.assertEqual(self.sql("FROM noted; DROP VIEW noted", "--remote"), "n\n1\n")
 

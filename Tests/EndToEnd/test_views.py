@@ -270,7 +270,7 @@ class LongViews(WithViews):
             self.write(path.name, '{"k": 2}\n')
             self.until(lambda name=name: len(self.rows(f"TABLE {name}_rows")) == 2, "both versions")
 
-        self.until(lambda: self.rows("TABLE fixed_rows") and "option rotates to true" in str(self.sql.notices), "a warning")
+        self.until(lambda: self.rows("TABLE fixed_rows") and "was rewritten" in str(self.sql.notices), "a warning")
         self.assertIsNone(self.status("logged_rows", "error"))
 
     def test_a_build_reports_progress_and_outlasts_its_client_and_its_node(self):

@@ -31,7 +31,9 @@ import Testing
         let jobs = Self.names(in: "jobs").flatMap { job in
             Self.names(in: "jobs/\(job)").filter { $0.hasSuffix(".fl") }.map { "jobs/\(job)/\($0)" }
         }
-        let benchmarks = Self.names(in: "Benchmarks/jobs").map { "Benchmarks/jobs/\($0)" }
+        let benchmarks = Self.names(in: "Benchmarks/jobs").filter { $0.hasSuffix(".fl") }.map {
+            "Benchmarks/jobs/\($0)"
+        }
         return jobs + benchmarks
     }()
 

@@ -127,6 +127,13 @@ struct StreamOptions {
         let isMonitored = try self.table.takeDuration("source.monitor-interval") != nil
         self.follows = try self.table.take("follow", among: Self.flags) ?? isMonitored
         self.rotates = try self.table.take("rotates", among: Self.flags)
+        guard self.follows || self.rotates == nil else {
+            throw QueryError(
+                "option-value",
+                "the option rotates applies only to followed files",
+                help: "add follow = true"
+            )
+        }
         // The connector knows this option only by its other name.
         if self.follows, let option = self.table.rest.removeValue(forKey: "hive_partitioning") {
             self.table.rest["folders"] = option

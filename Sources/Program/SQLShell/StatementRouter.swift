@@ -12,9 +12,10 @@ package final class StatementRouter {
 
     /// The choices that the router makes without `--remote`, each with the line that reports it.
     private enum Choice: String {
-        case local = "locally, and its definitions are temporary; add --remote to run it on the node and store them"
-        case temporary = "on the node, and its definitions are temporary; add --remote to store them"
-        case stored = "on the node, and its definitions are stored; add --remote to choose this explicitly"
+        case local = "locally, and its definitions are temporary; --remote runs a script on the node"
+        case temporary =
+            "on the node, and its definitions are temporary; --remote stores the definitions of external tables and views"
+        case stored = "on the node, and its definitions are stored unless they are TEMP; --remote always does this"
     }
 
     /// The codes of the local errors that a stored object may resolve.

@@ -7,6 +7,18 @@ package struct ExactCast {
     package let apply: (Column) throws(QueryError) -> Column
 
     package init(from: SQLType, to: SQLType, of name: String) throws(QueryError) {
-        self.apply = try Conversions.cast(from: from, to: to, of: name)
+        let isStoredJSON = from == .text && to == .json
+        self.apply = isStoredJSON ? Self.json : try Conversions.cast(from: from, to: to, of: name)
+    }
+
+    /// Reads the text as which JSON values are stored, and any other text as a JSON string.
+    private static func json(_ texts: Column) throws(QueryError) -> Column {
+        let (views, nulls) = (texts.texts, texts.nullFlags)
+        var result = try TextConversion.json(texts, .text)
+        for row in 0..<texts.count where nulls?[row] != 1 && TextCursor.isJSON(views.bytes(at: row)) {
+            result.texts[row] = views[row]
+        }
+        result.owners += texts.owners
+        return result
     }
 }

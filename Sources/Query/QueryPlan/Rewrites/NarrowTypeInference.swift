@@ -32,7 +32,9 @@ package struct NarrowTypeInference {
     /// Whether a column is declared as `UUID` but holds any spelling, as in the default dialect.
     package private(set) var hasUncheckedUUIDs = false
 
-    package init() {}
+    private let identifiers: PlanIdentifiers
+
+    package init(_ identifiers: PlanIdentifiers) { self.identifiers = identifiers }
 
     /// The narrow types of a column of a rewritten plan.
     package subscript(column: PlanColumn) -> [NarrowType] { self.known[column.id] ?? [] }
@@ -51,6 +53,7 @@ package struct NarrowTypeInference {
                 )
             (self.sharedPlans[old.id], plan.operation) = (shared, .shared(shared))
         }
+        if self.hasFloats, case .unionAll = plan.operation { self.alignFloats(in: &plan) }
         self.define(&plan)
         return plan
     }
@@ -164,6 +167,27 @@ package struct NarrowTypeInference {
     }
 
     // MARK: Conversions
+
+    /// Converts the 32-bit floats of a union to their digits, if other inputs have constants or decimal digits.
+    @inline(never) private mutating func alignFloats(in union: inout LogicalPlan) {
+        for index in union.columns.indices where union.columns[index].type == .double {
+            let types = union.inputs.map { self[$0.columns[index]] }
+            let others = zip(union.inputs, types).filter { $1 != [.widenedFloat] }
+            let haveDigits = others.map { input, types in
+                guard case .project(let values) = input.operation else { return false }
+                return types == [.real] || types == [.float] || (values[index].literalValue ?? .null) != .null
+            }
+            guard others.count < types.count, haveDigits.contains(true), self.identifiers.usesGeneration(3) else {
+                continue
+            }
+            for input in types.indices where types[input] == [.widenedFloat] {
+                guard case .project(var values) = union.inputs[input].operation else { continue }
+                values[index] = values[index].converting([true], .toDigits)
+                (union.inputs[input].operation, self.hasConverted) = (.project(values), true)
+                self.known[union.inputs[input].columns[index].id] = [.real]
+            }
+        }
+    }
 
     private func floats(in value: Expression) -> [Bool] { self.types(of: value).map { $0 == .widenedFloat } }
 

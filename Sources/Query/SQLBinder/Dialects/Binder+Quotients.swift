@@ -44,7 +44,10 @@ extension Binder {
     }
 
     private func warnIfQuotient(_ value: Expression) {
-        guard self.origin(of: value) == .quotient else { return }
+        // A remainder shows that the fraction is added separately.
+        guard self.origin(of: value) == .quotient, !value.contains(where: { $0.kind == .arithmetic(.remainder) }) else {
+            return
+        }
         let message = "a division of integers drops the fraction before this value is rounded to decimal places"
         let help = "multiply the dividend by 1.0 to keep the fraction, or write // to drop it"
         self.warn(QueryError("integer-division", message, help: help, at: value.range))
@@ -53,6 +56,11 @@ extension Binder {
     /// Marks the result of `/` if its operands are integers, and warns if one of them is a date part.
     func trackingQuotient(_ result: Expression, of operands: [Expression], at range: Range<Int>) -> Expression {
         guard result.type.isInteger, !self.nested.isInMacro else { return result }
+        if case .int64(let dividend) = operands[0].literalValue, case .int64(let divisor) = operands[1].literalValue,
+            dividend.isMultiple(of: divisor)
+        {
+            return result
+        }
         if operands.contains(where: { self.origin(of: $0) == .datePart }), self.dialect == .weir {
             let message = "a date part is an integer, so this division drops the fraction"
             let help = "cast it to DOUBLE or SET dialect = 'postgres' to keep the fraction, or write // to drop it"

@@ -319,7 +319,9 @@ extension Binder {
             guard self.nested.hasListLiteral || self.dialect == .postgres, canAppend else { return nil }
         }
         let isElement = !other.type.isList || list.type.children[0].isList && other.type.depth < list.type.depth
-        if isElement, !isListText, other.type != .null, other.type != .list(.null) { operands[1 - side] = other.asList }
+        if isElement, !isListText, other.type != .null, other.type != .list(.null) {
+            operands[1 - side] = self.taken(other.asList, from: other)
+        }
         return try self.builtIn("list_concat", operands, syntax, scope)
     }
 

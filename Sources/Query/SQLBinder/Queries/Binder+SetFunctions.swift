@@ -59,6 +59,9 @@ extension Binder {
             relation.columns.removeAll { $0.visibility == .unlisted }
         }
         var columns = try self.columns(of: function, relation.columns[0].value)
+        for index in columns.indices where name.key.hasPrefix("jsonb_") && self.dialect == .postgres {
+            columns[index].value.details.modifier = self.details(of: columns[index].value.type, .jsonb).modifier
+        }
         if function == .records { columns = try self.columns(of: syntax, record: columns[0].value, siblings) }
         relation.columns.replaceSubrange(
             0..<1,
@@ -83,8 +86,15 @@ extension Binder {
         _ siblings: Scope
     ) throws(QueryError) -> [(name: String?, value: Expression)] {
         let scope = self.makeScope(parent: siblings, clause: .from)
+        // The second branch raises the error for an element that is not an object.
+        let isObject = try Expression.makeCall("json_typeof", [record]).equals(.literal(.text("object"), .text))
+        let object = try Expression.makeConditional([
+            isObject, record, .makeCall("json_entries", [record], at: record.range),
+        ])
         return try syntax.definitions.map { name, member throws(QueryError) in
-            (name.text, try self.expression(member, naming: [record], [FromSyntax.recordName], scope))
+            let key = self.dialect == .postgres && !name.isQuoted ? name.key : name.text
+            let values = [object, .literal(.text(key), .text)]
+            return (key, try self.expression(member, naming: values, FromSyntax.recordParameters, scope))
         }
     }
 

@@ -139,7 +139,10 @@ extension Binder {
         let fields = table.fields
         var columns = fields.map { self.makeColumn(for: $0) }
         for (position, field) in fields.enumerated() where !field.narrow.isEmpty {
-            guard field.narrow != [.uuid] || hasBinaryUUIDs && self.usesGeneration(3) else { continue }
+            guard field.narrow != [.uuid] || hasBinaryUUIDs && self.usesGeneration(3) else {
+                columns[position].details.narrow = field.narrow
+                continue
+            }
             columns[position].details.modifier = TypeModifier(markedIn: field)
         }
         return BoundQuery(

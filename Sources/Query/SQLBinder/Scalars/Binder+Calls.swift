@@ -67,16 +67,7 @@ extension Binder {
     ) throws(QueryError) -> Expression {
         var arguments = arguments
         let range = self.range(of: syntax)
-        if arguments.isEmpty, self.context.catalog.functions[name.key] == nil, let time = self.clock(name.key) {
-            if self.defersClock, self.usesGeneration(2) {
-                return try self.converted(self.deferredClock, to: time.type, at: range)
-            }
-            guard self.isUnbounded else { return time }
-            guard self.context.clock != nil else {
-                throw .unsupportedSyntax("\(name.key) in this stream", "use the event time of the row", at: range)
-            }
-            return try self.converted(self.runningClock(at: range), to: time.type, at: range)
-        }
+        if arguments.isEmpty, let time = try self.clockCall(name.key, at: range) { return time }
         if let result = try self.systemCall(name.key, &arguments, syntax, scope) { return result }
         let timed = try self.timeCall(name.key, arguments, at: range) { function throws(QueryError) in
             try self.scalarCall(Name(function, at: name.range), [], syntax, scope)
@@ -122,6 +113,18 @@ extension Binder {
             error.range = name.range
             throw error
         }
+    }
+
+    private func clockCall(_ name: String, at range: Range<Int>) throws(QueryError) -> Expression? {
+        guard self.context.catalog.functions[name] == nil, let time = self.clock(name) else { return nil }
+        if self.defersClock, self.usesGeneration(2) {
+            return try self.converted(self.deferredClock, to: time.type, at: range)
+        }
+        guard self.isUnbounded else { return time }
+        guard self.context.clock != nil else {
+            throw .unsupportedSyntax("\(name) in this stream", "use the event time of the row", at: range)
+        }
+        return try self.converted(self.runningClock(at: range), to: time.type, at: range)
     }
 
     /// Returns an expression for the processing time, which is evaluated for each row.
@@ -243,6 +246,7 @@ extension Binder {
         _ scope: Scope
     ) throws(QueryError) -> AggregateCall {
         let (name, range) = (call.name.key, self.range(of: syntax))
+        let firstID = self.context.identifiers.names.count
         var arguments: [Expression] = []
         if name == "count", syntax.operands.count == 1, !call.isDistinct,
             let row = try self.wholeRow(syntax.operands[0], isCounted: true, scope)
@@ -275,7 +279,10 @@ extension Binder {
         bound.isDistinct = call.isDistinct
         bound.order = order
         if let filter = call.filter {
-            bound.filter = try self.boolean(self.clauseExpression(filter, scope), filter, in: "FILTER")
+            let condition = try self.boolean(self.clauseExpression(filter, scope), filter, in: "FILTER")
+            let branch = [condition, Expression(.call("arguments"), bound.arguments, type: .null), .never]
+            self.guardSubqueries(in: Expression(.conditional, branch, type: .null), from: firstID, since: 3, scope)
+            bound.filter = condition
         }
         if call.isDistinct, arguments.isEmpty {
             throw QueryError("syntax", "DISTINCT needs an argument", at: syntax.range)

@@ -9,12 +9,15 @@ extension Binder {
     /// The maximum number of conditions that are copied for one subquery.
     private static let guardLimit = 32
 
+    /// The name of a computed column that holds the conditions of a subquery.
+    private static let guardName = "branch taken"
+
     /// Restricts the subqueries in a `CASE`, `COALESCE`, `AND` or `OR` to the rows for which they are evaluated.
     ///
     /// Otherwise a subquery could fail in a branch that is not taken. Only columns with an identifier of `firstID` or
     /// higher are affected, because earlier columns are also used outside the expression. Omitting a condition is safe,
     /// unless a later one depends on it not to fail.
-    func guardSubqueries(in choice: Expression, from firstID: Int, _ scope: Scope) {
+    func guardSubqueries(in choice: Expression, from firstID: Int, since generation: Int = 1, _ scope: Scope) {
         guard [.conditional, .coalesce, .and, .or].contains(choice.kind) else { return }
         // A condition on other columns would tie a subquery to more tables, and restrict the order of their joins.
         let isChoice = choice.kind == .conditional || choice.kind == .coalesce
@@ -33,7 +36,7 @@ extension Binder {
                 let conditions = isFree ? reached + taken : self.related(reached + taken, to: id, scope)
                 self.protect(id, by: conditions, isFree: isFree, scope)
                 if isFree {
-                    self.restrict(id, to: reached, taken, scope)
+                    self.restrict(id, to: reached, taken, since: generation, scope)
                 } else if isChoice || !self.readsStream {
                     self.restrict(id, to: conditions, [], since: 3, scope)
                 }
@@ -93,14 +96,28 @@ extension Binder {
 
     /// Makes the operations of a subquery that can fail return NULL unless the conditions hold.
     private func protect(_ id: Int, by conditions: [Expression], isFree: Bool, _ scope: Scope) {
-        guard !conditions.isEmpty, case .subquery(var kind, let plan, let old) = scope.attachments[id] else { return }
-        let outer = scope.attachments[id]?.outerIDs ?? []
-        var protection = Protection(condition: .all(conditions), outer: outer, followsRows: !self.readsStream)
-        let protected = protection.apply(to: plan, isSingle: isFree && plan.hasAtMostOneRow)
-        if case .mark(let column, let test) = kind { kind = .mark(column, test: protection.apply(to: test)) }
-        let condition = protection.apply(to: old)
+        guard !conditions.isEmpty, let attachment = scope.attachments[id],
+            case .subquery(var kind, let plan, let old) = attachment
+        else { return }
+        let (outer, all) = (attachment.outerIDs, Expression.all(conditions))
+        for inner in outer.sorted() where self.name(of: inner) == Self.guardName {
+            guard case .value(let column, let value) = scope.attachments[inner], value.needsGuard else { continue }
+            scope.attachments[inner] = .value(column, Expression(.conditional, [all, value, .never], type: .boolean))
+        }
+        var protection = Protection(condition: all, outer: outer, followsRows: !self.readsStream)
+        func apply() -> Attachment {
+            var isSingle = false
+            if case .single = kind { isSingle = isFree }
+            if case .mark(let column, let test) = kind { kind = .mark(column, test: protection.apply(to: test)) }
+            return .subquery(kind, protection.apply(to: plan, isSingle: isSingle), condition: protection.apply(to: old))
+        }
+        let (original, inlined) = (kind, apply())
         guard protection.hasChanged, self.usesGeneration(3) else { return }
-        scope.attachments[id] = .subquery(kind, protected, condition: condition)
+        guard !all.readsOnly(outer) else { return scope.attachments[id] = inlined }
+        // The subquery is computed for each distinct value of its outer columns, so the conditions become one column.
+        let flag = self.makeColumn(Self.guardName, .boolean)
+        (kind, protection.condition) = (original, flag.expression)
+        (scope.attachments[flag.id], scope.attachments[id]) = (.value(flag, all), apply())
     }
 }
 
@@ -116,7 +133,7 @@ extension Attachment {
 
 /// A rewrite that evaluates the operations that can fail only if a condition on the outer row holds.
 private struct Protection {
-    let condition: Expression
+    var condition: Expression
     let outer: Set<Int>
 
     /// Whether to protect operations on rows that the outer row selects, although they do not read it.
@@ -129,13 +146,19 @@ private struct Protection {
         (self.condition, self.outer, self.followsRows) = (condition, outer, followsRows)
     }
 
-    /// Rewrites a plan, and also its final projection if that computes a single row.
+    /// Rewrites a plan, and also its final projection if it is a scalar subquery.
     mutating func apply(to plan: LogicalPlan, isSingle: Bool) -> LogicalPlan {
         var plan = plan
         let isProjection = if case .project = plan.operation { true } else { false }
         let isSelected = plan.inputs.contains { !$0.outerColumnIDs.isDisjoint(with: self.outer) }
         let isWhole = self.followsRows && (isSelected || isSingle && isProjection)
         plan.operation = plan.rewrittenOperation { self.apply(to: $0, isWhole: isWhole) }
+        // The operator itself fails for a JSON value that is not an array.
+        if case .unnest(let array, let keepsEmpty) = plan.operation, array.type == .json,
+            isWhole || array.readsAny(self.outer)
+        {
+            plan.operation = .unnest(self.guarded(array), keepsEmpty: keepsEmpty)
+        }
         for index in plan.inputs.indices { plan.inputs[index] = self.apply(to: plan.inputs[index], isSingle: false) }
         return plan
     }
@@ -144,12 +167,14 @@ private struct Protection {
         guard isWhole || value.readsAny(self.outer) else { return value }
         var (alone, result) = (value, value)
         alone.arguments = value.arguments.map { $0.literalValue == nil ? .column(0, $0.type) : $0 }
-        if alone.needsGuard, alone.canFail, !value.isConstantMatch {
-            self.hasChanged = true
-            let arguments = [self.condition, value, .literal(.null, value.type)]
-            return Expression(.conditional, arguments, type: value.type, at: value.range).with(value.details)
-        }
+        if alone.needsGuard, alone.canFail, !value.isConstantMatch { return self.guarded(value) }
         result.arguments = value.arguments.map { self.apply(to: $0, isWhole: isWhole) }
         return result
+    }
+
+    private mutating func guarded(_ value: Expression) -> Expression {
+        self.hasChanged = true
+        let arguments = [self.condition, value, .literal(.null, value.type)]
+        return Expression(.conditional, arguments, type: value.type, at: value.range).with(value.details)
     }
 }

@@ -36,7 +36,12 @@ package final class PositionalParameters {
     /// The written type of a cast that is applied to a parameter, by index.
     package fileprivate(set) var typeNames: [Int: String] = [:]
 
-    package init(_ values: [ParameterValue]) { self.values = values }
+    /// The modifiers of the types that the client has declared, by index.
+    let modifiers: [Int: TypeModifier]
+
+    package init(_ values: [ParameterValue], modifiers: [Int: TypeModifier]) {
+        (self.values, self.modifiers) = (values, modifiers)
+    }
 }
 
 extension Binder {
@@ -51,7 +56,13 @@ extension Binder {
     func positionalParameter(_ syntax: ExpressionSyntax) -> Expression? {
         guard let index = self.position(of: syntax), let parameters = self.context.positional else { return nil }
         parameters.uses.append((index, syntax.range))
-        return .literal(parameters.values[index].value, parameters.values[index].type)
+        var value = Expression.literal(parameters.values[index].value, parameters.values[index].type)
+        guard let modifier = parameters.modifiers[index], self.dialect == .postgres else { return value }
+        if modifier.mark == .uuid, value.literalValue != .null {
+            guard let canonical = try? self.adapted(value, to: modifier, value.type, at: nil) else { return value }
+            value = canonical
+        }
+        return value.with(self.details(of: value.type, modifier))
     }
 
     /// Records that the list of `ANY` or `ALL` has UUIDs, if it is a parameter.

@@ -95,6 +95,7 @@ extension Binder {
 
     /// Converts the string literals among compared values to the form of a `UUID` or a `CHAR(n)` among them.
     func adaptingLiterals(_ values: [Expression]) -> [Expression] {
+        self.warnOfUncheckedUUID(among: values)
         let marks: [NarrowType?] = self.dialect == .postgres ? [.uuid, .padded] : [.uuid]
         guard let typed = values.first(where: { marks.contains($0.modifier?.mark) }), let modifier = typed.modifier
         else { return values }
@@ -102,6 +103,19 @@ extension Binder {
             value.isUntyped ? (try? self.adapted(value, to: modifier, typed.type, at: nil)) ?? value : value
         }
         return adapted != values && self.usesGeneration(3) ? adapted : values
+    }
+
+    /// Warns if a UUID that keeps the spelling of its source is compared with a literal in an unusual spelling.
+    private func warnOfUncheckedUUID(among values: [Expression]) {
+        guard values.contains(where: { $0.columnID != nil && $0.narrow == [.uuid] && $0.modifier == nil }),
+            let literal = values.first(where: { value in
+                value.type == .text && value.isUntyped
+                    && ((try? self.adapted(value, to: .uuid, .text, at: nil)) ?? value) != value
+            })
+        else { return }
+        let message = "this UUID column is compared as text, so the literal matches only values with the same spelling"
+        let help = "write the literal in lower case with hyphens, and compare it with lower(column) if the input varies"
+        self.warn(QueryError("uuid-spelling", message, help: help, at: literal.range))
     }
 
     /// Adapts the literals of a comparison of text, in which the PostgreSQL dialect refuses an invalid UUID.
@@ -120,7 +134,7 @@ extension Binder {
     }
 
     /// Converts a literal to the form in which values of a type with a modifier are stored.
-    private func adapted(
+    func adapted(
         _ literal: Expression,
         to modifier: TypeModifier,
         _ type: SQLType,

@@ -52,7 +52,7 @@ extension Binder {
     /// JSON values whose shape was sampled are converted to nested types if they are written to Parquet or Avro.
     private func narrowed(_ rows: BoundQuery, for destination: TableReference?, declared: [Field]?) -> BoundQuery {
         self.warnOfOpaqueValues(in: rows.plan)
-        var inference = NarrowTypeInference()
+        var inference = NarrowTypeInference(self.context.identifiers)
         let plan = inference.rewrite(rows.plan)
         let storesTypes = destination?.storesTypes == true
         var (fields, values) = (rows.fields, plan.columns.map(\.expression))

@@ -45,6 +45,11 @@ extension Binder {
             guard let modifier = TypeModifier(markedIn: field), [.label, .opaque].contains(modifier) else { continue }
             table.modifiers[field.name] = modifier
         }
+        for (index, field) in schema.fields.enumerated() where schema.hasDefaults && table.fields.isEmpty {
+            // The database checks the values that are written to its narrow columns.
+            guard field.narrow == [.real] || field.narrow == [.smallint] else { continue }
+            if columns != nil || !self.usesGeneration(3) { schema.fields[index].narrow = [] }
+        }
         if table.fields.isEmpty { table.fields = schema.fields }
         if columns == nil, !schema.hasDefaults { self.applyStoredTypes(of: schema.fields, to: &table) }
         schema.fields = table.fields

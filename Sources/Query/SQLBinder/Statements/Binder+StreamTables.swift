@@ -21,15 +21,8 @@ extension Binder {
             reference.metadata[index] = column.metadata
             if column.isVirtual { table.virtualFields.insert(index) }
         }
-        var columns: [ScopeColumn] = []
         let stored = table.fields.map { self.makeColumn(for: $0) }
-        for (field, column) in zip(table.fields, stored) {
-            var value = column.expression
-            if table.enforcesModifiers, !syntax.computed.isEmpty {
-                value.details.modifier = self.details(of: field.type, table.modifiers[field.name]).modifier
-            }
-            columns.append(ScopeColumn(name: field.name, value: value))
-        }
+        var columns = zip(table.fields, stored).map { self.column($1, as: $0, of: table, syntax) }
         let indexes = Dictionary(uniqueKeysWithValues: zip(stored.map(\.id), 0...))
         func overFields(_ value: Expression) -> Expression {
             value.replacingColumns { id, type in indexes[id].map { .column($0, type) } }.withRange(nil)
@@ -69,6 +62,20 @@ extension Binder {
             reference.watermark = .init(field: field, delay: delay, expression: time.columnID == nil ? time : nil)
         }
         table.external = reference
+    }
+
+    /// Returns a stored column as the expressions of the computed columns see it.
+    private func column(
+        _ column: PlanColumn,
+        as field: Field,
+        of table: TableDefinition,
+        _ syntax: TableSyntax
+    ) -> ScopeColumn {
+        var value = column.expression
+        if table.enforcesModifiers, !syntax.computed.isEmpty {
+            value.details.modifier = self.details(of: field.type, table.modifiers[field.name]).modifier
+        }
+        return ScopeColumn(name: field.name, value: value)
     }
 
     /// Inlines any subexpressions that the binder has factored out into separate columns.

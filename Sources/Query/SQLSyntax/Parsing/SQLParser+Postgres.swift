@@ -66,9 +66,10 @@ extension SQLParser {
         table.definitions = try self.parenthesised { () throws(QueryError) in
             let (start, name, typeName) = (self.start, try self.name(), self.typeName)
             let type = try self.anyType()
-            let record = try self.node(.column([Name(FromSyntax.recordName, at: name.range)]), from: start)
-            let symbol = type == .json || type.isNested ? "->" : "->>"
-            let member = record.replaced(by: .chain([symbol]), [record, record.replaced(by: .string(name.text))])
+            let operands = try FromSyntax.recordParameters.map { parameter throws(QueryError) in
+                try self.node(.column([Name(parameter, at: name.range)]), from: start)
+            }
+            let member = try self.node(.chain([type == .json || type.isNested ? "->" : "->>"]), operands, from: start)
             return (name, try self.node(.cast(type, isLenient: false), [member], from: start).spelled(typeName))
         }
     }

@@ -121,9 +121,9 @@ package struct FromSyntax: Sendable {
     package var alias: Name?
     package var columns: [Name] = []
 
-    /// The columns of a function that returns records, as expressions of a JSON value named ``recordName``.
+    /// The columns of a function that returns records, as expressions of the ``recordParameters``.
     package var definitions: [(name: Name, value: ExpressionSyntax)] = []
-    package static let recordName = "record"
+    package static let recordParameters = ["record", "key"]
 
     /// The time expression in `FOR SYSTEM_TIME AS OF`.
     package var systemTime: ExpressionSyntax?

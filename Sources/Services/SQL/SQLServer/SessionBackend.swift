@@ -37,10 +37,20 @@ final class SessionBackend: ConnectionBackend {
     func takeNotices() -> [(isWarning: Bool, message: String)] { self.control.takeNotices() }
     func sqlState(of error: QueryError) -> String { error.reportedState }
 
-    func prepare(_ text: [UInt8], types: [SQLType?]) throws(QueryError) -> EngineStatement {
+    func prepare(_ text: [UInt8], types: [PostgresType?]) throws(QueryError) -> EngineStatement {
+        var modifiers: [Int: TypeModifier] = [:]
+        for (index, type) in types.enumerated() {
+            if type == .uuid || type == PostgresType.uuid.array { modifiers[index] = .providedUUID }
+            if type == .jsonb || type == PostgresType.jsonb.array { modifiers[index] = .jsonb }
+        }
         let cancellation = QueryCancellation()
         let statement = try self.control.run(cancellation) { () throws(QueryError) in
-            try self.session.prepare(text, parameterTypes: types, cancellation: cancellation)
+            try self.session.prepare(
+                text,
+                parameterTypes: types.map { $0?.sqlType },
+                modifiers: modifiers,
+                cancellation: cancellation
+            )
         }
         let columns = statement.fields.map { statement.columns($0, trimming: statement.trimmedColumns) }
         return EngineStatement(

@@ -231,10 +231,7 @@ final class FollowedFiles: Sendable {
             case .hold(let files): for file in files { held[file.id] = previous[file.id] ?? (try? SharedFile(file)) }
             case .warn(let text): warnings.append(text)
             case .replaced(let path):
-                edits.append(
-                    "'\(path)' was rewritten, and the rows of both its versions are included "
-                        + "(if it was rotated, set the option rotates to true)"
-                )
+                edits.append("'\(path)' was rewritten, and the rows of both its versions are included")
             case .edited(let path): edits.append("'\(path)' was modified, but only appended rows are read")
             case .fail(let error): failure = failure ?? error
             }

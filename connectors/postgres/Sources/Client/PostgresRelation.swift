@@ -21,6 +21,8 @@ struct PostgresColumn: Hashable, Sendable {
     var field: Field {
         var field = Field(self.name, self.type.sqlType)
         field.narrow = self.type.isWideNumeric ? [.float] : self.type.builtin == .uuid ? [.uuid] : []
+        if self.type.builtin == .real { field.narrow = [.real] }
+        if self.type.builtin == .smallint { field.narrow = [.smallint] }
         if self.type.dimensions == 0, self.type.builtin == .character { field.narrow = [.padded] }
         if self.type.dimensions == 0, self.type.builtin == .jsonb { field.narrow = [.jsonb] }
         return self.marking(field)

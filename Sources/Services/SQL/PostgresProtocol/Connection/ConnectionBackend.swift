@@ -12,7 +12,7 @@ package protocol ConnectionBackend: AnyObject {
 
     /// Starts the time limit of the following calls, which have none if it is 0.
     func startTimer(milliseconds: Int)
-    func prepare(_ text: [UInt8], types: [SQLType?]) throws(QueryError) -> EngineStatement
+    func prepare(_ text: [UInt8], types: [PostgresType?]) throws(QueryError) -> EngineStatement
 
     /// Changes a setting of the query engine.
     func set(_ name: String, to value: String) throws(QueryError)

@@ -151,7 +151,7 @@ package final class ConnectionCore {
         var engine: EngineStatement?
         if let query = syntax.query {
             do {
-                engine = try self.backend.prepare(query.text, types: types.map { PostgresType(oid: $0)?.sqlType })
+                engine = try self.backend.prepare(query.text, types: types.map { PostgresType(oid: $0) })
             } catch {
                 throw error.moved(by: query.offset)
             }

@@ -29,7 +29,11 @@ struct CursorOpener: StatementComponent {
         if let latest, latest.statement === statement, .now < latest.expiry {
             draft = latest.draft
         } else {
-            draft = try describer.bindQuery(statement, syntax, with: PositionalParameters(values)).draft
+            draft = try describer.bindQuery(
+                statement,
+                syntax,
+                with: PositionalParameters(values, modifiers: statement.modifiers)
+            ).draft
         }
         let query = try self.conforming(draft.members[0].query, to: statement, draft.identifiers)
         draft.members[0].query = query
@@ -58,7 +62,7 @@ struct CursorOpener: StatementComponent {
         if self.session.storedCommand(syntax) != nil, let commands {
             self.run.progress.textRows = try commands.perform(syntax)
         } else {
-            self.run.binder.positional = PositionalParameters(values)
+            self.run.binder.positional = PositionalParameters(values, modifiers: statement.modifiers)
             try self.run.execute([syntax], combinesWrites: false)
         }
         let result = StatementResult(fields, batches: ResultDelivery.batches(of: self.run.progress.textRows))

@@ -39,6 +39,7 @@ package final class PreparedStatement {
 
     /// The types that the caller has declared.
     let declaredTypes: [SQLType?]
+    var modifiers: [Int: TypeModifier] = [:]
 
     package var parameterTypes: [SQLType] { self.parameters.map(\.type) }
 

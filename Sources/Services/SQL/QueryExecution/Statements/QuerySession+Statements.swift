@@ -69,18 +69,20 @@ extension QuerySession {
     package func prepare(
         _ bytes: [UInt8],
         parameterTypes: [SQLType?] = [],
+        modifiers: [Int: TypeModifier] = [:],
         cancellation: QueryCancellation = QueryCancellation()
     ) throws(QueryError) -> PreparedStatement {
         let text = QueryText(SourceFile(name: "<input>", bytes: bytes), parameters: self.options.parameters)
         self.statements.latest = nil
         self.releaseSnapshots()
-        if let cached = try self.cachedLookup(text, parameterTypes) { return cached }
+        if let cached = try self.cachedLookup(text, parameterTypes), cached.modifiers == modifiers { return cached }
         let known = self.statements.described.last {
-            $0.statement.declaredTypes == parameterTypes && $0.statement.text.source.bytes == bytes
+            $0.statement.declaredTypes == parameterTypes && $0.statement.modifiers == modifiers
+                && $0.statement.text.source.bytes == bytes
         }
         if let known, try known.version == self.planVersion() { return known.statement }
         return try self.withRun(text, cancellation) { run throws(QueryError) in
-            let statement = try StatementDescriber(binder: run.binder).prepare(parameterTypes)
+            let statement = try StatementDescriber(binder: run.binder).prepare(parameterTypes, modifiers: modifiers)
             self.statements.snapshots = run.resolver.scope.map { Array($0.tables.values) } ?? []
             return statement
         }
@@ -98,7 +100,7 @@ extension QuerySession {
             let copy = PreparedStatement(text, syntax: nil, command: known.command, declaredTypes: types)
             (copy.fields, copy.trimmedColumns, copy.lookup) = (known.fields, known.trimmedColumns, (plan, literals))
             (copy.parameters, copy.parameterPostgresTypes) = (known.parameters, known.parameterPostgresTypes)
-            copy.postgresTypes = known.postgresTypes
+            (copy.postgresTypes, copy.modifiers) = (known.postgresTypes, known.modifiers)
             return copy
         }
         return nil

@@ -27,11 +27,12 @@ struct StatementDescriber: StatementComponent {
         return statements.first
     }
 
-    func prepare(_ declared: [SQLType?]) throws(QueryError) -> PreparedStatement {
+    func prepare(_ declared: [SQLType?], modifiers: [Int: TypeModifier]) throws(QueryError) -> PreparedStatement {
         let syntax = try self.onlyStatement()
         let stored = syntax.flatMap(self.session.storedCommand)
         let command = stored?.tag ?? syntax?.command ?? ""
         let statement = PreparedStatement(self.text, syntax: syntax, command: command, declaredTypes: declared)
+        statement.modifiers = modifiers
         let count = max(self.text.parameterNames.compactMap { Int($0) }.max() ?? 0, declared.count)
         guard count <= Self.parameterLimit else {
             throw QueryError("limit-exceeded", "the statement has more than \(Self.parameterLimit) parameters")
@@ -66,7 +67,9 @@ struct StatementDescriber: StatementComponent {
         var values = statement.parameterTypes.map { ParameterValue(.null, $0) }
         // A failure hides the later uses, so binding is repeated with a sample for the parameter that may have caused it.
         for attempt in 0...2 * Self.sampleTexts.count {
-            let (conversions, parameters) = (NullConversions(), PositionalParameters(values))
+            let (conversions, parameters) = (
+                NullConversions(), PositionalParameters(values, modifiers: statement.modifiers)
+            )
             var failure: QueryError?
             do {
                 _ = try conversions.observe { () throws(QueryError) in try self.binder.bind(syntax, with: parameters) }
@@ -115,7 +118,7 @@ struct StatementDescriber: StatementComponent {
         var first: QueryError?
         let (version, limit) = (try self.session.planVersion(), StatementCache.describedLimit)
         for attempt in 0... {
-            let parameters = PositionalParameters(values)
+            let parameters = PositionalParameters(values, modifiers: statement.modifiers)
             do {
                 let (draft, inline) = try self.bindQuery(statement, syntax, with: parameters)
                 let query = draft.members[0].query
