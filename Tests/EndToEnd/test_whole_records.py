@@ -15,6 +15,14 @@ PROGRAM = """(define-stream-processor copy :source (distributed-files "input.jso
   :sink (distributed-path "out" :format 'json) :time :ts
   (filter (lambda (r) (= 1 (mod (get r :ts) 2))))
   (map (lambda (r) (if (= 0 (mod (get r :ts) 7)) [(get r :ts)] (assoc r :double (* 2 (get r :ts)))))))"""
+STEPS = [
+    "(filter (lambda (r) (>= (get r :a) 2)))",
+    """(filter (lambda (r) (or (= (get r :a) "plain") (not (nil? (get r :b))) (and (< 1 (get r :c)) (= (get r :a) (get r :c))))))""",
+    "(filter (lambda (r) (get r :a)))",
+    "(map (lambda (r) (assoc r :a (* 1000 (get r :b)) :z (- (get r :ts) 0.5))))",
+    """(map (lambda (r) (assoc r :c "x" :d (get r :a)))) (filter (lambda (r) (= (get r :d) (get r :b))))""",
+    "(map (lambda (r) {:x (get r :a) :y (+ (get r :ts) 1) :w (get r :b)})) (map (lambda (r) (assoc r :z (<= (get r :y) 9))))",
+]
 
 
 class WholeRecords(harness.WithDirectory):
@@ -39,6 +47,29 @@ class WholeRecords(harness.WithDirectory):
         released.weir(self.folder, "run", "job.fl")
 
         self.assertEqual(self.written(), expected)
+
+    def test_the_kernel_and_the_virtual_machine_write_the_same_lines_and_reject_the_same_records(self):
+        self.prepare(0)
+        generator = random.Random(2)
+        texts = [json.dumps(value, ensure_ascii=False) for value in VALUES] + ["1.50", "1e2", "-0", "007", "NaN", "[1, 2]", "1" + 30 * "0"]
+        with (self.folder / "input.jsonl").open("w") as file:
+            for number in range(30_000):
+                if number % 20 == 0:
+                    keys, space = generator.choices(["a", "b", "c", "é", "a b"], k=generator.randrange(4)), generator.choice(["", " "])
+                members = [f'"{key}":{space}{generator.choice(texts if number % 3 else ["1", "2", "2.5"])}' for key in keys]
+                file.write("{" + f",{space}".join([f'"ts":{number - generator.randrange(9_000)}', *members]) + "}\n")
+
+        for steps in STEPS:
+            (self.folder / "job.fl").write_text(f"""(define-stream-processor copy :source (distributed-files "input.jsonl") :time :ts
+                :sink (distributed-path "out" :format 'json :overwrite true)
+                :on-error (dead-letter (distributed-path "rejected" :overwrite true)) {steps})""")
+            results = []
+            for options in [], ["--no-kernels"]:
+                released.weir(self.folder, "run", "job.fl", *options)
+                paths = [*self.folder.glob("out/part-*"), *self.folder.glob("rejected/part-*")]
+                results.append(sorted(line for path in paths for line in path.read_bytes().splitlines()))
+            self.assertGreater(len(results[0]), 1_000, steps)
+            self.assertTrue(results[0] == results[1], (steps, sorted(set(results[0]) ^ set(results[1]))[:4]))
 
     def test_kills_with_unaligned_checkpoints_lose_and_repeat_no_record(self):
         expected = self.prepare(200_000, ":follow true")

@@ -12,8 +12,8 @@ internal import JobPlan
 struct RecordDecoder: ~Copyable {
     private let format: RecordFormat
     private var base: UnsafePointer<UInt8>
-    private var count = 0
-    private var position = 0
+    private(set) var count = 0
+    private(set) var position = 0
     private var blockPosition: Int64 = 0
     private var resource = ""
     private var isAfterLastBlock = false
@@ -29,7 +29,7 @@ struct RecordDecoder: ~Copyable {
     private let projected: [ProjectedField]
     private let isProjected: Bool
     private var placeFields = PlaceFields()
-    private var hasPlaceFields = false
+    private(set) var hasPlaceFields = false
     private var absentMemory = Arena(limitBytes: 16 << 20, firstBytes: 256)
     private var extractor: JSONFieldExtractor
     private var csv: CSVReader
@@ -38,7 +38,7 @@ struct RecordDecoder: ~Copyable {
     private let extractsFields: Bool
 
     /// The current line, if ``nextKnown(in:)`` has scanned it but left its decoding to ``next(in:)``.
-    private var seenLine: JSONLine?
+    private(set) var seenLine: JSONLine?
 
     /// The error that makes the whole resource unreadable.
     private var csvFailure: CSVError?
@@ -435,7 +435,7 @@ struct RecordDecoder: ~Copyable {
     }
 
     @inline(__always)
-    private var rest: Bytes { unsafe Bytes(start: self.base + self.position, count: self.count &- self.position) }
+    var rest: Bytes { unsafe Bytes(start: self.base + self.position, count: self.count &- self.position) }
 
     @inline(__always)
     private mutating func cutLineOfJSON() -> JSONLine? {
@@ -471,7 +471,7 @@ struct RecordDecoder: ~Copyable {
     }
 
     @inline(__always)
-    private mutating func takeLine(_ lineLength: Int) {
+    mutating func takeLine(_ lineLength: Int) {
         let start = unsafe self.base + self.position
         var length = lineLength
         self.recordOffset = self.blockPosition + Int64(self.position)

@@ -384,6 +384,9 @@ extension StreamFunctions {
             output: output,
             probe: try ProbeFunctions(edge.probe, &compiler)
         )
+        if case .json = source.decode.format, !source.usesRecordContext, let field = time?.fieldName {
+            self.lineProgram = LineProgram(source.map.whole.closure.lambda, timeField: field)
+        }
     }
 }
 

@@ -97,6 +97,9 @@ struct StreamFunctions: Sendable {
     /// Whether emitted records are written unchanged to a sink of JSON lines; see ``FormattedRecords``.
     var formatsRecords = false
 
+    /// The map function in the form that runs on JSON lines if ``formatsRecords`` is set, or nil if it has none.
+    var lineProgram: LineProgram?
+
     /// Calls the map function with the decoder's current record.
     @inline(__always)
     func callMap(_ machine: inout Machine<StreamMapHost>, _ box: SplitDecoder) throws(EvaluationError) {

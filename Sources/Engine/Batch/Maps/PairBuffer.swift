@@ -49,7 +49,7 @@ struct PairBuffer: ~Copyable {
     private(set) var bytes = ByteBuffer(capacity: 4_096)
     private var largeRows: [LargeRow] = []
     private var largeBytes = 0
-    private let nilKey = unsafe withUnsafePointer(to: ValueCodec.Mark.nil) {
+    let nilKey = unsafe withUnsafePointer(to: ValueCodec.Mark.nil) {
         unsafe KeyWords($0, count: 1, isText: false)
     }
 

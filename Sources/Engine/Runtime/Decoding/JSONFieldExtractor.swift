@@ -30,6 +30,9 @@ package struct JSONFieldExtractor: ~Copyable {
     private var shape = RecordShape()
     private var index = JSONFieldIndex()
 
+    /// Whether the known keys all differ, which only ``extractLearning(_:into:arena:)`` maintains.
+    private(set) var hasDistinctKeys = false
+
     /// Creates an extractor for the given top-level fields.
     ///
     /// A name may occur more than once.
@@ -103,6 +106,43 @@ package struct JSONFieldExtractor: ~Copyable {
         guard unsafe self.readKnown(record, into: values, arena: &arena) else { return false }
         unsafe self.repeatValues(values)
         return true
+    }
+
+    /// Works like ``extractKnown(_:into:arena:)``, but first learns the keys of a record that has other ones.
+    @inline(__always)
+    mutating func extractLearning(_ record: Bytes, into values: UnsafeMutablePointer<Value>, arena: inout Arena) -> Bool
+    {
+        unsafe self.extractKnown(record, into: values, arena: &arena) || self.learn(record, into: values, arena: &arena)
+    }
+
+    private mutating func learn(_ record: Bytes, into values: UnsafeMutablePointer<Value>, arena: inout Arena) -> Bool {
+        let isScanned = unsafe self.scan(record, into: values, arena: &arena)
+        guard isScanned, unsafe self.extractKnown(record, into: values, arena: &arena) else {
+            // A failed scan may have replaced some of the keys.
+            self.shape.end(fieldCount: 0)
+            return false
+        }
+        self.hasDistinctKeys = true
+        for field in 0..<self.knownCount {
+            let key = self.knownField(field, of: record).key
+            for other in 0..<field where Bytes.areEqual(self.knownField(other, of: record).key, key) {
+                self.hasDistinctKeys = false
+            }
+        }
+        return true
+    }
+
+    var knownCount: Int { self.shape.fieldCount }
+
+    /// Returns a field of the record that has just been read by its known keys, with its index among the values or -1.
+    @inline(__always)
+    func knownField(_ field: Int, of record: Bytes) -> (key: Bytes, value: Bytes, slot: Int) {
+        let (quote, next) = (self.index[field], field &+ 1)
+        let start = quote &- self.shape.quote(field) &+ self.shape.tokenCount(field)
+        let end = next < self.knownCount ? self.index[next] &- self.shape.quote(next) : record.count &- 1
+        var keyEnd = start &- 2
+        while record[keyEnd] != UInt8(ascii: "\"") { keyEnd &-= 1 }
+        return (record.slice(quote &+ 1, keyEnd), record.slice(start, end), self.shape.slot(field))
     }
 
     @inline(__always)

@@ -86,9 +86,16 @@ package struct ValueJSON {
         buffer.append(UInt8(ascii: "}"))
     }
 
+    /// Appends the value of an outermost object's member, or returns false if it cannot be written.
+    @inline(__always)
+    mutating func append(member value: Value, to buffer: inout ByteBuffer) -> Bool {
+        if value.has(.string), Self.appendPlain(value.text, to: &buffer) { return true }
+        return (try? self.append(value, to: &buffer, depth: 1)) != nil
+    }
+
     /// Appends a quoted string, or returns false without appending anything unless the text is ASCII without escapes.
     @inline(__always)
-    private static func appendPlain(_ text: Bytes, to buffer: inout ByteBuffer) -> Bool {
+    static func appendPlain(_ text: Bytes, to buffer: inout ByteBuffer) -> Bool {
         let count = text.count
         buffer.reserve(count &+ 2)
         let target = unsafe buffer.end + 1

@@ -43,6 +43,18 @@ final class SplitDecoder {
     @inline(__always)
     func nextKnown(in arena: inout Arena) -> Bool { unsafe self.memory.pointee.nextKnown(in: &arena) }
 
+    /// The rest of the block, or nil unless its next line is a record that has no fields from its path.
+    @inline(__always) var plainLines: Bytes? {
+        let memory = unsafe self.memory
+        guard unsafe memory.pointee.position < memory.pointee.count, unsafe memory.pointee.seenLine == nil,
+            unsafe !memory.pointee.hasPlaceFields
+        else { return nil }
+        return unsafe memory.pointee.rest
+    }
+
+    @inline(__always)
+    func skipLine(length: Int) { unsafe self.memory.pointee.takeLine(length) }
+
     @inline(__always)
     func field(_ index: Int) -> Value { unsafe self.fieldStart[index] }
 

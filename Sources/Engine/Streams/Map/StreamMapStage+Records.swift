@@ -8,7 +8,8 @@ extension StreamMapStage {
     ///
     /// - Returns: Whether the decoder has stopped at a record that must be processed on the general path.
     mutating func takeKnownRecords(_ left: inout Int) throws(EngineError) -> Bool {
-        guard case .block(let split) = self.input, self.functions.time?.isField == true,
+        if self.kernel.isEnabled { self.takeLines(&left) }
+        guard !self.kernel.isEnabled, case .block(let split) = self.input, self.functions.time?.isField == true,
             !self.functions.usesRecordContext, var clock = self.clock.run(of: split)
         else { return false }
         let box = self.decoders[split]
@@ -33,6 +34,41 @@ extension StreamMapStage {
             }
         }
         return false
+    }
+
+    /// Processes up to `left` lines until the kernel declines one, and decrements `left`.
+    private mutating func takeLines(_ left: inout Int) {
+        guard case .block(let split) = self.input, case let box = self.decoders[split],
+            box.firstOffset <= box.nextLineOffset
+        else { return }
+        let (key, hash) = (self.machine.host.pairs.nilKey, self.machine.host.pairs.nilKey.hash)
+        while left > 0, let lines = box.plainLines {
+            self.machine.workspace.arena.reset()
+            let (outcome, length) = self.kernel.run(lines, to: &self.buffer, in: &self.machine.workspace.arena)
+            guard outcome != .declined else { return }
+            box.skipLine(length: length)
+            left -= 1
+            self.metrics.records += 1
+            let time = self.kernel.time
+            if self.clock.observe(time, in: split) { self.clock.findings.setPlace(box.place) }
+            guard outcome == .written else {
+                self.metrics.steps.filtered += 1
+                continue
+            }
+            if self.isPossiblyLate(time) { self.clock.noteLate(time, at: box.place) }
+            let (line, start) = (self.buffer.bytes, FormattedRecords.headerBytes)
+            let target = unsafe self.rows.append(
+                key,
+                hash: hash,
+                longKey: nil,
+                payloadBytes: start &+ line.count,
+                form: FormattedRecords.form
+            )
+            unsafe target.storeBytes(of: time.littleEndian, as: Int64.self)
+            unsafe (target + start).copyMemory(from: line.start, byteCount: line.count)
+            self.metrics.pairs += 1
+            self.metrics.steps.sent += 1
+        }
     }
 
     /// Sends a key-value pair downstream as an individual record, without pre-aggregation.

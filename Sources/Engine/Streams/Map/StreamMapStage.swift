@@ -39,6 +39,7 @@ package struct StreamMapStage: ~Copyable {
     package private(set) var sentWatermark = WatermarkTracker.none
     private var hasSentIdle = false
     var buffer = ByteBuffer()
+    var kernel: LineKernel
 
     /// Scratch space for building the aggregate states of records that are sent individually.
     var scratch: SliceBox
@@ -73,6 +74,7 @@ package struct StreamMapStage: ~Copyable {
             output: functions.output
         )
         self.probe = RecordProbe(functions.probe)
+        self.kernel = LineKernel(functions.formatsRecords ? functions.lineProgram : nil)
         self.messageDecoder = SplitDecoder(decode, warnings: machine.workspace.limits.warnings)
         self.machine = machine
         self.functions = functions

@@ -78,10 +78,10 @@ package struct WatermarkTracker: Sendable {
     /// Notes that a record may be late.
     ///
     /// Only the first such record is retained, and only if ascending order is assumed.
-    mutating func noteLate(_ time: Int64, at place: RecordPlace) {
+    mutating func noteLate(_ time: Int64, at place: @autoclosure () -> RecordPlace) {
         self.violated = self.current
         guard self.order == .assumed, self.firstLate == nil else { return }
-        self.firstLate = TimedPlace(place: place, time: time)
+        self.firstLate = TimedPlace(place: place(), time: time)
     }
 
     /// The current out-of-orderness bound in milliseconds.
