@@ -83,7 +83,7 @@ CARRIERS = [
 # The types of each group can be combined. The probes of a mixed value reveal its type.
 MIXTURES = [
     (["SMALLINT", "INTEGER", "BIGINT", "NUMERIC(8,2)", "NUMERIC", "DOUBLE PRECISION"], ["v", "v / 2"]),
-    (["TEXT", "VARCHAR(4)"], ["v || '|'", "v = 'ab'"]),
+    (["TEXT", "VARCHAR(4)", "CHAR(4)"], ["v || '|'", "v = 'ab'", "v = 'ab '"]),
     (["DATE", "TIMESTAMP", "TIMESTAMP(0)", "TIMESTAMPTZ"], ["v"]),
 ]
 MIXERS = [

@@ -133,6 +133,14 @@ class Tables(Base):
         self.assertEqual(self.query(table("s") + """SELECT "price[]"[1] + 1, "int[][]"[2][2], "char(5)" || '.', len("text[]")
             FROM s WHERE id = 1"""), ["2.50,4,ab.,5"])
 
+    def test_a_real_equals_the_same_float_in_a_parquet_file(self):
+        pg.sql("CREATE TABLE ratings AS SELECT 4.1::real AS r")
+
+        self.query(table("ratings") + "COPY (FROM ratings) TO 'ratings.parquet'")
+
+        self.assertEqual(self.query("SELECT r::DOUBLE FROM 'ratings.parquet'"), ["4.099999904632568"])
+        self.assertEqual(self.query(table("ratings") + "SELECT r FROM ratings JOIN 'ratings.parquet' USING (r)"), ["4.1"])
+
     def test_records_survive_a_round_trip(self):
         create_types([name for name in TYPES if name != "float8"])
         log = self.run_job("""(define-dataflow copy (source s (postgres-table "s" :times 'micros :decimals 'text))

@@ -47,6 +47,18 @@ struct PreparedStatementTests {
         return try self.session.open(statement, admission: Admission(ended: ended))
     }
 
+    @Test func `a parameter has the rules of the type that its client declares`() throws {
+        let (text, uuid) = ("SELECT concat(($1)[0], ' ', $2)", "A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11")
+
+        let statement = try self.session.prepare(
+            Array(text.utf8),
+            parameterTypes: [.json, .text],
+            modifiers: [0: .jsonb, 1: .providedUUID]
+        )
+
+        #expect(try self.rows(statement, "[10,20]", uuid) == ["10 " + uuid.lowercased()])
+    }
+
     @Test func `a described statement runs with different values`() throws {
         let statement = try self.prepare("SELECT name FROM t WHERE id = $1")
 

@@ -1,9 +1,9 @@
 /// The parts of a value's type that its ``SQLType`` does not express, because they do not affect its storage.
 package struct TypeDetails: Equatable, Sendable {
-    /// The operation that has made a number an integer, for the warnings about lost fractions.
+    /// The operation that has determined a type, which decides about the warnings for lost fractions.
     package enum Origin: Sendable {
         case datePart, quotient
-        /// A cast, which shows that an integer is wanted.
+        /// A cast, which shows that an integer or text is wanted.
         case cast
     }
 

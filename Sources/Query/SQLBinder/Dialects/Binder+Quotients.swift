@@ -27,7 +27,7 @@ extension Binder {
     func trackingOrigin(of value: Expression, _ syntax: ExpressionSyntax) -> Expression {
         var value = value
         switch syntax.kind {
-        case .cast where value.type.isInteger: value.details.origin = .cast
+        case .cast where value.type.isInteger || value.type == .text: value.details.origin = .cast
         case .cast where value.type.scale > 0 && syntax.typeName?.size != nil: self.warnIfQuotient(value)
         case .call(let call) where Self.datePartFunctions.contains(call.name.key):
             if value.type == .bigint, self.dialect == .weir { value.details.origin = .datePart }

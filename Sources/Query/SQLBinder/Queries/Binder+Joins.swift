@@ -159,9 +159,8 @@ extension Binder {
                 [leftColumns[first].value, rightColumns[second].value], self.substituteRange ?? name.range
             )
             let isTime = join.isAsOf && conditions.count == names.count - 1
-            conditions.append(
-                try .makeComparison(isTime ? .greaterOrEqual : .equal, operands[0], operands[1], at: range)
-            )
+            let pair = self.adaptingLiterals(operands)
+            conditions.append(try .makeComparison(isTime ? .greaterOrEqual : .equal, pair[0], pair[1], at: range))
             var value = operands[join.kind == .right ? 1 : 0]
             if join.kind == .full {
                 value = try self.choice("coalesce", operands, from: 0, at: range)

@@ -254,7 +254,11 @@ extension Binder {
             }
         }
         arguments = try self.unifyingAliases(Array(arguments.dropFirst(hasSubject ? 1 : 0)), scope)
-        let positions = arguments.indices.filter { $0 % 2 == 1 || $0 == arguments.count - 1 }
+        var positions = arguments.indices.filter { $0 % 2 == 1 || $0 == arguments.count - 1 }
+        // PostgreSQL considers the type of ELSE first, which matters only between CHAR and other text.
+        if arguments.count % 2 == 1, arguments.contains(where: { $0.modifier?.mark == .padded }) {
+            positions.insert(positions.removeLast(), at: 0)
+        }
         var results = positions.map { arguments[$0] }
         let details = try self.unify(&results, at: self.range(of: syntax))
         for (position, result) in zip(positions, results) { arguments[position] = result }

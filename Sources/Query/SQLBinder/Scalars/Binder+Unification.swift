@@ -9,6 +9,7 @@ extension Binder {
 
     /// Converts values to their common type, and returns the details of a result that can be any of them.
     func unify(_ values: inout [Expression], at range: Range<Int>?) throws(QueryError) -> TypeDetails {
+        self.trimText(in: &values)
         var modifier = self.commonModifier(of: values)
         if let known = modifier, known.mark == .uuid || known.mark == .padded {
             let type = values.first { $0.modifier != nil }?.type ?? .text
@@ -26,6 +27,18 @@ extension Binder {
         var details = self.details(of: type, modifier)
         (details.nested, details.origin) = (type == .json ? self.commonShape(of: values) : nil, origin)
         return details
+    }
+
+    /// Converts text to `CHAR` if that is the type of the first value, which takes precedence in PostgreSQL.
+    private func trimText(in values: inout [Expression]) {
+        guard self.dialect == .postgres,
+            values.first(where: { !$0.isUntyped && !$0.isAbsent })?.modifier?.mark == .padded
+        else { return }
+        for (index, value) in values.enumerated() where value.type == .text && !value.isUntyped && !value.isAbsent {
+            guard value.modifier?.mark == nil, self.usesGeneration(3) else { continue }
+            let details = TypeDetails(modifier: TypeModifier(mark: .padded))
+            values[index] = ((try? Expression.makeCall("rtrim", [value])) ?? value).with(details)
+        }
     }
 
     private func commonModifier(of values: [Expression]) -> TypeModifier? {
@@ -93,14 +106,17 @@ extension Binder {
 
     // MARK: Literals
 
-    /// Converts the string literals among compared values to the form of a `UUID` or a `CHAR(n)` among them.
+    /// Converts the string literals and `VARCHAR`s among compared values to the form of a `UUID` or a `CHAR`.
     func adaptingLiterals(_ values: [Expression]) -> [Expression] {
         self.warnOfUncheckedUUID(among: values)
         let marks: [NarrowType?] = self.dialect == .postgres ? [.uuid, .padded] : [.uuid]
         guard let typed = values.first(where: { marks.contains($0.modifier?.mark) }), let modifier = typed.modifier
         else { return values }
         let adapted = values.map { value in
-            value.isUntyped ? (try? self.adapted(value, to: modifier, typed.type, at: nil)) ?? value : value
+            if modifier.mark == .padded, case .length(_, isPadded: false) = value.modifier {
+                return (try? Expression.makeCall("rtrim", [value])) ?? value
+            }
+            return value.isUntyped ? (try? self.adapted(value, to: modifier, typed.type, at: nil)) ?? value : value
         }
         return adapted != values && self.usesGeneration(3) ? adapted : values
     }
@@ -163,6 +179,7 @@ extension Expression {
     /// Whether this is a string literal or a list of them, whose type depends on its context.
     fileprivate var isUntyped: Bool {
         self.literalValue != nil && !self.isAbsent && self.type.innermostElement == .text && self.modifier == nil
+            && (self.details.origin != .cast || self.narrow == [.uuid])
     }
 
     /// Whether this is NULL or a list without elements of any type.
