@@ -6,6 +6,7 @@ import os
 import re
 import shutil
 import ssl
+import struct
 import subprocess
 import tempfile
 from unittest import mock
@@ -438,6 +439,18 @@ class AvroTopics(WithFixtures):
         for schema in (':schema "defaults.avsc"', ""):
             self.copy(source, self.call(topic, f':registry "{self.registry.url}" {schema}'))
         self.assertCountEqual(self.batch(self.table(topic)), expected * 2)
+
+    def test_a_float_in_a_column_that_is_declared_as_real_equals_its_digits(self):
+        self.write("rating.avsc", '{"type": "record", "name": "R", "fields": [{"name": "r", "type": "float"}]}')
+        topic = self.topic([(b"", struct.pack("<f", 4.1), b"")])
+
+        def table(kind):
+            return f"""CREATE TABLE t (r {kind}) WITH (connector = 'kafka', brokers = '{self.address}', topic = '{topic}',
+                format = 'avro', schema = 'rating.avsc');"""
+
+        self.assertIn("declare it as REAL or DOUBLE", self.run_sql(table("FLOAT") + "FROM t", "--mode", "batch").stderr)
+        for read in self.batch, self.stream:
+            self.assertEqual(read(table("REAL"), "SELECT r FROM t WHERE r = 4.1"), [[4.1]])
 
     def test_avro_that_is_read_as_json_suggests_the_format(self):
         for columns, registry in [("", self.registry.url), ("id INT", self.registry.url), ("", "")]:

@@ -35,7 +35,9 @@ class WithFiles(harness.WithDirectory):
             file.writelines(json.dumps(record) + "\n" for record in records)
 
     def parts(self, name="out"):
-        return [path for path in (self.root / name).rglob("part-*") if "/.weir" not in str(path)]
+        # Unlike rglob, os.walk tolerates a hidden folder that a running stream removes.
+        folders = ((self.root / folder, names) for folder, _, names in os.walk(self.root / name) if "/.weir" not in folder)
+        return [folder / file for folder, names in folders for file in names if file.startswith("part-")]
 
 
 class PartitionedOutput(WithFiles):

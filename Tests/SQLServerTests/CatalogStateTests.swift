@@ -27,6 +27,17 @@ struct CatalogStateTests {
         #expect(error?.code == "limit-exceeded")
     }
 
+    @Test func `a definition is repeated by one that differs only in the rules of a later planner`() {
+        let old = Definition(text: "v", fields: [Field("u", .text)])
+        var new = old
+
+        (new.plannerGeneration, new.fields[0].narrow) = (3, [.uuid])
+        var changed = new
+        changed.fields[0].type = .json
+
+        #expect(old.isRepeated(by: new) && !old.isRepeated(by: changed))
+    }
+
     @Test func `a catalog of a newer format is not rewritten`() throws {
         var (head, state) = (CatalogHead(Array(#"{"format":2}"#.utf8)), CatalogState())
         try state.createSecret("s", value: "", .fail)

@@ -12,10 +12,11 @@ package final class StatementRouter {
 
     /// The choices that the router makes without `--remote`, each with the line that reports it.
     private enum Choice: String {
-        case local = "locally, and its definitions are temporary; --remote runs a script on the node"
+        case local = "locally, and its definitions are temporary; --remote chooses the node instead"
         case temporary =
             "on the node, and its definitions are temporary; --remote stores the definitions of external tables and views"
-        case stored = "on the node, and its definitions are stored unless they are TEMP; --remote always does this"
+        case stored =
+            "on the node, and its definitions are stored unless they are TEMP; --remote chooses the node explicitly"
     }
 
     /// The codes of the local errors that a stored object may resolve.

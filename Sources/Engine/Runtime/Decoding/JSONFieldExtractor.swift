@@ -30,7 +30,7 @@ package struct JSONFieldExtractor: ~Copyable {
     private var shape = RecordShape()
     private var index = JSONFieldIndex()
 
-    /// Whether the known keys all differ, which only ``extractLearning(_:into:arena:)`` maintains.
+    /// Whether the known keys all differ, which only ``learn(_:into:arena:)`` maintains.
     private(set) var hasDistinctKeys = false
 
     /// Creates an extractor for the given top-level fields.
@@ -108,14 +108,8 @@ package struct JSONFieldExtractor: ~Copyable {
         return true
     }
 
-    /// Works like ``extractKnown(_:into:arena:)``, but first learns the keys of a record that has other ones.
-    @inline(__always)
-    mutating func extractLearning(_ record: Bytes, into values: UnsafeMutablePointer<Value>, arena: inout Arena) -> Bool
-    {
-        unsafe self.extractKnown(record, into: values, arena: &arena) || self.learn(record, into: values, arena: &arena)
-    }
-
-    private mutating func learn(_ record: Bytes, into values: UnsafeMutablePointer<Value>, arena: inout Arena) -> Bool {
+    /// Works like ``extractKnown(_:into:arena:)``, but first learns the keys of the record.
+    mutating func learn(_ record: Bytes, into values: UnsafeMutablePointer<Value>, arena: inout Arena) -> Bool {
         let isScanned = unsafe self.scan(record, into: values, arena: &arena)
         guard isScanned, unsafe self.extractKnown(record, into: values, arena: &arena) else {
             // A failed scan may have replaced some of the keys.

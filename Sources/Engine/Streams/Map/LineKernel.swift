@@ -2,8 +2,8 @@ internal import FluentSyntax
 
 /// A fast path that turns a JSON line into the line of the output, without a map or the virtual machine.
 ///
-/// It declines a record with escapes, with other fields than the previous one, or with operands of unusual types. The
-/// general path then computes the result or reports the error.
+/// It declines a record with escapes or with operands of unusual types. The general path then computes the result or
+/// reports the error.
 @safe
 struct LineKernel: ~Copyable {
     enum Outcome {
@@ -13,7 +13,7 @@ struct LineKernel: ~Copyable {
     /// The length above which a line is subject to the memory limit of the general path.
     private static let lineBytesLimit = 4_096
 
-    /// The maximum number of records for which the kernel pauses after it has declined many in a row.
+    /// The maximum number of records for which the kernel pauses after many in a row were declined or had new keys.
     private static let pauseLimit = 256
 
     /// The largest magnitude up to which all integers are exact as floats.
@@ -30,7 +30,7 @@ struct LineKernel: ~Copyable {
     private let registers: UnsafeMutablePointer<Value>
     private var constants = Arena(limitBytes: .max, firstBytes: 256)
     private var extractor: JSONFieldExtractor
-    private var declinedCount = 0
+    private var missCount = 0
     private var pause = 0
 
     init(_ program: LineProgram?) {
@@ -66,17 +66,20 @@ struct LineKernel: ~Copyable {
             return (.declined, 0)
         }
         let line = self.extractor.beginLine(of: text)
-        let outcome = line.isPlain ? self.run(line: text.slice(0, line.length), to: &output, in: &arena) : .declined
-        self.declinedCount = outcome == .declined ? min(self.declinedCount &+ 1, Self.pauseLimit) : 0
-        self.pause = self.declinedCount < 8 ? 0 : self.declinedCount
+        let record = text.slice(0, line.length)
+        let isPlain = line.isPlain && line.length > 0 && line.length <= Self.lineBytesLimit
+        let isKnown = unsafe isPlain && self.extractor.extractKnown(record, into: self.registers, arena: &arena)
+        let isRead = unsafe isKnown || isPlain && self.extractor.learn(record, into: self.registers, arena: &arena)
+        let outcome = isRead ? self.run(line: record, to: &output, in: &arena) : .declined
+        self.missCount = isKnown && outcome != .declined ? 0 : min(self.missCount &+ 1, Self.pauseLimit)
+        self.pause = self.missCount < 8 ? 0 : self.missCount
         return (outcome, line.length)
     }
 
     private mutating func run(line: Bytes, to output: inout ByteBuffer, in arena: inout Arena) -> Outcome {
-        guard line.count > 0, line.count <= Self.lineBytesLimit,
-            unsafe self.extractor.extractLearning(line, into: self.registers, arena: &arena),
-            unsafe self.registers[0].has(.integer), self.time.magnitude <= SliceGrid.timeLimit
-        else { return .declined }
+        guard unsafe self.registers[0].has(.integer), self.time.magnitude <= SliceGrid.timeLimit else {
+            return .declined
+        }
         for step in self.steps {
             let (left, right) = unsafe (self.registers[step.left], self.registers[step.right])
             guard let result = Self.apply(step.operation, left, right) else { return .declined }

@@ -168,25 +168,42 @@ package struct NarrowTypeInference {
 
     // MARK: Conversions
 
-    /// Converts the 32-bit floats of a union to their digits, if other inputs have constants or decimal digits.
+    /// Converts the constants and `REAL`s that a union combines with 32-bit floats to such floats.
     @inline(never) private mutating func alignFloats(in union: inout LogicalPlan) {
         for index in union.columns.indices where union.columns[index].type == .double {
-            let types = union.inputs.map { self[$0.columns[index]] }
-            let others = zip(union.inputs, types).filter { $1 != [.widenedFloat] }
-            let haveDigits = others.map { input, types in
-                guard case .project(let values) = input.operation else { return false }
-                return types == [.real] || types == [.float] || (values[index].literalValue ?? .null) != .null
+            let others = union.inputs.indices.filter {
+                self[union.inputs[$0].columns[index]] != [.widenedFloat]
+                    && Self.output(index, of: union.inputs[$0]).literalValue != .null
             }
-            guard others.count < types.count, haveDigits.contains(true), self.identifiers.usesGeneration(3) else {
-                continue
+            let converted = others.compactMap { self.convertingToFloats(index, of: union.inputs[$0]) }
+            guard !others.isEmpty, converted.count == others.count,
+                union.inputs.contains(where: { self[$0.columns[index]] == [.widenedFloat] }),
+                self.identifiers.usesGeneration(3)
+            else { continue }
+            for (input, plan) in zip(others, converted) {
+                (union.inputs[input], self.known[plan.columns[index].id]) = (plan, [.widenedFloat])
             }
-            for input in types.indices where types[input] == [.widenedFloat] {
-                guard case .project(var values) = union.inputs[input].operation else { continue }
-                values[index] = values[index].converting([true], .toDigits)
-                (union.inputs[input].operation, self.hasConverted) = (.project(values), true)
-                self.known[union.inputs[input].columns[index].id] = [.real]
-            }
+            self.hasConverted = true
         }
+    }
+
+    /// Returns a plan with a column converted to floats, or nil if the column may have doubles.
+    private func convertingToFloats(_ index: Int, of plan: LogicalPlan) -> LogicalPlan? {
+        var plan = plan
+        let isDeclared = [[.real], [.float]].contains(self[plan.columns[index]])
+        switch plan.operation {
+        case .values(var rows) where isDeclared:
+            for row in rows.indices { rows[row][index] = rows[row][index].converting([true], .toFloat) }
+            plan.operation = .values(rows)
+        case .project(var values):
+            var isConstant = values[index].literalValue != nil
+            if case .values = plan.input.operation, case .cast = values[index].kind { isConstant = true }
+            guard isDeclared || isConstant && values[index].narrow.isEmpty else { return nil }
+            values[index] = values[index].converting([true], .toFloat)
+            plan.operation = .project(values)
+        default: return nil
+        }
+        return plan
     }
 
     private func floats(in value: Expression) -> [Bool] { self.types(of: value).map { $0 == .widenedFloat } }

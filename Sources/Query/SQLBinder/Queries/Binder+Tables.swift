@@ -126,7 +126,7 @@ extension Binder {
         if let contents { return self.declaring(table, for: self.scan(contents)) }
         if let reference = table.external {
             let stored = try self.normalised(self.scan(reference, at: range), of: table, at: range)
-            let rows = self.declaring(table, for: stored)
+            let rows = self.withFloats(self.declaring(table, for: stored), of: reference, at: range)
             return self.addingComputedColumns(of: table, to: rows, at: range)
         }
         let columns = table.fields.map { self.makeColumn(for: $0) }

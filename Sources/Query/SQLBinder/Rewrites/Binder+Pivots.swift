@@ -54,7 +54,10 @@ extension Binder {
             let isNamed = measures.count > 1 || syntax.keys.isEmpty || syntax.aggregates.first?.alias != nil
             for (name, value) in measures {
                 outputs.append(
-                    ((heading.names + (isNamed ? [name] : [])).joined(separator: "_"), value.replacing(results))
+                    (
+                        (heading.names + (isNamed ? [name] : [])).joined(separator: "_"),
+                        value.replacing(results).with(value.details)
+                    )
                 )
             }
         }
@@ -64,7 +67,7 @@ extension Binder {
         }
         var late = LateClauses(values: outputs.map(\.value))
         plan = try self.aggregate(plan, by: grouping, &late, scope)
-        return self.projection(plan, zip(outputs, late.values).map { ($0.name, $1) })
+        return self.projection(plan, zip(outputs, late.values).map { ($0.name, self.taken($1, from: $0.value)) })
     }
 
     /// Binds the aggregate expressions of a pivot, whose default is `count(*)`.
@@ -109,9 +112,8 @@ extension Binder {
                 let constant = try self.constant(syntax, as: nil, in: "a value of PIVOT")
                 let text = try self.converted(constant, to: .text, at: syntax.range).folded()
                 heading.names.append(text.literalValue?.string ?? "NULL")
-                heading.tests.append(
-                    try .makeIsSame(value, value.type == .text ? text : constant, at: self.range(of: syntax))
-                )
+                let pair = self.adaptingLiterals([value, value.type == .text ? text : constant])
+                heading.tests.append(try .makeIsSame(pair[0], pair[1], at: self.range(of: syntax)))
             }
             guard seen.insert(heading.tests).inserted else {
                 throw .duplicate("value", Name(heading.names.joined(separator: ", "), at: entry.value.range))
@@ -195,7 +197,8 @@ extension Binder {
         }
         do throws(QueryError) {
             for position in cells.indices {
-                cells[position] = try Expression.unify(cells[position], at: self.substituteRange ?? range)
+                let modifier = try self.unify(&cells[position], at: self.substituteRange ?? range).modifier
+                for index in cells[position].indices { cells[position][index].details.modifier = modifier }
             }
         } catch {
             let help = "cast them to one type, as in COLUMNS(…)::TEXT"

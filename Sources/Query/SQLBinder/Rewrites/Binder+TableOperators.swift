@@ -48,7 +48,7 @@ extension Binder {
 
     /// Returns a query with one row for each list of values and each input row.
     func expansion(_ plan: LogicalPlan, _ rows: [[Expression]], names: [String]) -> BoundQuery {
-        let columns = zip(names, rows[0]).map { self.makeColumn($0, $1.type) }
+        let columns = zip(names, rows[0]).map { self.makeColumn($0, passing: $1) }
         return BoundQuery(LogicalPlan(.expand(rows), [plan], columns: columns), names: names)
     }
 

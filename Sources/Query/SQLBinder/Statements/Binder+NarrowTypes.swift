@@ -27,6 +27,28 @@ extension Binder {
         return rows
     }
 
+    /// Gives the `REAL` columns of binary messages the form of 32-bit floats, because the writers' schemas are unknown.
+    func withFloats(_ rows: BoundQuery, of table: TableReference, at range: Range<Int>) -> BoundQuery {
+        guard table.paths.isEmpty, let format = table.format,
+            format.contains("avro") || format == "protobuf"
+        else { return rows }
+        var values = rows.plan.columns.map(\.expression)
+        for (index, value) in values.enumerated() {
+            if value.narrow.contains(.float) {
+                let message =
+                    "'\(rows.fields[index].name)' is FLOAT, so a 32-bit 4.1 in a message is read as 4.099999904632568"
+                self.warn(QueryError("float-width", message, help: "declare it as REAL or DOUBLE", at: range))
+            }
+            guard value.narrow.contains(.real), self.usesGeneration(3) else { continue }
+            values[index] = value.converting(value.narrow.map { $0 == .real }, .toFloat)
+        }
+        var plan = self.replacingColumns(of: rows.plan, with: values)
+        for (index, old) in rows.plan.columns.enumerated() where plan.columns[index].id != old.id {
+            plan.columns[index].details.narrow = old.details.narrow.map { $0 == .real ? .widenedFloat : $0 }
+        }
+        return BoundQuery(plan: plan, fields: rows.fields)
+    }
+
     /// Returns a statement whose result has narrow types if they are stored, and the digits of its floats if not.
     func withNarrowTypes(_ statement: BoundStatement) -> BoundStatement {
         switch statement {

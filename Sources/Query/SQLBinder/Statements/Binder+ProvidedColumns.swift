@@ -46,8 +46,7 @@ extension Binder {
             table.modifiers[field.name] = modifier
         }
         for (index, field) in schema.fields.enumerated() where schema.hasDefaults && table.fields.isEmpty {
-            // The database checks the values that are written to its narrow columns.
-            guard field.narrow == [.real] || field.narrow == [.smallint] else { continue }
+            guard field.narrow == [.float], field.type.innermostElement == .double else { continue }
             if columns != nil || !self.usesGeneration(3) { schema.fields[index].narrow = [] }
         }
         if table.fields.isEmpty { table.fields = schema.fields }

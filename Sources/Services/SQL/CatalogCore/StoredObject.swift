@@ -105,6 +105,21 @@ package struct Definition: Hashable, Sendable {
 
     package init(text: String, fields: [Field] = []) { (self.text, self.fields) = (text, fields) }
 
+    /// Returns whether another definition is the same, apart from the details of types that a later release has added.
+    package func isRepeated(by other: Definition) -> Bool {
+        var pair = [self, other]
+        for index in pair.indices {
+            pair[index].plannerGeneration = 1
+            for field in pair[index].fields.indices { pair[index].fields[field].narrow = [] }
+            for field in (pair[index].inferred?.fields ?? []).indices
+            where pair[index].inferred?.fields[field].narrow == [.float] {
+                pair[index].inferred?.fields[field].narrow = []
+            }
+        }
+        return pair[0] == pair[1]
+            && (self.plannerGeneration < other.plannerGeneration || self.inferred != other.inferred)
+    }
+
     /// Returns whether the columns of another definition are the first columns of this one.
     func keepsColumns(of other: Definition) -> Bool {
         self.fields.starts(with: other.fields) { $0.name.lowercased() == $1.name.lowercased() && $0.type == $1.type }

@@ -21,8 +21,8 @@ struct PostgresColumn: Hashable, Sendable {
     var field: Field {
         var field = Field(self.name, self.type.sqlType)
         field.narrow = self.type.isWideNumeric ? [.float] : self.type.builtin == .uuid ? [.uuid] : []
-        if self.type.builtin == .real { field.narrow = [.real] }
-        if self.type.builtin == .smallint { field.narrow = [.smallint] }
+        // A `real` equals the same float from a file, but is written as a double, like the files of earlier releases.
+        if self.type.builtin == .real { field.narrow = [.float] }
         if self.type.dimensions == 0, self.type.builtin == .character { field.narrow = [.padded] }
         if self.type.dimensions == 0, self.type.builtin == .jsonb { field.narrow = [.jsonb] }
         return self.marking(field)

@@ -167,8 +167,11 @@ struct DefinitionBuilder: StatementComponent {
         if object.kind != .table, let warning = self.session.time.definitionWarning { context.warn?(warning) }
         object.definition.plannerGeneration = context.identifiers.neededGeneration
         object.definition.dependencies = scope.used.sorted { $0.key < $1.key }.map { .init($0, columnCount: $1) }
+        if object.kind == .materializedView { object.definition.settings["timezone"] = self.session.settings.zone }
+        if let old = scope.catalog[object.key]?.definition, old.isRepeated(by: object.definition) {
+            object.definition = old
+        }
         guard case .stored(.createView(_, _, let options, let query)) = statement.kind else { return }
-        object.definition.settings["timezone"] = self.session.settings.zone
         let builder = GenerationBuilder(
             request: self.request,
             draft: self.resolver.draft,
