@@ -443,14 +443,11 @@ class AvroTopics(WithFixtures):
     def test_a_float_in_a_column_that_is_declared_as_real_equals_its_digits(self):
         self.write("rating.avsc", '{"type": "record", "name": "R", "fields": [{"name": "r", "type": "float"}]}')
         topic = self.topic([(b"", struct.pack("<f", 4.1), b"")])
+        plain, real = (self.table(topic, f"r {kind}", schema="rating.avsc", registry="") for kind in ("FLOAT", "REAL"))
 
-        def table(kind):
-            return f"""CREATE TABLE t (r {kind}) WITH (connector = 'kafka', brokers = '{self.address}', topic = '{topic}',
-                format = 'avro', schema = 'rating.avsc');"""
-
-        self.assertIn("declare it as REAL or DOUBLE", self.run_sql(table("FLOAT") + "FROM t", "--mode", "batch").stderr)
+        self.assertIn("declare it as REAL or DOUBLE", self.run_sql(plain + "FROM t", "--mode", "batch").stderr)
         for read in self.batch, self.stream:
-            self.assertEqual(read(table("REAL"), "SELECT r FROM t WHERE r = 4.1"), [[4.1]])
+            self.assertEqual(read(real, "SELECT r FROM t WHERE r = 4.1"), [[4.1]])
 
     def test_avro_that_is_read_as_json_suggests_the_format(self):
         for columns, registry in [("", self.registry.url), ("id INT", self.registry.url), ("", "")]:
