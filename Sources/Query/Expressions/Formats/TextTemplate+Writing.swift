@@ -19,8 +19,9 @@ extension TextTemplate {
     func write(_ row: Row, _ output: inout TextWriter) -> Bool? {
         if self.syntax != .postgres, (1..<row.count).contains(where: row.isNull) { return nil }
         for var field in self.placeholders {
-            guard self.resolveSizes(&field, row) == true else { return nil }
             for byte in field.prefix { output.append(byte: byte) }
+            if field.isBare, Self.writeBare(field.argument, row, &output) { continue }
+            guard self.resolveSizes(&field, row) == true else { return nil }
             self.scratch.count = 0
             let type = row.call.types[field.argument]
             let isText = type == .text || (type == .boolean && field.conversion ?? "s" == "s")
@@ -38,6 +39,17 @@ extension TextTemplate {
             self.align(field, isText: isText, &output)
         }
         for byte in self.suffix { output.append(byte: byte) }
+        return true
+    }
+
+    /// Writes a text or an integer as it is, and returns false for any other argument.
+    private static func writeBare(_ argument: Int, _ row: Row, _ output: inout TextWriter) -> Bool {
+        guard argument < row.count, !row.isNull(argument) else { return false }
+        switch row.call.types[argument] {
+        case .text: output.append(row.text(argument))
+        case .bigint: output.append(decimal: row.exact(argument), scale: 0)
+        default: return false
+        }
         return true
     }
 
@@ -109,7 +121,9 @@ extension TextTemplate {
         let (type, conversion) = (row.call.types[field.argument], field.conversion ?? "s")
         let whole: Int128 =
             type == .double ? 0 : type == .boolean ? (row.boolean(field.argument) ? 1 : 0) : row.exact(field.argument)
-        let value = type == .double ? row.double(field.argument) : Double(whole) / Double(PowersOfTen.wide(type.scale))
+        let value =
+            type == .double
+            ? row.double(field.argument) : Self.double(whole) / Self.double(PowersOfTen.wide(type.scale))
         let isWhole = type != .double && type.scale == 0
         if value.sign == .minus {
             self.scratch.append("-")
@@ -137,6 +151,9 @@ extension TextTemplate {
         if let separator = field.separator { self.group(from: start, with: separator) }
         return true
     }
+
+    /// The standard library converts an `Int128` with unspecialised code, which is a hundred times slower.
+    private static func double(_ value: Int128) -> Double { Int64(exactly: value).map { Double($0) } ?? Double(value) }
 
     private func writeInteger(_ value: UInt128, _ field: Placeholder, _ conversion: Unicode.Scalar) {
         let radix: UInt128 =

@@ -27,6 +27,12 @@ final class TextTemplate {
         var widthArgument: Int?
         var precision: Int?
         var precisionArgument: Int?
+
+        /// Whether the placeholder has no width, precision, sign, separator or conversion, as `{}` and `%s` do.
+        var isBare: Bool {
+            self.width == 0 && self.widthArgument == nil && self.precision == nil && self.precisionArgument == nil
+                && self.sign == nil && self.separator == nil && !self.showsBase && self.conversion ?? "s" == "s"
+        }
     }
 
     /// The maximum width and precision.

@@ -8,6 +8,15 @@ package final class PartialAggregate: BatchConsumer {
     /// The maximum size of the hash table, beyond which pre-aggregation is too slow to pay off.
     private static let tableBytesLimit = 16 << 20
 
+    /// The maximum size of a table in which keys recur.
+    ///
+    /// Such a table probably holds many of all keys already, and emitting it would make the final phase hash the same
+    /// keys many times.
+    private static let recurringBytesLimit = 64 << 20
+
+    /// The ratio of groups to rows above which keys count as not recurring.
+    private static let recurringShareLimit = 0.8
+
     /// The number of groups at which pre-aggregation is suspended if almost every row has created a new group.
     private static let trialGroupCount = 32 << 10
 
@@ -60,7 +69,8 @@ package final class PartialAggregate: BatchConsumer {
         let states = try self.rowStates.evaluateNarrow(batch)
         let wasOnTrial = self.table.count < Self.trialGroupCount
         // The next batch may double the size of the hash table.
-        let limitBytes = min(self.context.memory.operatorBytes / 2, Self.tableBytesLimit)
+        let availableBytes = self.context.memory.operatorBytes / 2
+        let limitBytes = min(availableBytes, Self.tableBytesLimit)
         let cache = self.cache ?? GroupCache(self.table, keyCount: keyColumns.count, limitBytes: limitBytes / 4)
         self.cache = cache
         let groups = cache.groups(of: keys)
@@ -69,8 +79,10 @@ package final class PartialAggregate: BatchConsumer {
         let share = Double(self.table.count) / Double(self.rowCount)
         let failsTrial = wasOnTrial && self.table.count >= Self.trialGroupCount && share > 0.97
         let byteCount = self.table.byteCount + cache.byteCount + self.states.byteCount
-        guard failsTrial || (groups != nil && byteCount > limitBytes) else { return }
-        if share > 0.8 { self.bypassCount = Self.bypassFactor * self.rowCount }
+        let recurs = share <= Self.recurringShareLimit
+        let isFull = byteCount > (recurs ? min(availableBytes, Self.recurringBytesLimit) : limitBytes)
+        guard failsTrial || (groups != nil && isFull) else { return }
+        if !recurs { self.bypassCount = Self.bypassFactor * self.rowCount }
         try self.emit()
     }
 
