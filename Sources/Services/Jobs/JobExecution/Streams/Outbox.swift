@@ -79,8 +79,7 @@ final class OutboxWriter: StreamWriter {
     private var hasTimes = false
     private var writtenAt: Int64 = 0
 
-    init(disk: any Disk, directory: String, subtask: Int, validate: Validation? = nil, order: OutputOrder? = nil)
-    {
+    init(disk: any Disk, directory: String, subtask: Int, validate: Validation? = nil, order: OutputOrder? = nil) {
         self.order = order
         self.validate = validate
         self.disk = disk
