@@ -53,12 +53,8 @@ extension Binder {
             }
             let isNamed = measures.count > 1 || syntax.keys.isEmpty || syntax.aggregates.first?.alias != nil
             for (name, value) in measures {
-                outputs.append(
-                    (
-                        (heading.names + (isNamed ? [name] : [])).joined(separator: "_"),
-                        value.replacing(results).with(value.details)
-                    )
-                )
+                let label = (heading.names + (isNamed ? [name] : [])).joined(separator: "_")
+                outputs.append((label, value.replacing(results).with(value.details)))
             }
         }
         guard !outputs.isEmpty else {
