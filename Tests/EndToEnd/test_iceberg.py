@@ -76,6 +76,18 @@ class IcebergCommits(lake.WithCatalog):
                 self.finish(writer)
             self.assertEqual(self.ids(name=name), list(range(6)))
 
+    def test_old_metadata_is_removed_without_losing_concurrent_commits(self):
+        options = ("'properties.write.metadata.delete-after-commit.enabled' = 'true', "
+                   "'properties.write.metadata.previous-versions-max' = '1'")
+        text = table("id BIGINT", options, "./folder")
+        inserts = ["".join(f"INSERT INTO t VALUES ({n + 3 * step});" for step in range(6)) for n in range(3)]
+        for writer in [self.start("sql", text + statements) for statements in inserts]:
+            self.finish(writer)
+        self.assertEqual(self.rows(text + "SELECT count(*) AS n, count(DISTINCT id) AS d FROM t"), [{"n": 18, "d": 18}])
+        self.rows(text + "INSERT INTO t VALUES (0); INSERT INTO t VALUES (0); INSERT INTO t VALUES (0)")
+        versions = [int(path.name[1:].split(".")[0]) for path in (self.folder / "folder/metadata").glob("v*.metadata.json")]
+        self.assertEqual(sorted(version for version in versions if version > max(versions) - 3), [max(versions) - 1, max(versions)])
+
     def test_a_commit_to_another_branch_causes_a_retry(self):
         self.once(lambda commit: self.metadata.update({"last-sequence-number": 7}) or commit())
         self.insert(1)

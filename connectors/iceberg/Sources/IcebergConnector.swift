@@ -81,9 +81,6 @@ package final class IcebergConnector: TableConnector {
         if property("write.format.default") ?? "parquet" != "parquet" {
             warnings.append("the property write.format.default has no effect on Weir, which always writes Parquet")
         }
-        if !hasCatalog, property("write.metadata.delete-after-commit.enabled") == "true" {
-            warnings.append("the property write.metadata.delete-after-commit.enabled has no effect on Weir's commits")
-        }
         // The table is resolved several times for each statement.
         for warning in warnings where self.warned.insert("\(call.texts) \(warning)") {
             let log: @Sendable (String) -> Void = { ProcessOutput.writeErrors(Array("warning: \($0)\n".utf8)) }

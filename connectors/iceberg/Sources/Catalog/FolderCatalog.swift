@@ -157,10 +157,39 @@ struct FolderCatalog: Catalog {
         try self.checkWritable(table)
         try self.checkConditions()
         let version = Self.version(of: table.path) ?? 0
-        return try self.publish(
-            update.applied(to: table.metadata, at: self.canonical(table.path)),
-            version: version + 1
-        )
+        let document = try update.applied(to: table.metadata, at: self.canonical(table.path))
+        let outcome = try self.publish(document, version: version + 1)
+        if case .committed = outcome, Self.deletesOldVersions(document) {
+            self.removeVersions(loggedIn: table.metadata.document, before: version, notIn: document)
+        }
+        return outcome
+    }
+
+    private static func deletesOldVersions(_ document: JSONValue) -> Bool {
+        guard case .string(let text)? = document["properties"]?["write.metadata.delete-after-commit.enabled"] else {
+            return false
+        }
+        return text.lowercased() == "true"
+    }
+
+    /// Removes the versions that a commit has dropped from the metadata log, oldest first.
+    ///
+    /// The paths are derived from the numbers, so that a log cannot name a file outside the table.
+    private func removeVersions(loggedIn old: JSONValue, before current: Int, notIn new: JSONValue) {
+        func versions(_ document: JSONValue) -> Set<Int> {
+            let entries = (try? document.list("metadata-log", or: [])) ?? []
+            return Set(
+                entries.compactMap { entry in
+                    if case .string(let path)? = entry["metadata-file"] { Self.version(of: path) } else { nil }
+                }
+            )
+        }
+        for version in versions(old).subtracting(versions(new)).sorted() where version < current {
+            // The commit has succeeded, and a file that remains is only an orphan.
+            guard let (store, key) = try? self.files.locate("\(self.folder)v\(version)\(Self.suffixes[0])"),
+                (try? store.remove(key).wait()) != nil
+            else { return }
+        }
     }
 
     private func publish(_ document: JSONValue, version: Int) throws(QueryError) -> CommitOutcome {
@@ -175,6 +204,11 @@ struct FolderCatalog: Catalog {
                 if: .absent
             )
         else { return .conflict }
+        // A slow writer can create a version again after others have written and removed it.
+        if Self.deletesOldVersions(document), (try? self.newest()).flatMap(Self.version) != version {
+            let message = "another writer has committed at the same time"
+            return .unknown(QueryError("conflict", message, cause: .transient))
+        }
         _ = try? self.files.put(Array(String(version).utf8), at: self.hint)
         return .committed
     }
