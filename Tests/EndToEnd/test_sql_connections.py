@@ -147,6 +147,44 @@ class SQLConnections(WithConnections):
         self.assertEqual(waiting.results()[0].rows, [("3",)])
         self.await_metric("running_queries", 0)
 
+    def test_the_cursors_of_one_connection_leave_places_for_others(self):
+        greedy = self.connect(statement_timeout="300")
+        self.fails("57014", greedy.run, "".join(f"DECLARE c{n} CURSOR WITH HOLD FOR {ENDLESS};" for n in range(4)))
+        self.assertEqual(self.connect().value("SELECT count(*) FROM generate_series(1, 3)"), "3")
+
+    def test_an_administrator_lists_and_cancels_queries_on_a_busy_node(self):
+        running, admin = self.occupy(4), self.connect()
+        self.assertEqual(admin.value("SELECT count(*) FROM weir.views WHERE name = 'missing'"), "0")
+        others = "FROM pg_stat_activity WHERE state = 'active' AND query_start <= now() + '1 hour' AND pid <> pg_backend_pid()"
+        self.assertEqual(admin.query(f"SELECT query {others}"), 4 * [(ENDLESS,)])
+        self.assertEqual(admin.query(f"SELECT pg_cancel_backend(pid) {others}"), 4 * [("t",)])
+        for connection in running:
+            self.fails("57014", connection.results)
+        self.assertEqual(admin.query("SELECT pg_cancel_backend(0), pg_cancel_backend(NULL)"), [("f", None)])
+
+    def test_an_administrator_cancels_a_cursor_and_ends_a_connection(self):
+        idle, admin = self.connect(), self.connect()
+        pid = idle.value("SELECT pg_backend_pid()")
+        idle.run(f"DECLARE c CURSOR WITH HOLD FOR {ENDLESS}")
+        admin.run(f"SELECT pg_cancel_backend({pid})")
+        self.fails("57014", idle.run, "FETCH c")
+        admin.run(f"SELECT pg_terminate_backend({pid})")
+        self.assert_ends(idle, "57P01")
+
+    def test_the_list_of_queries_has_no_secrets(self):
+        other = self.connect(application_name="loader")
+        other.error("CREATE TEMPORARY TABLE t (a missing) WITH (connector = 'postgres', url = 'postgres://a:hunter22@127.0.0.1:1/b')")
+        text = self.connect().value("SELECT query FROM pg_stat_activity WHERE application_name = 'loader'")
+        self.assertIn("CREATE TEMPORARY TABLE", text)
+        self.assertNotIn("hunter22", text)
+
+    def test_a_timeout_stops_a_slow_function(self):
+        connection = self.connect()
+        connection.run("""CREATE TEMPORARY FUNCTION slow(n BIGINT) RETURNS BIGINT LANGUAGE fluent
+                          AS '(lambda (n) (reduce + 0 (map (lambda (x) (* x n)) (range 100000))))'""")
+        self.fails("57014", connection.run, "SET statement_timeout = 200; SELECT sum(slow(n)) FROM generate_series(1, 1000000000) t(n)")
+        self.await_metric("running_queries", 0)
+
     def test_a_cancel_request_needs_the_secret_and_a_running_statement(self):
         connection = self.connect()
         connection.cancel()
@@ -171,6 +209,14 @@ class SQLConnections(WithConnections):
         connection = self.connect(idle_in_transaction_session_timeout="1")
         connection.run("BEGIN")
         self.assert_ends(connection, "25P03")
+
+    def test_a_view_whose_updates_grow_with_its_history_warns_at_creation(self):
+        connection = self.connect()
+        path = self.write("history/a.jsonl", '{"v": 1}\n')
+        connection.run(f"CREATE TABLE history (v BIGINT) WITH (path = '{path}', follow = true)")
+        connection.run("CREATE MATERIALIZED VIEW middle AS SELECT median(v) FROM history")
+        self.assertRegex(connection.notices[-1].message, "costs more as its state grows: it reads all values")
+        connection.run("DROP MATERIALIZED VIEW middle")
 
     def test_subscriptions_are_read_through_copy_cursors_and_portals(self):
         connection = self.connect()
@@ -250,6 +296,21 @@ class SQLLogins(WithConnections):
         for password, is_admin in [("old-password-of-ann", "on"), ("new-password-of-ann", "off")]:
             self.assertEqual(self.log_in("ann", password).query("SELECT current_user, current_setting('is_superuser')"),
                              [("ann", is_admin)])
+
+    def test_a_reader_neither_sees_nor_cancels_the_queries_of_others(self):
+        pid = self.log_in("bob", "the-password-of-bob").value("SELECT pg_backend_pid()")
+        reader = self.log_in("ann", "new-password-of-ann")
+        self.assertEqual(reader.query("SELECT DISTINCT usename FROM pg_stat_activity"), [("ann",)])
+        self.fails("42501", reader.run, f"SELECT pg_cancel_backend({pid})")
+
+    def test_one_reader_cannot_take_all_places(self):
+        readers = [self.log_in("ann", "new-password-of-ann") for _ in range(4)]
+        for reader in readers:
+            reader.start(ENDLESS)
+        admin = self.log_in("bob", "the-password-of-bob")
+        queued = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'admission'"
+        nodes.wait_until(lambda: admin.value(queued) == "1", "the fourth query waits")
+        self.assertEqual(admin.value("SELECT count(*) FROM generate_series(1, 3)"), "3")
 
     def test_all_invalid_logins_fail_alike(self):
         for user, password in [("ann", "the-password-of-bob"), ("ann", ""), ("absent", "old-password-of-ann"),

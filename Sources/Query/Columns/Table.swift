@@ -35,6 +35,9 @@ package protocol Table: AnyObject, Sendable {
     var fields: [Field] { get }
     var statistics: TableStatistics { get }
 
+    /// Whether the table describes the server or its objects, so that it must be readable while the server is busy.
+    var isSystemTable: Bool { get }
+
     /// Lists the table's splits in row order, pruning those that cannot satisfy the request's bounds.
     func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit]
 
@@ -48,6 +51,8 @@ package protocol Table: AnyObject, Sendable {
 }
 
 extension Table {
+    package var isSystemTable: Bool { false }
+
     package func partitions(for request: ScanRequest) throws(QueryError) -> [TableSplit] { [] }
 }
 

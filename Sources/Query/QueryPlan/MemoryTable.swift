@@ -6,12 +6,14 @@ package final class MemoryTable: Table {
     package let fields: [Field]
     package let statistics: TableStatistics
     package let batches: [ColumnBatch]
+    package let isSystemTable: Bool
 
     private static let batchesPerSplit = 32
 
     /// Creates a table from batches of any size.
-    package init(_ name: String, _ fields: [Field], _ batches: [ColumnBatch]) {
+    package init(_ name: String, _ fields: [Field], _ batches: [ColumnBatch], isSystemTable: Bool = false) {
         self.summary = name
+        self.isSystemTable = isSystemTable
         self.fields = fields
         self.batches = batches.flatMap { batch in
             stride(from: 0, to: batch.count, by: ColumnBatch.rowLimit).map { start in

@@ -166,6 +166,8 @@ extension Binder {
                 let message = "there is no setting named '\(values[0].asText.prefix(200))'"
                 throw QueryError("unknown-object", message, help: "pg_settings lists the settings")
             }
+        case ("pg_cancel_backend", 1), ("pg_terminate_backend", 1):
+            return try self.cancelClient(name, self.coerced(arguments, to: .bigint)[0])
         case ("set_config", 3): return try self.changeSetting(self.coerced(arguments, to: .text, .text, .boolean))
         case (_, 2...4) where Self.privilegeFunctions.contains(name):
             let granted = ["select", "usage", "connect", "execute"] + (self.session.isSuperuser ? ["create"] : [])
@@ -175,6 +177,28 @@ extension Binder {
             }
         default: return nil
         }
+    }
+
+    private func cancelClient(_ name: String, _ processID: Expression) throws(QueryError) -> Expression {
+        guard let clients = self.session.clients, self.activeViews.isEmpty else {
+            let help = "run it as a query on the node that serves the client"
+            throw .unsupportedSyntax("\(name) in a view or without a server", help, at: processID.range)
+        }
+        guard self.session.isSuperuser else {
+            let help = "use a token with the role admin, or send a cancel request from the client itself"
+            throw QueryError("permission-denied", "only an administrator can call \(name)", help: help)
+        }
+        let function = ExternalFunction(name, isVolatile: true) {
+            { batch throws(QueryError) in
+                let results = (0..<batch.count).map { row -> Scalar in
+                    guard case .int64(let number) = batch.columns[0][row] else { return .null }
+                    guard let known = Int32(exactly: number) else { return .boolean(false) }
+                    return .boolean(clients.cancel(processID: known, terminates: name == "pg_terminate_backend"))
+                }
+                return Column(SQLType.boolean.storage, results)
+            }
+        }
+        return Expression(.external(function), [processID], type: .boolean)
     }
 
     private func changeSetting(_ arguments: [Expression]) throws(QueryError) -> Expression {

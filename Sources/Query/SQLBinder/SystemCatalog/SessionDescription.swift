@@ -10,7 +10,36 @@ package struct SessionDescription: Sendable {
     /// The settings of a connection, by their displayed names, such as `DateStyle`.
     package var settings: [String: String] = [:]
 
+    /// The clients of the server, or nil if the session has no server.
+    package var clients: (any ServerClients)?
+
     package init() {}
+}
+
+/// The connections and HTTP requests that one node is serving.
+package protocol ServerClients: Sendable {
+    var activities: [ClientActivity] { get }
+
+    /// Cancels the queries of a client, and optionally ends its connection.
+    ///
+    /// - Returns: False if there is no such client.
+    func cancel(processID: Int32, terminates: Bool) -> Bool
+}
+
+/// A row of `pg_stat_activity`, whose times are in microseconds since 1970.
+package struct ClientActivity: Sendable {
+    package let processID: Int32
+    package let user: String
+    package var application: String?
+    package var startedAt: Int64?
+    package var queryStartedAt: Int64?
+    /// The current or last statement, without its secrets.
+    package var query: String?
+    package var isActive = true
+    /// Whether a query waits for admission.
+    package var isQueued = false
+
+    package init(processID: Int32, user: String) { (self.processID, self.user) = (processID, user) }
 }
 
 /// The arguments of a call of `set_config`.

@@ -17,7 +17,8 @@ extension SystemObjects {
         case "pg_proc", "routines": \.functionRows
         case "pg_namespace", "schemata": \.schemaRows
         case "pg_roles", "pg_user": \.roleRows
-        case "pg_database", "pg_stat_activity": \.connectionRows
+        case "pg_database": { SystemRows([$0.session], ["datname": { .text($0.database) }]) }
+        case "pg_stat_activity": \.activityRows
         case "pg_am", "pg_tablespace", "character_sets": { _ in SystemRows(count: 1) }
         case "pg_tables": { $0.relationRows { $0.kind == .table } }
         case "pg_views": { $0.relationRows { $0.kind == .view } }
@@ -166,13 +167,23 @@ extension SystemObjects {
         )
     }
 
-    private var connectionRows: SystemRows {
-        SystemRows(
-            [self.session],
+    private var activityRows: SystemRows {
+        let session = self.session
+        var own = ClientActivity(processID: session.processID, user: session.user)
+        own.application = session.settings["application_name"]
+        // A reader cannot learn from the queries of others what they look for.
+        let visible = (session.clients?.activities ?? [own]).filter { session.isSuperuser || $0.user == session.user }
+        return SystemRows(
+            visible,
             [
-                "datname": { .text($0.database) }, "pid": { .integer($0.processID) }, "usename": { .text($0.user) },
-                "usesysid": { _ in .integer(self.roles.last?.oid) },
-                "application_name": { .optionalText($0.settings["application_name"]) },
+                "datname": { _ in .text(session.database) }, "pid": { .integer($0.processID) },
+                "usename": { .text($0.user) }, "application_name": { .optionalText($0.application) },
+                "usesysid": { $0.user == session.user ? .integer(self.roles.last?.oid) : .null },
+                "backend_start": { .integer($0.startedAt) }, "query_start": { .integer($0.queryStartedAt) },
+                "state": { .text($0.isActive ? "active" : "idle") }, "query": { .optionalText($0.query) },
+                "wait_event_type": { $0.isQueued ? .text("Lock") : .null },
+                "wait_event": { $0.isQueued ? .text("admission") : .null },
+                "backend_type": { .text($0.processID < 0 ? "HTTP request" : "client backend") },
             ]
         )
     }

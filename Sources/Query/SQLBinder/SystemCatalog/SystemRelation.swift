@@ -79,6 +79,7 @@ final class SystemTable: Table {
         (self.relation, self.rows) = (relation, rows)
     }
 
+    var isSystemTable: Bool { true }
     var summary: String { self.relation.listed.name }
     var fields: [Field] { self.relation.listed.fields }
 

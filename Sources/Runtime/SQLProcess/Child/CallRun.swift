@@ -22,11 +22,21 @@ final class CallRun: Sendable {
     ]
 
     let body = ResponseSpool()
-    let cancellation = QueryCancellation()
+    let cancellation: QueryCancellation
+    private let client: QueryAdmission.Client
     private let admission: QueryAdmission
+    private let processID: Int32
     private let state = Mutex(State())
 
-    init(admission: QueryAdmission) { self.admission = admission }
+    init(_ call: SQLCall, admission: QueryAdmission) {
+        let cancellation = QueryCancellation()
+        // The process IDs of connections are positive.
+        let processID = -1 - Int32(truncatingIfNeeded: call.number & 0x3FFF_FFFF)
+        self.client = QueryAdmission.Client(processID: processID, user: call.user, isAdmin: call.isAdmin) { _ in
+            cancellation.cancel()
+        }
+        (self.admission, self.cancellation, self.processID) = (admission, cancellation, processID)
+    }
 
     var reply: SQLReply {
         var reply = self.state.withLock { $0.reply }
@@ -54,6 +64,10 @@ final class CallRun: Sendable {
         let ranges = QuerySession.statementRanges(in: bytes)
         guard !ranges.isEmpty else { throw .invalid("the request has no statement; send {\"sql\": \"SELECT 1\"}") }
         try session.apply(request.settings ?? [:])
+        session.queries.description.clients = self.admission
+        session.queries.description.processID = self.processID
+        self.admission.add(self.client)
+        defer { self.admission.remove(self.client) }
         self.state.withLock { state in
             state.deadline = request.timeout.map { .now + .milliseconds($0) }
             if let type = Self.contentTypes[request.format ?? .json] { state.reply.contentType = type }
@@ -92,6 +106,7 @@ final class CallRun: Sendable {
 
     private func run(_ bytes: [UInt8], isLast: Bool, _ request: SQLRequest, in session: CallSession) throws(QueryError)
     {
+        self.client.begin(bytes)
         let statement = try self.prepare(bytes, request.parameters ?? [], in: session.queries)
         guard !statement.isSubscription else {
             let help = "run COPY (SUBSCRIBE …) TO STDOUT in a PostgreSQL client, or repeat a query"
@@ -115,7 +130,7 @@ final class CallRun: Sendable {
             statement,
             parameters: given.map { .untyped($0.text) },
             cancellation: self.cancellation,
-            admission: self.admission
+            admission: self.admission.place(for: statement, of: self.client)
         )
         defer { result.close() }
         guard isLast else { return try self.drain(result) { _ in true } }

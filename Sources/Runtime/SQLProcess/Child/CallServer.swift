@@ -42,7 +42,7 @@ final class CallServer: Sendable {
     var counts: (all: Int, failed: Int) { self.state.withLock { $0.counts } }
 
     func start(_ call: SQLCall, _ body: [UInt8], respond: @escaping ProcessLink.Respond) {
-        let run = CallRun(admission: self.admission)
+        let run = CallRun(call, admission: self.admission)
         let count = self.state.withLock { state in
             state.running[call.number] = run
             return state.running.count + state.unread.count

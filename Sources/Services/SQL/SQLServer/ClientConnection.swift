@@ -84,13 +84,17 @@ final class ClientConnection {
         let key = (self.control.processID, self.control.secret)
         let core = try ConnectionCore(backend, login: login, isSuperuser: role == .admin, key: key)
         backend.core = core
+        self.server.configuration.admission.add(backend.client)
+        defer { self.server.configuration.admission.remove(backend.client) }
         while true {
             self.control.becomeBusy()
+            backend.client.setActive(true)
             do {
                 defer { self.server.record(exchange(&core.counts, with: (0, 0, 0))) }
                 guard try core.process(&self.input) else { return }
             }
             backend.releaseSnapshots()
+            backend.client.setActive(false)
             self.control.becomeIdle(limit: core.idleLimit)
             try self.receive()
         }

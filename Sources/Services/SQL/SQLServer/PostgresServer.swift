@@ -63,6 +63,9 @@ package final class PostgresServer: Sendable {
 
     private static let sessionsLimit = 256
 
+    /// The number of sessions that only administrators may use.
+    private static let reservedSessions = 8
+
     /// The limit on all connections, which leaves room for logins and cancel requests if all sessions are in use.
     private static let connectionsLimit = 512
 
@@ -73,7 +76,8 @@ package final class PostgresServer: Sendable {
     private static let revoked = QueryError.fatal(.invalidAuthorisation, "the token has been revoked or changed")
     private static let full = QueryError.fatal(
         .tooManyConnections,
-        "too many connections: a node accepts at most \(PostgresServer.sessionsLimit)",
+        "too many connections: a node accepts at most \(PostgresServer.sessionsLimit), of which "
+            + "\(PostgresServer.reservedSessions) are reserved for administrators",
         help: "close some of them, or use another node"
     )
 
@@ -196,7 +200,8 @@ package final class PostgresServer: Sendable {
         try self.state.withLock { state throws(QueryError) in
             // The tokens may have changed during the login.
             if let logins = state.logins, login.map(logins.contains) != true { throw Self.revoked }
-            guard state.sessions.count < Self.sessionsLimit else {
+            let reserved = login?.grant.role ?? .admin == .admin ? 0 : Self.reservedSessions
+            guard state.sessions.count < Self.sessionsLimit - reserved else {
                 state.counters.refusedConnections += 1
                 throw Self.full
             }

@@ -13,12 +13,19 @@ final class SessionBackend: ConnectionBackend {
     private let control: ConnectionControl
     private let admission: QueryAdmission
     private let session: QuerySession
+    let client: QueryAdmission.Client
     weak var core: ConnectionCore?
 
     init(_ connection: ClientConnection, user: String, role: TokenGrant.Role) {
         (self.connection, self.control) = (connection, connection.control)
         self.admission = connection.server.configuration.admission
         self.session = connection.server.configuration.makeSession(user, role, connection.control)
+        let control = connection.control
+        self.client = QueryAdmission.Client(processID: control.processID, user: user, isAdmin: role == .admin) {
+            guard $0 else { return control.cancel() }
+            control.terminate(.fatal(.shutdown, "terminating connection due to administrator command"))
+        }
+        self.session.description.clients = self.admission
         self.session.description.user = user
         self.session.description.isSuperuser = role == .admin
         self.session.description.processID = connection.control.processID
@@ -31,13 +38,18 @@ final class SessionBackend: ConnectionBackend {
     func statementRanges(in text: [UInt8]) -> [Range<Int>] { QuerySession.statementRanges(in: text) }
     func startTimer(milliseconds: Int) { self.control.startTimer(milliseconds: milliseconds) }
     func set(_ name: String, to value: String) throws(QueryError) { try self.session.set(name, to: value) }
-    func publish(_ settings: [String: String]) { self.session.description.settings = settings }
     func releaseSnapshots() { self.session.releaseSnapshots() }
     func dropTemporaryObjects() { self.session.dropTemporaryObjects() }
     func takeNotices() -> [(isWarning: Bool, message: String)] { self.control.takeNotices() }
     func sqlState(of error: QueryError) -> String { error.reportedState }
 
+    func publish(_ settings: [String: String]) {
+        self.session.description.settings = settings
+        self.client.setApplication(settings["application_name"])
+    }
+
     func prepare(_ text: [UInt8], types: [PostgresType?]) throws(QueryError) -> EngineStatement {
+        self.client.begin(text)
         var modifiers: [Int: TypeModifier] = [:]
         for (index, type) in types.enumerated() {
             if type == .uuid || type == PostgresType.uuid.array { modifiers[index] = .providedUUID }
@@ -76,6 +88,7 @@ final class SessionBackend: ConnectionBackend {
         _ parameters: [ParameterValue],
         described: [ResultColumn]
     ) throws(QueryError) -> RunningStatement {
+        self.client.begin(statement.bytes)
         let cancellation = QueryCancellation()
         let result = try self.control.run(cancellation, outlivesClient: statement.changesCatalog) {
             () throws(QueryError) in
@@ -83,7 +96,7 @@ final class SessionBackend: ConnectionBackend {
                 statement,
                 parameters: parameters,
                 cancellation: cancellation,
-                admission: self.admission
+                admission: self.admission.place(for: statement, of: self.client)
             )
         }
         let isAsDescribed = result.fields == statement.fields && result.trimmedColumns == statement.trimmedColumns

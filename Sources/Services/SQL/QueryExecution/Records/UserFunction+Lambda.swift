@@ -1,4 +1,5 @@
 internal import Columns
+internal import ConnectorKit
 internal import Engine
 internal import Expressions
 internal import FluentSyntax
@@ -66,7 +67,11 @@ private final class LambdaKernel {
         self.machine = RecordMachine(program, limits: MachineLimits(), tables: []) { _ throws(EvaluationError) in
             throw EvaluationError(.host(message: "emit cannot be used in a SQL function"), at: Self.start)
         }
+        self.machine.stop { Self.isCancelled() }
     }
+
+    /// A kernel can outlive the statement that created it, so it asks the one that is running.
+    private static func isCancelled() -> Bool { ConnectorCaller.current?.isCancelled() == true }
 
     func run(_ batch: ColumnBatch) throws(QueryError) -> Column {
         defer { withExtendedLifetime(batch) {} }
@@ -74,7 +79,9 @@ private final class LambdaKernel {
         let type = self.definition.type
         for row in 0..<batch.count {
             let result: Value
+            if row % 64 == 63, Self.isCancelled() { throw .cancelled }
             do { result = try self.call(batch, row: row) } catch {
+                guard !Self.isCancelled() else { throw .cancelled }
                 let message = "\(error.code.message(evaluating: "one row")) (\(self.source.place(of: error.range)))"
                 throw self.failure(error.code.name, message, batch, row: row)
             }

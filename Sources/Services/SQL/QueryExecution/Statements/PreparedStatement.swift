@@ -1,4 +1,5 @@
 package import Columns
+internal import FluentSyntax
 package import SQLBinder
 internal import SQLSyntax
 
@@ -34,6 +35,9 @@ package final class PreparedStatement {
     /// Whether the statement is expected to run a job, and therefore waits for admission before it is bound.
     var needsAdmission = false
 
+    /// Whether the query only inspects or controls the server, which must remain possible while it is busy.
+    package internal(set) var isAdministrative = false
+
     /// The plan of a key lookup, with the values that this text has for its literals.
     var lookup: (plan: KeyLookup, literals: [ParameterValue])?
 
@@ -45,6 +49,19 @@ package final class PreparedStatement {
 
     init(_ text: QueryText, syntax: Statement?, command: String, declaredTypes: [SQLType?]) {
         (self.text, self.syntax, self.command, self.declaredTypes) = (text, syntax, command, declaredTypes)
+    }
+}
+
+extension PreparedStatement {
+    /// The text, which may contain secrets.
+    package var bytes: [UInt8] { self.text.source.bytes }
+
+    /// Returns the start of a statement's text without its secrets, for showing it to other users.
+    package static func excerpt(of bytes: [UInt8]) -> String {
+        // A truncated text could hide that a string is a secret, and a large one takes too long to scan.
+        guard bytes.count <= 64 << 10 else { return "(a statement of \(bytes.count) bytes)" }
+        let text = WebCredentials.masking(String(decoding: SQLSecrets(in: bytes).masked, as: UTF8.self))
+        return String(text.drop(while: \.isWhitespace).prefix(1_024))
     }
 }
 

@@ -124,8 +124,11 @@ struct StatementDescriber: StatementComponent {
                 let query = draft.members[0].query
                 (statement.fields, statement.trimmedColumns) = (query.fields, query.trimmedColumns)
                 (statement.postgresTypes, statement.needsAdmission) = (query.postgresTypes, inline == nil)
+                let tables = query.plan.tables
+                statement.isAdministrative =
+                    tables.isEmpty ? draft.members[0].record.readsSession : tables.allSatisfy(\.isSystemTable)
                 // A kept binding would hold a view's snapshot in memory for as long as the session is idle.
-                if values.isEmpty, !query.plan.tables.contains(where: { $0 is any KeyedTable }) {
+                if values.isEmpty, !tables.contains(where: { $0 is any KeyedTable }) {
                     self.session.statements.latest = (statement, draft, .now + Self.bindingLifetime)
                 }
                 if draft.inputs.isEmpty, self.binder.resolver.scope?.tables.isEmpty != false,

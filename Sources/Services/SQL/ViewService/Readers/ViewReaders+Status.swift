@@ -29,7 +29,7 @@ extension ViewReaders {
         let rows = try views.map { view throws(QueryError) in try self.row(of: view, catalog, known) }
         let columns = Self.fields.indices.map { index in Column(Self.fields[index].type.storage, rows.map { $0[index] })
         }
-        return MemoryTable(name, Self.fields, [ColumnBatch(columns, count: rows.count)])
+        return MemoryTable(name, Self.fields, [ColumnBatch(columns, count: rows.count)], isSystemTable: true)
     }
 
     /// The interval at which the reads of a view check its job, and the time for which they wait for that check.

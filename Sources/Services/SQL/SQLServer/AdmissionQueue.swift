@@ -1,0 +1,56 @@
+/// The pure decisions about which queries of a node run, so that no client or reader can hold all places.
+struct AdmissionQueue {
+    struct Request: Equatable {
+        let client: Int32
+        let user: String
+        let isAdmin: Bool
+        /// Whether the query only inspects or controls the server.
+        let isAdministrative: Bool
+    }
+
+    /// The numbers of ordinary queries that a node, a user with the role `read` and a connection run at once.
+    static let limits = (node: 4, reader: 3, client: 2)
+
+    private(set) var running: [(number: Int, request: Request)] = []
+    private(set) var waiting: [(number: Int, request: Request)] = []
+
+    /// Queues a query, and returns the numbers of the queries that start.
+    mutating func add(_ request: Request, number: Int) -> [Int] {
+        self.waiting.append((number, request))
+        return self.start()
+    }
+
+    /// Removes a running or waiting query, and returns the numbers of the queries that start.
+    mutating func remove(_ number: Int) -> [Int] {
+        self.running.removeAll { $0.number == number }
+        self.waiting.removeAll { $0.number == number }
+        return self.start()
+    }
+
+    /// Returns why a query cannot start now, or nil if it can.
+    func obstacle(to request: Request) -> String? {
+        // One more place is kept for administrative queries, and a second for those of administrators.
+        let spare = request.isAdministrative ? (request.isAdmin ? 2 : 1) : 0
+        let own = self.running.count { $0.request.client == request.client }
+        if own >= Self.limits.client + spare { return "this connection already runs \(own) queries" }
+        let readers = self.running.count { !$0.request.isAdmin && $0.request.user == request.user }
+        if !request.isAdmin, readers >= Self.limits.reader + spare {
+            return "this user already runs \(readers) queries"
+        }
+        return self.running.count >= Self.limits.node + spare ? "\(self.running.count) others are running" : nil
+    }
+
+    /// Starts the oldest queries that may run, but first those whose users have the fewest running.
+    private mutating func start() -> [Int] {
+        var started: [Int] = []
+        while true {
+            let ready = self.waiting.indices.filter { self.obstacle(to: self.waiting[$0].request) == nil }
+            let loads = ready.map { index in
+                (self.running.count { $0.request.user == self.waiting[index].request.user }, index)
+            }
+            guard let (_, index) = loads.min(by: <) else { return started }
+            started.append(self.waiting[index].number)
+            self.running.append(self.waiting.remove(at: index))
+        }
+    }
+}
