@@ -291,4 +291,29 @@ struct PlanTests {
         )
         #expect(script.settings == ["table.exec.state.ttl": "1 h", "state_ttl": "2 h"])
     }
+
+    @Test(arguments: [
+        "SELECT a.v FROM a, plain p, log WHERE a.k = log.k AND p.k = log.v",
+        "SELECT a.v FROM a CROSS JOIN cdc JOIN log ON a.k = log.k AND cdc.k = log.v",
+        "SELECT a.v FROM a, plain p, cdc, log WHERE a.k = log.k AND p.k = cdc.v AND cdc.k = log.v AND p.v > a.v",
+    ])
+    func `only the newest generation reorders joins to avoid a cross product`(text: String) throws {
+        let written = try StreamScript.plan(text, generation: 3)
+        let connected = try StreamScript.plan(text, generation: StreamPlanner.connectingGeneration)
+
+        #expect(written.hasAvoidableProduct && written.warnings.contains { $0.code == "growing-cost" })
+        #expect(connected.stages.allSatisfy { $0.historyCost == nil })
+    }
+
+    @Test(arguments: [
+        ("SELECT a.v FROM a, log", "it has no equality"),
+        ("SELECT v FROM log WHERE v > (SELECT avg(v) FROM log)", "it has no equality"),
+        ("SELECT k, percentile_cont(0.9) WITHIN GROUP (ORDER BY v) FROM a GROUP BY k", "it reads all values"),
+    ])
+    func `a plan shows a cost that grows with its history`(text: String, reason: String) throws {
+        let query = try StreamScript.plan(text)
+
+        #expect(query.text.contains("cost grows with the state: " + reason))
+        #expect(query.warnings.count { $0.code == "growing-cost" } == 1)
+    }
 }

@@ -92,12 +92,13 @@ struct StreamScript: TableResolver {
     func table(_ reference: TableReference) -> any Table { DeclaredTable(reference) }
 
     /// Plans a text, and checks that the plan follows the rules of its types.
-    static func plan(_ text: String, timeToLive: Int64? = nil) throws(QueryError) -> StreamQuery {
+    static func plan(_ text: String, timeToLive: Int64? = nil, generation: Int? = nil) throws(QueryError) -> StreamQuery
+    {
         let script = try StreamScript(text)
         let query = try StreamPlanner.plan(
             script.roots,
             identifiers: script.identifiers,
-            options: .init(stateTimeToLive: timeToLive)
+            options: .init(stateTimeToLive: timeToLive, generation: generation)
         )
         try PlanChecker(query: query).check()
         for lookup in query.lookups {

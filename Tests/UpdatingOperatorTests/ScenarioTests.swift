@@ -31,6 +31,18 @@ extension Harness {
 }
 
 @Suite struct ScenarioTests {
+    @Test func `a join emits only the last version of a row that changes between two flushes`() throws {
+        let harness = try Harness(Self.join(.inner))
+        try harness.send([change(1, 1, 7), change(1, 1, 8)])
+        try harness.check([change(1, 1, 0)], input: 1, emits: [change(1, 7, 0), change(1, 8, 0)])
+
+        for version in Int64(1)..<200 {
+            try harness.send([change(-1, 1, version - 1), change(1, 1, version)], input: 1)
+        }
+
+        try harness.check([], emits: [change(-1, 7, 0), change(-1, 8, 0), change(1, 7, 199), change(1, 8, 199)])
+    }
+
     private static let pair: [SQLType] = [.integer, .integer]
     private static let value = Expression.column(1, .integer)
 
@@ -149,11 +161,8 @@ extension Harness {
     @Test func `an outer join pads a row whose only match was retracted before it arrived`() throws {
         let harness = try Harness(Self.join(.full))
 
-        try harness.check(
-            [change(1, 3, 4), change(-1, 3, 4)],
-            input: 1,
-            emits: [change(1, nil, 4), change(-1, nil, 4)]
-        )
+        try harness.check([change(1, 3, 4)], input: 1, emits: [change(1, nil, 4)])
+        try harness.check([change(-1, 3, 4)], input: 1, emits: [change(-1, nil, 4)])
         try harness.check([change(1, 3, 5)], emits: [change(1, 5, nil)])
     }
 

@@ -77,7 +77,10 @@ package enum StreamPlanner {
     ///
     /// A change to the names, signatures or meaning of stored state adds a generation, and applies only from that
     /// ``Options/generation`` on. Generation 2 has nested types where generation 1 has JSON.
-    private static let generations = 1...3
+    private static let generations = 1...Self.connectingGeneration
+
+    /// The first generation that reorders joins to avoid cross products.
+    package static let connectingGeneration = 4
 
     /// Returns whether any of the plans reads an unbounded table.
     package static func isStream(_ plans: [LogicalPlan]) -> Bool {
@@ -111,9 +114,9 @@ package enum StreamPlanner {
         identifiers: PlanIdentifiers,
         options: Options = Options()
     ) throws(QueryError) -> (query: StreamQuery, results: [RootProperties]) {
-        guard let rewritten = RewrittenStream(roots.map(\.plan), identifiers: identifiers) else {
-            throw .tooComplex
-        }
+        let connects = options.generation >= Self.connectingGeneration
+        guard let rewritten = RewrittenStream(roots.map(\.plan), identifiers: identifiers, avoidsProducts: connects)
+        else { throw .tooComplex }
         // Each rule changes the choice of operators, so a query that runs without it keeps its plan and state.
         var (rules, missingWatermark) = (Analyser.Rules(), QueryError?.none)
         while true {
@@ -153,6 +156,7 @@ package enum StreamPlanner {
         let results = nodes.map(RootProperties.init)
         query.lookups += analyser.keyChecks.map(\.plan)
         query.usesLookupKeys = !analyser.keyChecks.isEmpty
+        query.hasAvoidableProduct = analyser.rewritten.hasAvoidableProduct
         query.windowColumns = lowering.windowColumns
         for (index, result) in results.enumerated() where result.updates == nil {
             query.resultTimes[index] = result.times.first { !$0.isNullable }?.time

@@ -34,12 +34,29 @@ extension StreamQuery {
                 let expiry = stage.timeToLive.map { "state expires after \(Self.duration($0 * 1_000))" }
                 lines.append("  \(expiry ?? "unbounded state"): \(growth)")
             }
+            if let cost = stage.historyCost { lines.append("  cost grows with the state: \(cost)") }
         }
         return lines.map { $0 + "\n" }.joined()
     }
 
+    package var warnings: [QueryError] { self.stateWarnings + self.costWarnings }
+
+    /// One warning for each operator whose cost for a change grows with a state that never expires.
+    private var costWarnings: [QueryError] {
+        self.stages.compactMap { stage in
+            guard let cost = stage.historyCost, stage.timeToLive == nil else { return nil }
+            let help =
+                switch stage.operation {
+                case .join: "add an equality to the join, or do this step in a query that reads the result"
+                default: "add a time period to the key, or do this step in a query that reads the result"
+                }
+            let message = "each checkpoint of \(stage.name) costs more as its state grows: \(cost)"
+            return QueryError("growing-cost", message, help: help, at: stage.range)
+        }
+    }
+
     /// One warning for each operator whose state can grow without bound and never expires, or loses deletions.
-    package var warnings: [QueryError] {
+    private var stateWarnings: [QueryError] {
         let tables = self.stages.filter { if case .normalise = $0.operation { true } else { false } }.map(\.name)
         return self.stages.compactMap { stage in
             guard let growth = stage.growth else { return nil }

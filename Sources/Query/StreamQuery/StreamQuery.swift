@@ -14,6 +14,9 @@ package struct StreamQuery: Sendable {
 
     /// Whether the key of a result is unique only while the lookup tables stay the same.
     package var usesLookupKeys = false
+
+    /// Whether the written order of the joins has a cross product that a later planner generation avoids.
+    package var hasAvoidableProduct = false
     /// The stage and the ``EventTime/shift`` of each window aggregate's time column, by its ID in the logical plan.
     package var windowColumns: [Int: (stage: String, shift: Int64)] = [:]
     /// For each destination that has one, an event-time column that is never NULL.
@@ -116,6 +119,9 @@ package struct StreamQuery: Sendable {
         package var label = ""
         /// The reason why the state can grow without bound, or nil if it cannot.
         package var growth: String?
+
+        /// The reason why one change costs more as the state grows, or nil if it does not.
+        package var historyCost: String?
         /// How long a key's state is kept after its last change, in wall-clock milliseconds.
         package var timeToLive: Int64?
         /// The placeholders that a `normalise` stage replaces with stored values, if its table can contain any.

@@ -1,6 +1,6 @@
 /// The logical plans of a streaming query after rewriting.
 ///
-/// The rewrites do not use statistics or reorder joins.
+/// The rewrites use no statistics, and reorder joins only to avoid cross products.
 package struct RewrittenStream {
     package let roots: [LogicalPlan]
 
@@ -10,8 +10,11 @@ package struct RewrittenStream {
     /// For each shared plan, the positions of the columns that are actually used.
     package let usedPositions: [Int: [Int]]
 
+    /// Whether the written order of some joins has a cross product that another order avoids.
+    package let hasAvoidableProduct: Bool
+
     /// Rewrites bound plans, or returns nil if they are too complex.
-    package init?(_ bound: [LogicalPlan], identifiers: PlanIdentifiers) {
+    package init?(_ bound: [LogicalPlan], identifiers: PlanIdentifiers, avoidsProducts: Bool = false) {
         let shared = SharedPlans(identifiers)
         let ordered = TieBreaking.rewrite(bound, identifiers: identifiers)
         var normaliser = Normaliser(ordered, shared: shared, isStream: true)
@@ -20,6 +23,12 @@ package struct RewrittenStream {
         shared.rewrite(&plans, with: Decorrelation(shared: shared, isStream: true).rewrite)
         guard !identifiers.isExhausted else { return nil }
         shared.rewrite(&plans) { FilterPushdown.rewriteInWrittenOrder($0, generation: identifiers.generation) }
+        var isChanged = false
+        shared.rewrite(&plans) { plan in
+            let connected = JoinConnection.rewrite(plan, isChanged: &isChanged)
+            return avoidsProducts ? connected : plan
+        }
+        self.hasAvoidableProduct = isChanged
         shared.rewrite(&plans, with: MarkLowering(shared: shared).rewrite)
         self.roots = plans
         self.definitions = shared.definitions

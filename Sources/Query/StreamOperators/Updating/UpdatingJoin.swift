@@ -21,9 +21,18 @@ final class UpdatingJoin: ExpiringOperator {
     private var scan: JoinScan
     private var batch: ColumnBatch?
     private var pending = PendingChanges()
+    /// The buffered changes of each input, so that only the last version of a busy row is joined.
+    private var buffers: [JoinBuffer]
+    private let bufferBytes: Int
+    /// The inputs whose buffers are being joined.
+    private var draining: [Int] = []
 
     init(_ stage: StreamQuery.Stage, _ step: StreamJoinStep, _ context: StreamContext) throws(QueryError) {
-        self.state = OperatorState(context, timeToLive: stage.timeToLive)
+        // With expiry, a retraction and an insertion of the same row do not cancel, because the row may be missing.
+        let buffers = stage.timeToLive == nil && (stage.mayRetract(input: 0) || stage.mayRetract(input: 1))
+        self.bufferBytes = buffers ? context.bufferBytes / 2 : 0
+        self.buffers = stage.inputTypes.map(JoinBuffer.init)
+        self.state = OperatorState(context, timeToLive: stage.timeToLive, reservedBytes: 4 * self.bufferBytes)
         self.step = step
         self.types = stage.types
         self.residual = try step.residual.map { condition throws(QueryError) in try RowFilter([condition]) }
@@ -36,8 +45,13 @@ final class UpdatingJoin: ExpiringOperator {
     }
 
     func take(_ batch: ChangeBatch, input: Int) throws(QueryError) {
-        var batch = batch
         if !self.sides[input].mayRetract { try batch.requireAppends() }
+        guard self.bufferBytes > 0, try self.buffers[input].add(batch) else { return self.begin(batch, input: input) }
+        if self.buffers[input].contentBytes > self.bufferBytes { self.draining = [input] }
+    }
+
+    private func begin(_ batch: ChangeBatch, input: Int) {
+        var batch = batch
         if input == 1, !self.step.kind.hasPairs, self.state.timeToLive == nil, let weights = batch.weights?.int64s {
             // Apply insertions before retractions. Otherwise, each update of a key's only right row would flip the
             // match status of all its left rows twice.
@@ -48,10 +62,17 @@ final class UpdatingJoin: ExpiringOperator {
         self.scan.begin(batch, input: input)
     }
 
-    func flush() {}
+    func flush() { self.draining = [0, 1] }
 
     func next() throws(QueryError) -> ChangeBatch? {
         if let changes = self.pending.next() { return changes }
+        while self.batch == nil, let input = self.draining.last {
+            if let changes = try self.buffers[input].next() {
+                self.begin(changes, input: input)
+            } else {
+                self.draining.removeLast()
+            }
+        }
         guard let batch = self.batch else { return try self.state.expiryStep(self.types) }
         let finished = try self.scan.collectPairs()
         if finished.upperBound == batch.count { self.batch = nil }

@@ -69,6 +69,10 @@ extension Lowering {
         } else if let keepsValues {
             outline.growth = "it keeps the values of \(self.identifiers.text(keepsValues.column.expression))"
         }
+        if let holistic = calls.first(where: { AggregateLayout([$0.call]).states.contains(where: \.isHolistic) }) {
+            let name = self.identifiers.text(holistic.column.expression)
+            outline.historyCost = "it reads all values of a changed group to compute \(name)"
+        }
         return self.addStage(outline, [(flow, keys)], layout: outputs.map(\.column) + calls.map(\.column), node)
     }
 
@@ -352,6 +356,7 @@ extension Lowering {
         let label = "recompute " + self.analyser.text(added.map(\.expression))
         var outline = Outline("recompute", .recomputedWindow(bound), label: label)
         (outline.keys, outline.growth) = (window.partition, "it keeps all rows and their results")
+        outline.historyCost = "it recomputes all rows of " + (keys.isEmpty ? "its input" : "a changed partition")
         let calls = window.calls.map { self.lineage.text($0) }.joined(separator: ", ")
         outline.shape =
             "\(keys.count) keys; order [\(self.lineage.text(window.order))]; calls [\(calls)]; rows "

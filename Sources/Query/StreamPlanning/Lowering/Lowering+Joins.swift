@@ -48,6 +48,7 @@ extension Lowering {
             shape.append("times \(times[0].column + 1) and \(times[1].column + 1), within \(span)")
         } else {
             outline.growth = "it keeps all rows of both sides"
+            outline.historyCost = Self.historyCost(of: step, node)
         }
         // For an inner join of append-only inputs, the stored rows do not depend on the residual condition.
         if !method.residual.isEmpty, method.kind != .inner || node.facts.updates {
@@ -58,6 +59,13 @@ extension Lowering {
             (shape + ["left " + self.describe(left, keys: lefts), "right " + self.describe(right, keys: rights)])
             .joined(separator: "; ")
         return self.addStage(outline, [(left, keys.map(\.left)), (right, keys.map(\.right))], layout: layout, node)
+    }
+
+    private static func historyCost(of step: StreamJoinStep, _ node: Node) -> String? {
+        // An uncorrelated EXISTS only counts the rows of its subquery.
+        let isCounted = step.residual == nil && [.semi, .anti, .mark].contains(step.kind)
+        guard step.keys.isEmpty, !isCounted, !node.inputs.allSatisfy({ $0.facts.isUnique([]) }) else { return nil }
+        return "it has no equality, so it compares each changed row with all rows of the other side"
     }
 
     static func kind(of kind: JoinKind) -> StreamJoinStep.Kind {

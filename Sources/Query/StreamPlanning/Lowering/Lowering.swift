@@ -71,6 +71,7 @@ final class Lowering {
         var label: String
         var shape = ""
         var growth: String?
+        var historyCost: String?
         var calls: [AggregateCall] = []
 
         /// The key expressions, which become part of the stage's name.
@@ -124,6 +125,7 @@ final class Lowering {
         let origins = Set(computed + branches.flatMap(\.appendHistory)).sorted()
         stage.fingerprint = stage.shape.isEmpty ? nil : Lineage.digest(origins.joined(separator: ", "))
         stage.growth = node.facts.isUnbounded ? outline.growth : nil
+        stage.historyCost = node.facts.isUnbounded ? outline.historyCost : nil
         if outline.growth != nil, outline.kind != "session" { stage.timeToLive = self.options.stateTimeToLive }
         let calls = outline.calls.map { self.lineage.text($0, isExact: true) }.sorted()
         stage.callsFingerprint = calls.isEmpty ? nil : Lineage.digest(calls.joined(separator: ", "))

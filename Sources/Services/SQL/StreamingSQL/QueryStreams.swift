@@ -23,6 +23,7 @@ package struct QueryStreams: StreamBackend {
 /// A streaming query with its destinations.
 struct PlannedStreamQuery: PlannedStream {
     let explained: ExplainedStream
+    let generation: Int
     private let draft: StreamDraft
     let lowered: LoweredQuery
     private let outputs: [QueryExtension.Output]
@@ -36,7 +37,22 @@ struct PlannedStreamQuery: PlannedStream {
             }
             return QueryExtension.Output(destination: destination)
         }
-        var query = try Self.plan(draft, accepting: self.outputs.map { $0.destination?.accepts ?? .anything })
+        let accepting = self.outputs.map { $0.destination?.accepts ?? .anything }
+        var generation = StreamPlanner.Options(generation: draft.generation).generation
+        var query = try Self.plan(draft, accepting: accepting, generation: generation)
+        let identifiers = draft.identifiers
+        if query.hasAvoidableProduct, identifiers.storedGeneration == nil,
+            generation < StreamPlanner.connectingGeneration
+        {
+            // Another order may lack a key or an event time that the query needs, and then the written one remains.
+            let written = exchange(&identifiers.neededGeneration, with: StreamPlanner.connectingGeneration)
+            if let connected = try? Self.plan(draft, accepting: accepting, generation: identifiers.generation) {
+                (query, generation) = (connected, identifiers.generation)
+            } else {
+                identifiers.neededGeneration = written
+            }
+        }
+        self.generation = generation
         self.view = try draft.view.map { job throws(QueryError) in try ViewStage(job, of: draft.outputs[0], in: &query)
         }
         for stage in query.stages { try StreamOperators.check(stage) }
@@ -64,7 +80,8 @@ struct PlannedStreamQuery: PlannedStream {
 
     private static func plan(
         _ draft: StreamDraft,
-        accepting: [StreamDestination.Acceptance]
+        accepting: [StreamDestination.Acceptance],
+        generation: Int
     ) throws(QueryError) -> StreamQuery {
         let roots = zip(draft.outputs, accepting).map { output, acceptance in
             let destination: StreamRoot.Destination =
@@ -76,13 +93,11 @@ struct PlannedStreamQuery: PlannedStream {
                 }
             return StreamRoot(plan: output.plan, name: output.name, destination: destination)
         }
-        var options = StreamPlanner.Options(stateTimeToLive: draft.stateTimeToLive, generation: draft.generation)
+        var options = StreamPlanner.Options(stateTimeToLive: draft.stateTimeToLive, generation: generation)
         options.backfills = draft.backfills
         options.recomputesWindows = draft.view != nil
         return try StreamPlanner.plan(roots, identifiers: draft.identifiers, options: options)
     }
-
-    var generation: Int { StreamPlanner.Options(generation: self.draft.generation).generation }
 
     var updatesResult: Bool {
         self.lowered.query.stages.contains { stage in

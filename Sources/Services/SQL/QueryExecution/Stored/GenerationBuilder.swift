@@ -115,7 +115,13 @@ struct GenerationBuilder: StatementComponent {
             connectors: self.session.connectors,
             observer: self.session.observer
         )
-        return try session.planView(script, cancellation: self.cancellation).isStream
+        let planned = try session.planView(script, cancellation: self.cancellation)
+        // The state of a view is expected to grow, but the cost of its updates is not.
+        for warning in planned.warnings where warning.code == "growing-cost" {
+            let masked = self.scope.masking(warning)
+            self.notify("\(masked.message); \(masked.help)")
+        }
+        return planned.isStream
     }
 
     private func checkInputs(isBatch: Bool) throws(QueryError) {

@@ -23,7 +23,7 @@ extension QuerySession {
     package func planView(
         _ script: [UInt8],
         cancellation: QueryCancellation
-    ) throws(QueryError) -> (fields: [Field], isStream: Bool) {
+    ) throws(QueryError) -> (fields: [Field], isStream: Bool, warnings: [QueryError]) {
         let text = QueryText(SourceFile(name: "view.sql", bytes: script), parameters: self.options.parameters)
         let run = StatementRun(self, text: text, output: nil, cancellation: cancellation)
         try DeepStack.run {
@@ -33,7 +33,8 @@ extension QuerySession {
             let message = "the plan of a materialized view must not depend on the data"
             throw QueryError("unsupported", message, help: run.progress.findings.warning?.help ?? "")
         }
-        return (fields, !run.progress.findings.streams.isEmpty)
+        let streams = run.progress.findings.streams
+        return (fields, !streams.isEmpty, streams.flatMap(\.warnings))
     }
 }
 

@@ -1,0 +1,73 @@
+internal import Columns
+internal import Expressions
+
+/// The pass that removes the avoidable cross products of a stream, which would be stored in the state of a later join.
+///
+/// It needs no statistics: the tables keep their written order, but each waits until an equality or a time bound
+/// connects it.
+enum JoinConnection {
+    /// Returns the rewritten plan, and sets `isChanged` if it has fewer cross products.
+    static func rewrite(_ plan: LogicalPlan, isChanged: inout Bool) -> LogicalPlan {
+        guard JoinRegion.isMember(plan) else { return plan.mapInputs { self.rewrite($0, isChanged: &isChanged) } }
+        let region = JoinRegion(plan)
+        let relations = region.relations.map { self.rewrite($0, isChanged: &isChanged) }
+        let writtenCount = self.productCount(plan)
+        // A temporal join needs its versions on the right, directly beside the rows whose time it uses.
+        if writtenCount > 0, !relations.contains(where: \.isVersions) {
+            let connected = self.connect(relations, of: region, like: plan)
+            if connected.productCount < writtenCount {
+                isChanged = true
+                return connected.plan
+            }
+        }
+        var rest = relations[...]
+        func rebuild(_ plan: LogicalPlan) -> LogicalPlan {
+            JoinRegion.isMember(plan) ? plan.mapInputs(rebuild) : rest.removeFirst()
+        }
+        return rebuild(plan)
+    }
+
+    /// Returns whether a condition is an equality between two sides, or may be the time bound of an interval join.
+    private static func connects(_ condition: Expression, _ left: Set<Int>, _ right: Set<Int>) -> Bool {
+        condition.keyPair(left: left, right: right) != nil
+            || [left, right].allSatisfy { side in
+                condition.contains { part in
+                    part.columnID.map(side.contains) == true && [.timestamp, .timestamptz].contains(part.type)
+                }
+            }
+    }
+
+    private static func productCount(_ plan: LogicalPlan) -> Int {
+        guard JoinRegion.isMember(plan) else { return 0 }
+        let (left, right) = (plan.inputs[0].columnIDs, plan.inputs[1].columnIDs)
+        let isConnected = plan.expressions[0].conjuncts.contains { self.connects($0, left, right) }
+        return plan.inputs.reduce(isConnected ? 0 : 1) { $0 + self.productCount($1) }
+    }
+
+    private static func connect(
+        _ relations: [LogicalPlan],
+        of region: JoinRegion,
+        like root: LogicalPlan
+    ) -> (plan: LogicalPlan, productCount: Int) {
+        var (plan, joined, productCount) = (relations[0], Set([0]), 0)
+        var waiting = Array(relations.indices.dropFirst())
+        var pending = region.conditions.map { (value: $0, owners: Set(region.owners(of: $0))) }
+        while let first = waiting.first {
+            let columns = plan.columnIDs
+            let next = waiting.first { index in
+                let right = relations[index].columnIDs
+                return pending.contains {
+                    $0.owners.subtracting(joined) == [index] && self.connects($0.value, columns, right)
+                }
+            }
+            let index = next ?? first
+            productCount += next == nil ? 1 : 0
+            joined.insert(index)
+            waiting.removeAll { $0 == index }
+            let own = pending.filter { $0.owners.isSubset(of: joined) }.map(\.value)
+            pending.removeAll { $0.owners.isSubset(of: joined) }
+            plan = plan.joined(.inner, relations[index], on: .all(own)).placed(like: root)
+        }
+        return (plan, productCount)
+    }
+}

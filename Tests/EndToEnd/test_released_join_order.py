@@ -1,0 +1,54 @@
+"""Resumes checkpoints from before and after planner generation 4, which running this file with a name recorded."""
+
+import json
+import pathlib
+import sys
+import tarfile
+import tempfile
+
+import harness
+import test_released_state as released
+
+ARCHIVES = harness.ROOT / "Tests/Released/join-order"
+SCRIPT = """CREATE TABLE t (id INT, customer INT, product INT) WITH (path = 'input.jsonl', follow = true);
+COPY (SELECT s.id, c.id AS buyer, p.id AS item FROM t c, t p, t s WHERE s.customer = c.id AND s.product = p.id)
+TO 'out' (format = 'json');
+"""
+
+
+def append(folder, number):
+    with (folder / "input.jsonl").open("a") as file:
+        file.write(json.dumps({"id": number, "customer": 1, "product": max(number - 1, 1)}) + "\n")
+
+
+class JoinOrder(harness.WithDirectory):
+    def check(self, name, generation):
+        folder = self.directory / name
+        with tarfile.open(ARCHIVES / f"{name}.tar.xz") as archive:
+            archive.extractall(folder)
+        append(folder, 3)
+
+        errors = released.run(folder, "job.sql")
+
+        self.assertNotRegex(errors, "changed since checkpoint|has no state for")
+        rows = sorted(tuple(row.values()) for row in released.records(folder, "out/part-*"))
+        self.assertEqual(rows, [(1, 1, 1), (2, 1, 1), (3, 1, 2)])
+        for manifest in folder.glob("**/manifest"):
+            self.assertIn(f"generation%20{generation};", manifest.read_text())
+
+    def test_a_stream_of_the_previous_release_keeps_its_cross_product(self):
+        self.check("written", 1)
+
+    def test_a_stream_with_reordered_joins_resumes(self):
+        self.check("connected", 4)
+
+
+if __name__ == "__main__":
+    ARCHIVES.mkdir(exist_ok=True)
+    with tempfile.TemporaryDirectory() as name, tarfile.open(ARCHIVES / f"{sys.argv[1]}.tar.xz", "w:xz") as recorded:
+        folder = pathlib.Path(name)
+        (folder / "job.sql").write_text(SCRIPT)
+        for number in [1, 2]:
+            append(folder, number)
+            released.run(folder, "job.sql")
+        recorded.add(name, ".")
