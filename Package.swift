@@ -188,7 +188,7 @@ let engine: [Target] = [
         "Engine",
         [
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "ConnectorKit", "RegularExpressions", "CKernels",
-            "Calendars", "Counters",
+            "Calendars", "Counters", "RowState",
         ]
     )
 ]

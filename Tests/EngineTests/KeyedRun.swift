@@ -317,7 +317,7 @@ final class KeyedRun {
         for subtask in self.keepers.indices {
             var pieces: [KeyedCheckpoint.Piece] = []
             for piece in try self.keepers[subtask].stage.freeze(self.checkpointNumber).pieces {
-                var chunks: [[UInt8]] = []
+                var chunks = try piece.absorbed.flatMap { try #require(self.storedPieces[subtask][$0]) }
                 try piece.content?.encode { chunks.append($0) }
                 if piece.content == nil { chunks = try #require(self.storedPieces[subtask][piece.id]) }
                 if isStored { self.storedPieces[subtask][piece.id] = chunks }

@@ -155,6 +155,39 @@ enum StoreWorld: Hashable, CustomTestStringConvertible {
         #expect(store.keyCount == writtenAt.values.count { $0 > 900 }, "seed \(seed)")
     }
 
+    @Test(arguments: Seeds.first(2), [StoreWorld.memory, .tiers(bytes: 6_000), .rocks(bytes: 6_000)])
+    func `sweeps lose no key across aborted checkpoints`(seed: UInt64, world: StoreWorld) throws {
+        var random = SplitMix64(seed: seed)
+        var store = TieredStateStore(expires: false, spill: world.spill)
+        var (model, pieces) = (StoreModel(), KeyedPieces())
+        var stored: [PieceID: [[UInt8]]] = [:]
+        var sweepCount = 0
+        for checkpoint in Int64(1)...200 {
+            for number in checkpoint == 1 ? Array(0..<200) : (0..<4).map({ _ in random.next(in: 0..<200) }) {
+                let change = StoreChange(&random)
+                try change.apply(to: &store, number)
+                model.apply(change, number)
+                try store.relieve()
+            }
+            let frozen = try pieces.freeze(&store, checkpoint, firstIndex: 0)
+            let isStored = checkpoint == 1 || random.chance(percent: 80)
+            defer { pieces.settle(checkpoint, isStored: isStored) }
+            guard isStored else { continue }
+            var next: [PieceID: [[UInt8]]] = [:]
+            for piece in frozen {
+                next[piece.id] = try (piece.isNew ? piece.absorbed : [piece.id]).flatMap { try #require(stored[$0]) }
+                try piece.content?.encode { next[piece.id]?.append($0) }
+            }
+            let endsSweep = !frozen[0].isNew && frozen[0].id != stored.keys.min()
+            stored = next
+            guard endsSweep || checkpoint % 50 == 0 else { continue }
+            sweepCount += endsSweep ? 1 : 0
+            let chunks = frozen.flatMap { next[$0.id] ?? [] }
+            #expect(try Self.lines(of: EncodedState(chunks)) == model.content, "seed \(seed)")
+        }
+        #expect(sweepCount > 0, "seed \(seed)")
+    }
+
     @Test func `a frozen state is unaffected by later changes to the store`() throws {
         for world in StoreWorld.all + StoreWorld.rocks {
             var store = TieredStateStore(expires: false, spill: world.spill)
@@ -223,17 +256,20 @@ enum StoreWorld: Hashable, CustomTestStringConvertible {
     }
 
     private static func lines(of frozen: any FrozenState) throws -> [String] {
-        var lines: [String] = []
+        var lines: [Int: String] = [:]
         try frozen.encode { chunk in
             try StateReader.read(chunk, of: "a test") { bytes in
                 var reader = try ProcessSnapshotReader(bytes)
                 while let entry = try reader.next() {
                     let state = entry.state.map { "\($0.value.array) \($0.writtenAt)" } ?? "-"
-                    lines.append("\(try StoreKey.number(of: entry.key)) \(state) \(entry.times)")
+                    let number = try StoreKey.number(of: entry.key)
+                    #expect(reader.replaces || lines[number] == nil)
+                    lines[number] =
+                        entry.state == nil && entry.times.isEmpty ? nil : "\(number) \(state) \(entry.times)"
                 }
             }
         }
-        return lines.sorted()
+        return lines.values.sorted()
     }
 }
 

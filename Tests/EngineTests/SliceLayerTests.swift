@@ -142,10 +142,9 @@ private struct LayeredRun: ~Copyable {
         self.checkpoint += 1
         let pieces = try self.stage.freeze(self.checkpoint).pieces
         if random.chance(percent: 30) { try self.receive(slice: self.firedEnd, &random) }
-        for piece in pieces {
-            guard let content = piece.content else { continue }
-            var chunks: [[UInt8]] = []
-            try content.encode { chunks.append($0) }
+        for piece in pieces where piece.isNew {
+            var chunks = piece.absorbed.flatMap { self.storedPieces[$0] ?? [] }
+            try piece.content?.encode { chunks.append($0) }
             self.storedPieces[piece.id] = chunks
         }
         self.stage.settle(self.checkpoint, isStored: true)
@@ -155,7 +154,7 @@ private struct LayeredRun: ~Copyable {
         let last = try self.stage.freeze(self.checkpoint).pieces
         var next = self.stream.makeWindowStage(subtask: 0, form: .lines)
         for piece in last {
-            var chunks = self.storedPieces[piece.id] ?? []
+            var chunks = (piece.absorbed + [piece.id]).flatMap { self.storedPieces[$0] ?? [] }
             try piece.content?.encode { chunks.append($0) }
             self.storedPieces[piece.id] = chunks
             for chunk in chunks { try next.restore(chunk, of: piece.name) }

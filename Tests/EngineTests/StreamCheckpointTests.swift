@@ -171,6 +171,37 @@ import Testing
         #expect(written <= 100 * share * 4 + 200 * 100 / 8, "seed \(seed)")
     }
 
+    @Test(arguments: Seeds.first(3))
+    func `sessions are checkpointed incrementally, and restore after aborted checkpoints`(seed: UInt64) throws {
+        var random = SplitMix64(seed: seed)
+        let shape = StreamShape(window: .session(gap: 400))
+        let run = try StreamRun(shape, parallelism: 1)
+        try run.read((0..<300).map { StreamEvent(key: "key \($0)", value: 1, time: Int64($0)) })
+        var snapshot = try run.snapshot()
+        var largest = 0
+        for time in stride(from: Int64(300), to: 1_200, by: 3) {
+            try run.read((0..<4).map { _ in StreamEvent(key: "key \(random.next(in: 0..<300))", value: 1, time: time) })
+            try run.deliverAll()
+            // A third abort in a row would lead to a full checkpoint.
+            if random.chance(percent: 20) { _ = try run.settle(try run.freeze(), isStored: false) }
+            snapshot = try run.snapshot()
+            var written = 0
+            for piece in snapshot.pieces.joined() { try piece.content?.encode { written += $0.count } }
+            largest = max(largest, written)
+        }
+        _ = run.takeResults()
+
+        let again = try StreamRun(shape, parallelism: 2, from: snapshot)
+        for stream in [run, again] {
+            try stream.read([StreamEvent(key: "last", value: 1, time: 10_000)])
+            try stream.deliverAll()
+        }
+
+        let results = run.takeResults()
+        #expect(results.count > 200 && again.takeResults() == results, "seed \(seed)")
+        #expect(largest * 4 < snapshot.states.joined().reduce(0) { $0 + $1.chunk.count }, "seed \(seed)")
+    }
+
     private static func events(_ keys: Range<Int>) -> [StreamEvent] {
         keys.map { StreamEvent(key: "key \($0)", value: 1, time: 5) }
     }

@@ -430,9 +430,9 @@ final class StreamRun {
         for (subtask, pieces) in snapshot.pieces.enumerated() {
             var chunks: [(piece: String, chunk: [UInt8])] = []
             for piece in pieces {
-                var written: [[UInt8]] = []
+                var written = try piece.absorbed.flatMap { try #require(self.storedPieces[subtask][$0]) }
                 try piece.content?.encode { written.append($0) }
-                if piece.content == nil { written = self.storedPieces[subtask][piece.id] ?? [] }
+                if !piece.isNew { written = self.storedPieces[subtask][piece.id] ?? [] }
                 #expect(!written.isEmpty, "piece \(piece.name) is stored")
                 if isStored { self.storedPieces[subtask][piece.id] = written }
                 chunks += written.map { (piece.name, $0) }

@@ -12,6 +12,32 @@ import Testing
         for _ in 0..<3000 { try run.step() }
         try run.compareAll()
     }
+
+    @Test func `sweeps lose nothing across aborted checkpoints`() throws {
+        let sweepCounts = try Seeds.first(6).map { try Self.sweepCount(seed: Int($0)) }
+
+        #expect(sweepCounts.reduce(0, +) > sweepCounts.count)
+    }
+
+    /// Changes a few of many keys before each checkpoint, and returns how many sweeps have ended.
+    private static func sweepCount(seed: Int) throws -> Int {
+        // This range of seeds selects the largest set of keys.
+        let run = ModelRun(seed: seed * 12 + 9 + seed % 3)
+        for key in run.keys.prefix(800) { try run.put(key) }
+        var count = 0
+        for _ in 0..<700 {
+            for _ in 0..<3 { try run.put(run.keys[run.below(800)]) }
+            try run.step(limit: 185)
+            let oldest = run.completed?.subtasks[0][0].piece.checkpoint
+            try run.stepCheckpoint(abortingOneIn: 8)
+            let first = run.completed?.subtasks[0][0].piece.checkpoint
+            guard first != oldest, first != run.checkpoint else { continue }
+            count += 1
+            try run.restore()
+        }
+        try run.compareAll()
+        return count
+    }
 }
 
 /// The expected content of all subtasks.
@@ -95,10 +121,17 @@ private final class ModelRun {
         }
     }
 
-    func step() throws {
+    func put(_ key: Key) throws {
+        let value = [UInt8](repeating: UInt8(self.below(256)), count: 60)
+        try self.store(of: key).set(key, [], value)
+        self.set(key, [], value)
+    }
+
+    /// Performs a random operation, which is no expiry, checkpoint or restore if the limit is 185.
+    func step(limit: Int = 200) throws {
         let key = self.keys[self.below(self.below(3) == 0 ? 2 : self.keys.count)]
         let (store, entry, old) = (self.store(of: key), self.entry(), self.model.entries[key])
-        switch self.below(200) {
+        switch self.below(limit) {
         case 0..<80:
             let value = [UInt8](
                 repeating: UInt8(self.below(256)),
@@ -211,7 +244,7 @@ private final class ModelRun {
     }
 
     /// Freezes the stores, or encodes and settles the checkpoint that was frozen some operations ago.
-    func stepCheckpoint() throws {
+    func stepCheckpoint(abortingOneIn period: Int = 3) throws {
         guard let open = self.open else {
             self.checkpoint += 1
             self.open = (
@@ -219,7 +252,7 @@ private final class ModelRun {
             )
             return
         }
-        let isStored = self.below(3) > 0
+        let isStored = self.below(period) > 0
         if isStored {
             let subtasks: [Stored] = try open.pieces.enumerated().map { subtask, pieces in
                 try pieces.map { piece in
@@ -230,12 +263,16 @@ private final class ModelRun {
                         keyCount: piece.keyCount,
                         content: nil
                     )
-                    if piece.content != nil { return (stored, try chunks(of: [piece])) }
-                    let earlier = self.completed?.subtasks[subtask].first {
-                        ($0.piece.checkpoint, $0.piece.index) == (piece.checkpoint, piece.index)
+                    func earlier(_ checkpoint: Int64, _ index: Int) throws -> [[UInt8]] {
+                        let found = self.completed?.subtasks[subtask].first {
+                            ($0.piece.checkpoint, $0.piece.index) == (checkpoint, index)
+                        }
+                        guard let found else { throw Mismatch(what: "a piece is not in the previous checkpoint") }
+                        return found.chunks
                     }
-                    guard let earlier else { throw Mismatch(what: "a piece is not in the previous checkpoint") }
-                    return earlier
+                    guard piece.content != nil else { return (stored, try earlier(piece.checkpoint, piece.index)) }
+                    let absorbed = try piece.absorbed.flatMap { try earlier($0.checkpoint, $0.index) }
+                    return (stored, try absorbed + chunks(of: [piece]))
                 }
             }
             self.completed = (subtasks, open.model)

@@ -94,21 +94,19 @@ import Testing
         #expect(store.diskBytes < 4 * 3 * keyCount * row.count)
     }
 
-    @Test func `a change to a hot key is checkpointed alone, and the chain is bounded`() throws {
-        let (store, key) = (RowStateStore(), Key(1))
-        for number in 0..<8000 { try store.set(key, bigEndian(number), self.row) }
+    @Test func `changes to a hot key never cause a full checkpoint, and the chain is bounded`() throws {
+        let (store, key) = (RowStateStore(budgetBytes: 16 << 20), Key(1))
+        for number in 0..<4000 { try store.set(key, bigEndian(number), self.row) }
         var (sizes, lengths): ([Int], [Int]) = ([], [])
-        for checkpoint in 1...40 {
-            try store.set(key, bigEndian(checkpoint * 100), [])
+        for checkpoint in 1...1500 {
+            try store.set(key, bigEndian(checkpoint * 101 % 4000), self.row)
             let pieces = try store.freeze(Int64(checkpoint))
             sizes.append(try chunks(of: pieces).reduce(0) { $0 + $1.count })
             lengths.append(pieces.count - 1)
             store.settle(Int64(checkpoint), isStored: true)
         }
-        #expect(sizes.indices.filter { sizes[$0] > 10_000 } == [0, 32])
-        #expect(lengths.max() == 32)
-        store.forgetPieces()
-        #expect(try store.freeze(41).allSatisfy { $0.content != nil })
+        #expect(sizes.indices.filter { sizes[$0] > sizes[0] / 10 } == [0])
+        #expect(lengths.allSatisfy { $0 <= 24 })
     }
 
     @Test func `a snapshot is encoded on another thread while the store changes within its budget`() async throws {

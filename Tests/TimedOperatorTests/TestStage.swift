@@ -88,7 +88,10 @@ final class TestStage {
             for piece in pieces where piece.content != nil && isStored {
                 var chunks: [[UInt8]] = []
                 try piece.content?.encode { chunks.append($0) }
-                self.blobs[[Int64(index), piece.checkpoint, Int64(piece.index)]] = chunks
+                let absorbed = piece.absorbed.flatMap {
+                    self.blobs[[Int64(index), $0.checkpoint, Int64($0.index)]] ?? []
+                }
+                self.blobs[[Int64(index), piece.checkpoint, Int64(piece.index)]] = absorbed + chunks
                 self.writtenBytes += chunks.joined().count
             }
             subtask.settle(self.checkpointNumber, isStored: isStored)

@@ -183,6 +183,10 @@ final class Harness {
         }
         for (subtask, target) in self.operators.enumerated() {
             for piece in pieces[subtask] {
+                for link in piece.absorbed {
+                    let chunks = self.stored[[Int64(subtask), link.checkpoint, Int64(link.index)]] ?? []
+                    self.stored[address(subtask, piece), default: []] += chunks
+                }
                 try piece.content?.encode { self.stored[address(subtask, piece), default: []].append($0) }
             }
             target.settle(self.checkpoint, isStored: true)

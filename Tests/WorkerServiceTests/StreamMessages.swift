@@ -49,6 +49,8 @@ enum StreamMessages {
         snapshot.pieces = [.init(name: "5", id: PieceID(checkpoint: 2, index: 0), keyCount: 4, hasContent: false)]
         snapshot.outputs = [output]
         snapshot.inFlight = .init(chunks: [[1], []], watermark: 6)
+        var absorbing = snapshot
+        absorbing.pieces[0].absorbed = [PieceID(checkpoint: 1, index: 7)]
         let rejection = SubtaskResult.Rejection(resource: "in", offset: 4, reason: "why")
         let records = SentRecords(count: 1, bytes: [1, 2, 3])
         return [
@@ -58,7 +60,7 @@ enum StreamMessages {
             .stateEnd(1, problem: "gone"),
             .ask(1, .fileSize("a")), .ask(2, .read("a", offset: 5, count: 6)), .ask(3, .flush(1)), .ask(4, .close(1)),
             .ask(5, .makeWriter(1, .alerts, subtask: 2, .json)), .ask(6, .write(1, records)), .ask(7, .endEpoch(1, 3)),
-            .lost("a connection"),
+            .lost("a connection"), .snapshot(absorbing),
         ]
     }
 

@@ -18,12 +18,38 @@ package struct RowStatePiece: Sendable {
     package let keyCount: Int
     /// The data to write, or nil if a completed checkpoint already contains it.
     package let content: (any FrozenRowState)?
+    /// The stored pieces whose chunks precede the content in this piece.
+    package let absorbed: [PieceChain.Link]
 
-    package init(name: String, checkpoint: Int64, index: Int, keyCount: Int, content: (any FrozenRowState)?) {
+    package init(
+        name: String,
+        checkpoint: Int64,
+        index: Int,
+        keyCount: Int,
+        content: (any FrozenRowState)?,
+        absorbed: [PieceChain.Link] = []
+    ) {
         self.name = name
         self.checkpoint = checkpoint
         self.index = index
         self.keyCount = keyCount
         self.content = content
+        self.absorbed = absorbed
+    }
+
+    package init(
+        name: String,
+        _ link: PieceChain.Link,
+        content: (any FrozenRowState)? = nil,
+        absorbed: [PieceChain.Link] = []
+    ) {
+        self.init(
+            name: name,
+            checkpoint: link.checkpoint,
+            index: link.index,
+            keyCount: link.keyCount,
+            content: content,
+            absorbed: absorbed
+        )
     }
 }

@@ -1,12 +1,3 @@
-/// The checkpointed pieces of a state store: one full snapshot, followed by incremental ones.
-struct PieceChain {
-    /// The chain length that triggers a new full snapshot.
-    static var lengthLimit: Int { 32 }
-
-    var pieces: [RowStatePiece] = []
-    var byteCount = 0
-}
-
 /// The checkpoint and restore progress of a state store.
 struct CheckpointProgress {
     var stored = PieceChain()
@@ -50,36 +41,32 @@ extension RowStateStore {
         unsafe try self.pool.log?.flush()
         let sizes = self.markUnconfirmed()
         var chain = self.progress.stored
-        let isOverlong = chain.pieces.count >= PieceChain.lengthLimit && sizes.changedCount > 0
-        let isWhole = chain.pieces.isEmpty || isOverlong || chain.byteCount + sizes.changedBytes > 2 * sizes.allBytes
-        if isWhole { chain = PieceChain() }
-        var pieces = chain.pieces
-        var index = firstIndex
-        if isWhole || sizes.changedCount > 0 {
-            let snapshot = self.snapshot(
-                isWhole: isWhole,
-                slotLimit: isWhole ? sizes.allCount : min(2 * sizes.changedCount, sizes.allCount)
-            )
+        var written: (content: FrozenPages, absorbed: [PieceChain.Link])?
+        let plan = chain.plan(changedBytes: sizes.changedBytes, liveBytes: sizes.allBytes)
+        if plan != .nothing {
+            var stretch = Stretch()
+            if case .sweep(let cursor, let byteCount) = plan { stretch = try self.stretch(byteCount, from: cursor) }
+            let isWhole = plan == .whole
+            if isWhole { chain = PieceChain() }
+            let slotLimit = isWhole ? sizes.allCount : min(2 * sizes.changedCount + stretch.slotLimit, sizes.allCount)
+            let snapshot = self.snapshot(isWhole: isWhole, with: stretch, slotLimit: slotLimit)
             self.pool.begin(snapshot)
-            let share = isWhole ? 1 : Double(sizes.changedBytes) / Double(sizes.allBytes)
-            let keyCount = Int((Double(self.keyCount) * share).rounded(.up))
-            pieces.append(
-                RowStatePiece(
-                    name: self.name,
-                    checkpoint: checkpoint,
-                    index: index,
-                    keyCount: keyCount,
-                    content: snapshot
-                )
+            let byteCount = isWhole ? sizes.allBytes : sizes.changedBytes + stretch.byteCount
+            let keyCount = Int((Double(self.keyCount) * Double(byteCount) / Double(sizes.allBytes)).rounded(.up))
+            let link = PieceChain.Link(
+                checkpoint: checkpoint,
+                index: firstIndex,
+                keyCount: keyCount,
+                byteCount: byteCount
             )
-            chain.pieces.append(
-                RowStatePiece(name: self.name, checkpoint: checkpoint, index: index, keyCount: keyCount, content: nil)
-            )
-            chain.byteCount += isWhole ? sizes.allBytes : sizes.changedBytes
-            index += 1
+            written = (snapshot, chain.append(link, sweep: stretch.progress, liveBytes: sizes.allBytes))
         }
-        if isWhole { self.progress.stored = PieceChain() }
         self.progress.open = (checkpoint, chain)
+        var pieces = chain.links.map { RowStatePiece(name: self.name, $0) }
+        if let (content, absorbed) = written, let link = chain.links.last {
+            pieces[pieces.count - 1] = RowStatePiece(name: self.name, link, content: content, absorbed: absorbed)
+        }
+        let index = written == nil ? firstIndex : firstIndex + 1
         var chunk: [UInt8] = []
         self.chunkHeader(.header).append(to: &chunk)
         unsafe withUnsafeBytes(of: UInt32(header.count).littleEndian) { unsafe chunk.append(contentsOf: $0) }
@@ -107,15 +94,43 @@ extension RowStateStore {
         return (allCount, allBytes, changedCount, changedBytes)
     }
 
-    private func snapshot(isWhole: Bool, slotLimit: Int) -> FrozenPages {
+    /// Selects the consecutive pages that a sweep writes next.
+    ///
+    /// A cursor is the number of a tree followed by a bound, so it remains valid when pages are split or merged.
+    private func stretch(_ byteCount: Int, from cursor: [UInt8]) throws(RowStateError) -> Stretch {
+        var stretch = Stretch(progress: .ended)
+        for number in self.trees.indices.dropFirst(Int(cursor.first ?? 0)) {
+            let tree = self.trees[number].tree
+            let first = number == Int(cursor.first ?? .max) ? try tree.place(ofBound: cursor.dropFirst()) : .first
+            var next: PageTree.Place? = first
+            while let place = next, stretch.byteCount < byteCount {
+                unsafe stretch.byteCount += tree.index[place].byteCount
+                stretch.slotLimit += 1
+                next = unsafe tree.index.place(after: place)
+            }
+            stretch.places[number] = first..<(next ?? .end)
+            stretch.slotLimit += 1
+            guard let next else { continue }
+            var cursor = [UInt8(number)]
+            unsafe ChunkRecord.append(tree.index[next].lowerBound, to: &cursor)
+            stretch.progress = .continues(at: cursor)
+            break
+        }
+        return stretch
+    }
+
+    private func snapshot(isWhole: Bool, with stretch: Stretch, slotLimit: Int) -> FrozenPages {
         let slots = UnsafeMutablePointer<Slot>.allocate(capacity: slotLimit)
         var sections: [(header: ChunkHeader, slots: Range<Int>)] = []
         var count = 0
-        for (kind, tree) in self.trees {
-            let start = count
+        for (number, (kind, tree)) in self.trees.enumerated() {
+            let (start, swept) = (count, stretch.places[number] ?? PageTree.Place.end..<PageTree.Place.end)
             var wasIncluded = false
-            tree.forEachSlot { slot in
-                let isIncluded = isWhole || slot.reference & Slot.unconfirmed != 0
+            var next: PageTree.Place? = .first
+            while let place = next {
+                let slot = unsafe tree.index[place]
+                next = unsafe tree.index.place(after: place)
+                let isIncluded = isWhole || slot.reference & Slot.unconfirmed != 0 || swept.contains(place)
                 if isIncluded || wasIncluded {
                     unsafe (slots + count).initialize(
                         to: Slot(lead: slot.lead, reference: isIncluded ? slot.reference : 0, tail: slot.tail)
@@ -133,15 +148,27 @@ extension RowStateStore {
     package func settle(_ checkpoint: Int64, isStored: Bool) {
         guard let open = self.progress.open, open.checkpoint == checkpoint else { return }
         self.pool.endSnapshot()
-        if isStored { self.progress.stored = open.chain }
+        if isStored { self.progress.stored = open.chain } else { self.progress.stored.noteAborted() }
         self.progress.wasAborted = !isStored
         self.progress.open = nil
     }
+}
 
-    /// Makes the next checkpoint independent of all earlier ones, as required for a savepoint and for the checkpoint
-    /// that follows it.
-    package func forgetPieces() {
-        self.progress.stored = PieceChain()
-        self.progress.open?.chain = PieceChain()
+/// The unchanged pages that a checkpoint writes for a sweep.
+private struct Stretch {
+    /// The slots, by the number of their tree.
+    var places: [Int: Range<PageTree.Place>] = [:]
+    /// The number of these slots and of those that end their ranges.
+    var slotLimit = 0
+    var byteCount = 0
+    var progress: PieceChain.Sweep?
+}
+
+extension PageTree {
+    fileprivate func place(ofBound bound: ArraySlice<UInt8>) throws(RowStateError) -> Place {
+        unsafe try Array(bound).withUnsafeBufferPointer { bytes throws(RowStateError) in
+            var reader = unsafe ChunkReader(RawBytes(UnsafeRawBufferPointer(bytes)))
+            return unsafe self.index.place(of: try reader.bound())
+        }
     }
 }

@@ -114,7 +114,8 @@ extension RowStateStore {
         if self.progress.lacksChangeTimes { try self.addChangeTimes() }
         let kept = pieces.filter { $0.name == self.name }
         guard !kept.isEmpty, !self.progress.isRestoredDifferently else { return }
-        self.progress.stored = PieceChain(pieces: kept, byteCount: self.progress.restoredBytes)
+        let links = kept.map { PieceChain.Link(checkpoint: $0.checkpoint, index: $0.index, keyCount: $0.keyCount) }
+        self.progress.stored = PieceChain(restoring: links, byteCount: self.progress.restoredBytes)
         for (_, tree) in self.trees { tree.forEachSlot { $0.reference &= ~Slot.changed } }
     }
 

@@ -5,11 +5,15 @@ internal import CKernels
 /// The ranges of the slots cover all positions, so there is always at least one slot.
 @safe struct PageIndex: ~Copyable {
     /// The address of a slot, which is valid until a slot is inserted or removed.
-    struct Place {
+    struct Place: Comparable {
         var segment: Int
         var index: Int
 
         static var first: Place { Place(segment: 0, index: 0) }
+        /// A place after all slots.
+        static var end: Place { Place(segment: .max, index: 0) }
+
+        static func < (left: Place, right: Place) -> Bool { (left.segment, left.index) < (right.segment, right.index) }
     }
 
     @safe private struct Segment {

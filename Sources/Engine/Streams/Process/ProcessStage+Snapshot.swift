@@ -35,6 +35,14 @@ enum ProcessSnapshot {
         static let removal: UInt8 = 2
     }
 
+    /// The size of a key's record without a long key, its value and its timers.
+    static let recordBytes = 38
+
+    /// Returns the approximate size of a key's record.
+    static func byteCount(_ key: StateKey, _ state: StoredState?, timerCount: Int) -> Int {
+        Self.recordBytes + (key.words.isLong ? key.words.count : 0) + (state?.value.count ?? 0) + 8 * timerCount
+    }
+
     static func chunk(ofStageAt watermark: Int64) -> [UInt8] {
         var buffer = ByteBuffer()
         Self.begin(.stage, &buffer)
@@ -58,7 +66,7 @@ struct ProcessSnapshotWriter: ~Copyable {
     init(_ content: ProcessSnapshot.Content, chunkBytes: Int = ProcessSnapshot.chunkBytes) {
         self.content = content
         self.chunkBytes = chunkBytes
-        self.buffer = ByteBuffer(capacity: 2 * chunkBytes)
+        self.buffer = ByteBuffer(capacity: 4 << 10)
         self.begin()
     }
 
@@ -127,12 +135,14 @@ struct ProcessSnapshotReader {
     /// Whether the chunk's keys replace their entries in earlier chunks.
     let replaces: Bool
     private let isOfStage: Bool
+    private let valueBytesLimit: Int
     private var reader: StateReader
 
     /// Reads the header of a chunk.
     ///
     /// Throws if the bytes are not a chunk of keyed state.
-    init(_ chunk: Bytes) throws {
+    init(_ chunk: Bytes, valueBytesLimit: Int = ProcessLimits.stateBytes + NamedTimers.bytesLimit) throws {
+        self.valueBytesLimit = valueBytesLimit
         self.reader = StateReader(chunk)
         let magic = try self.reader.number(UInt32.self)
         let version = try self.reader.number(UInt32.self)
@@ -174,9 +184,7 @@ struct ProcessSnapshotReader {
         if try self.reader.flag() {
             let writtenAt = try self.time()
             let value = try self.reader.bytes()
-            guard value.count <= ProcessLimits.stateBytes + NamedTimers.bytesLimit else {
-                throw .impossible(offset: self.reader.offset)
-            }
+            guard value.count <= self.valueBytesLimit else { throw .impossible(offset: self.reader.offset) }
             state = StoredState(value: value, writtenAt: writtenAt)
         }
         let count = try self.reader.number(UInt32.self)
@@ -236,6 +244,7 @@ extension ProcessStage where Store: ~Copyable {
                 let hasMagic = bytes.count >= 4 && bytes.littleEndian(UInt32.self, at: 0) == ProcessSnapshot.magic
                 if let joinStore = self.joinStore, !hasMagic { return try joinStore.restore(snapshot) }
                 try self.read(bytes)
+                self.pieces.restoredBytes += bytes.count
             } catch let error as SpillError {
                 throw EngineError.spill(error)
             }

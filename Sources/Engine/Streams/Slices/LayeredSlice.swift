@@ -1,3 +1,4 @@
+internal import RowState
 internal import WireFormat
 
 /// The keyed aggregate states of one time slice, stored in layers from oldest to newest.
@@ -66,6 +67,13 @@ struct LayeredSlice: HasStartTime {
     struct StoredPiece {
         let id: PieceID
         let keyCount: Int
+        /// The memory that the piece's table used, or an estimate for a restored piece.
+        let byteCount: Int
+
+        init(id: PieceID, keyCount: Int, byteCount: Int = 0) {
+            let keyBytes = min(keyCount, 1 << 40) * 24
+            (self.id, self.keyCount, self.byteCount) = (id, keyCount, max(byteCount, keyBytes))
+        }
     }
 
     let start: Int64
@@ -81,14 +89,16 @@ struct LayeredSlice: HasStartTime {
     ///
     /// The states of keys that have already been merged are zeroed in the source layer.
     private var moving: (source: Int, cursor: TableCursor)?
+    /// The piece into which the checkpoint in progress concatenates stored pieces.
+    private var concatenation: (piece: StoredPiece, absorbed: [PieceID])?
 
     /// The maximum number of layers.
     ///
     /// Once it is reached, new tables are always merged into an existing layer.
     private static let layerLimit = 16
 
-    /// The maximum number of incremental state pieces that a layer accumulates before it is rewritten in full.
-    private static let chainLimit = 16
+    /// The maximum ratio of the size of a layer's pieces to that of the layer, which a few large states can reach.
+    private static let garbageLimit = 4
 
     init(start: Int64, _ box: SliceBox) {
         self.start = start
@@ -308,17 +318,25 @@ struct LayeredSlice: HasStartTime {
     /// Freezes all layers and returns their state pieces.
     ///
     /// The layers remain unchanged until the checkpoint completes or is aborted. `next` returns the ID for a new piece.
-    /// `sparse` lists the checkpoints whose pieces are mostly no longer referenced. Pieces that are still in those
-    /// checkpoints are rewritten.
-    mutating func freeze(sparse: Set<Int64>, next: () -> PieceID) -> [StatePiece] {
+    /// `sparse` has the number of unreferenced keys of each checkpoint that consists mostly of such keys.
+    mutating func freeze(sparse: [Int64: Int], next: () -> PieceID) -> [StatePiece] {
         if self.moving != nil { _ = self.merge(limit: .max) }
         self.dropPieces(sparse: sparse)
+        self.concatenation = nil
         var pieces: [StatePiece] = []
         let name = "slice/\(self.start)"
+        let lastStored = self.layers.lastIndex { !$0.pieces.isEmpty }
         for index in self.layers.indices where self.layers[index].keyCount > 0 {
             let layer = self.layers[index]
             for piece in layer.pieces {
                 pieces.append(StatePiece(name: name, id: piece.id, keyCount: piece.keyCount, content: nil))
+            }
+            if index == lastStored, let (piece, absorbed) = self.concatenate(layer, next: next) {
+                self.concatenation = (piece, absorbed)
+                pieces.removeLast(absorbed.count)
+                pieces.append(
+                    StatePiece(name: name, id: piece.id, keyCount: piece.keyCount, content: nil, absorbed: absorbed)
+                )
             }
             guard layer.pieces.isEmpty else { continue }
             let id = next()
@@ -333,17 +351,40 @@ struct LayeredSlice: HasStartTime {
         return pieces
     }
 
+    /// Returns a piece that replaces the newest stored pieces of a layer, if they have similar sizes.
+    private func concatenate(_ layer: Layer, next: () -> PieceID) -> (piece: StoredPiece, absorbed: [PieceID])? {
+        // A lazy restore still reads the blobs of the pieces.
+        guard self.restoringBox == nil, let last = layer.pieces.last else { return nil }
+        let sizes = layer.pieces.dropLast().map(\.byteCount)
+        let count = PieceChain.absorbedCount(of: sizes, by: last.byteCount, liveBytes: layer.bytes)
+        // The newest piece is copied too, so it must itself be small.
+        guard count > 0, PieceChain.absorbedCount(of: [last.byteCount], by: last.byteCount, liveBytes: layer.bytes) > 0
+        else { return nil }
+        let absorbed = layer.pieces.suffix(count + 1)
+        let piece = StoredPiece(
+            id: next(),
+            keyCount: absorbed.reduce(0) { $0 + $1.keyCount },
+            byteCount: absorbed.reduce(0) { $0 + $1.byteCount }
+        )
+        return (piece, absorbed.map(\.id))
+    }
+
     /// Drops the references to checkpointed pieces for layers that the next checkpoint should rewrite.
     ///
     /// The pieces of all later layers are discarded too, because pieces are restored in the order in which they were
     /// written.
-    private mutating func dropPieces(sparse: Set<Int64>) {
+    private mutating func dropPieces(sparse: [Int64: Int]) {
         // Layers up to and including the one that is still being restored are left unchanged.
         let begin = self.layers.firstIndex(where: \.isRestoring).map { $0 + 1 } ?? 0
         let first = self.layers[begin...].firstIndex { layer in
             let keyCount = layer.pieces.reduce(0) { $0 + $1.keyCount }
-            return layer.pieces.count >= Self.chainLimit || keyCount > 2 * layer.keyCount
-                || layer.pieces.contains { sparse.contains($0.id.checkpoint) }
+            let byteCount = layer.pieces.reduce(0) { $0 + $1.byteCount }
+            let isSwollen = layer.pieces.count > 1 && layer.box != nil && byteCount > Self.garbageLimit * layer.bytes
+            // A large layer is not worth rewriting to release a small blob.
+            let holdsGarbage = layer.pieces.contains {
+                sparse[$0.id.checkpoint].map { 4 * $0 >= layer.keyCount } ?? false
+            }
+            return keyCount > 2 * layer.keyCount || isSwollen || holdsGarbage
         }
         guard let first else { return }
         for index in self.layers.indices.dropFirst(first) { self.layers[index].pieces = [] }
@@ -355,7 +396,16 @@ struct LayeredSlice: HasStartTime {
             guard let id = self.layers[index].writing, id.checkpoint <= checkpoint else { continue }
             self.layers[index].writing = nil
             guard isStored, id.checkpoint == checkpoint else { continue }
-            self.layers[index].pieces = [StoredPiece(id: id, keyCount: self.layers[index].keyCount)]
+            let layer = self.layers[index]
+            self.layers[index].pieces = [StoredPiece(id: id, keyCount: layer.keyCount, byteCount: layer.bytes)]
+        }
+        guard let (piece, absorbed) = self.concatenation, piece.id.checkpoint <= checkpoint else { return }
+        self.concatenation = nil
+        guard isStored, piece.id.checkpoint == checkpoint else { return }
+        // The layer may have been merged into another in the meantime, or have discarded its pieces.
+        for index in self.layers.indices {
+            guard let start = self.layers[index].pieces.firstIndex(where: { $0.id == absorbed.first }) else { continue }
+            self.layers[index].pieces.replaceSubrange(start..<start + absorbed.count, with: [piece])
         }
     }
 

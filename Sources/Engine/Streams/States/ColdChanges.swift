@@ -7,6 +7,7 @@ final class ColdChanges {
 
     /// The number of key writes and deletions, including repeated ones.
     private(set) var keyCount = 0
+    private(set) var byteCount = 0
 
     private static let mark: UInt8 = 4
 
@@ -17,11 +18,13 @@ final class ColdChanges {
 
     func append(_ key: StateKey, _ state: StoredState?, _ times: [Int64], to table: any ColdTable) {
         self.keyCount += 1
+        self.byteCount += ProcessSnapshot.byteCount(key, state, timerCount: times.count)
         self.writer.append(key, state, times) { self.put($0, into: table) }
     }
 
     func appendRemoval(of key: StateKey, to table: any ColdTable) {
         self.keyCount += 1
+        self.byteCount += ProcessSnapshot.byteCount(key, nil, timerCount: 0)
         self.writer.appendRemoval(of: key) { self.put($0, into: table) }
     }
 

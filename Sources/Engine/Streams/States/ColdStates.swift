@@ -20,6 +20,8 @@ final class ColdStates {
 
     /// The number of keys stored on disk.
     private(set) var keyCount = 0
+    /// The size of these keys in a full snapshot.
+    private(set) var encodedBytes = 0
     private(set) var spills = StateSpills()
     private(set) var metrics: (memoryBytes: Int, storedBytes: Int64) = (0, 0)
 
@@ -78,14 +80,15 @@ final class ColdStates {
         guard entry.isChanged else { return entry.isExpiryStored }
         let key = upper.key(number)
         guard !entry.isGone else {
-            self.remove(key)
+            self.remove(key, storedBytes: Int(entry.storedBytes))
             try self.commitIfLarge()
             return false
         }
         let state = upper.state(number)
         let times = upper.times(number)
         let isQueued = entry.isExpiryStored || (self.expires && state != nil)
-        self.put(ColdRecord(serial: entry.serial, state: state, times: times, isExpiryStored: isQueued), of: key)
+        let record = ColdRecord(serial: entry.serial, state: state, times: times, isExpiryStored: isQueued)
+        self.put(record, of: key, storedBytes: Int(entry.storedBytes))
         if entry.storedSerial == 0 {
             self.keyCount += 1
             self.filter.insert(key.words.hash)
@@ -99,8 +102,9 @@ final class ColdStates {
         return isQueued
     }
 
-    /// Replaces the stored record for a key that is not in the memory tier.
-    func put(_ record: ColdRecord, of key: StateKey) {
+    /// Replaces the stored record, which has `storedBytes` in a snapshot, for a key that is not in the memory tier.
+    func put(_ record: ColdRecord, of key: StateKey, storedBytes: Int) {
+        self.encodedBytes += ProcessSnapshot.byteCount(key, record.state, timerCount: record.times.count) - storedBytes
         self.setKey(key)
         self.value.removeAll(capacityLimit: Self.bufferBytesLimit)
         record.append(to: &self.value)
@@ -108,7 +112,8 @@ final class ColdStates {
         self.changes?.append(key, record.state, record.times, to: self.table)
     }
 
-    func remove(_ key: StateKey) {
+    func remove(_ key: StateKey, storedBytes: Int) {
+        self.encodedBytes -= storedBytes
         self.setKey(key)
         self.table.remove(self.key.bytes)
         self.keyCount -= 1
@@ -161,7 +166,27 @@ final class ColdStates {
         guard let changes = self.changes else { return nil }
         let content = try changes.freeze(self.table) { () throws(SpillError) in try self.commit() }
         try self.noteChanges()
-        return FrozenChanges(content: content, keyCount: changes.keyCount)
+        return FrozenChanges(content: content, keyCount: changes.keyCount, byteCount: changes.byteCount)
+    }
+
+    /// Returns the next keys of a sweep, whose cursor is a key of the table.
+    ///
+    /// The keys are read twice, because they need not fit in memory.
+    func freezeStretch(_ byteCount: Int, from cursor: [UInt8]) throws(SpillError) -> FrozenStretch {
+        let snapshot = try self.table.makeSnapshot()
+        var range = ColdRange(first: cursor.isEmpty ? [Self.keyMark] : cursor, end: [Self.keyMark + 1])
+        let keys = try snapshot.makeCursor(range)
+        var (keyCount, foundBytes) = (0, 0)
+        while !keys.isAtEnd, foundBytes < byteCount {
+            let (key, record) = (try ColdKey.key(keys.key.slice(1, keys.key.count)), try ColdRecord(keys.value))
+            foundBytes += ProcessSnapshot.byteCount(key, record.state, timerCount: record.times.count)
+            keyCount += 1
+            try keys.advance()
+        }
+        if !keys.isAtEnd { range.end = keys.key.array }
+        let content = FrozenKeys(snapshot: snapshot, content: .changes, first: range.first, end: range.end)
+        let frozen = FrozenChanges(content: content, keyCount: keyCount, byteCount: foundBytes)
+        return FrozenStretch(keys: frozen, next: keys.isAtEnd ? nil : range.end)
     }
 }
 
@@ -249,11 +274,13 @@ extension SpillError {
 /// A snapshot of the on-disk states and timers, which the checkpoint writer encodes.
 struct FrozenKeys: FrozenState {
     let snapshot: any ColdSnapshot
+    var content = ProcessSnapshot.Content.everything
+    var first = [ColdStates.keyMark]
+    var end = [ColdStates.keyMark + 1]
 
     func encode(_ write: ([UInt8]) throws -> Void) throws {
-        var writer = ProcessSnapshotWriter(.everything)
-        let range = ColdRange(first: [ColdStates.keyMark], end: [ColdStates.keyMark + 1])
-        let cursor = try self.snapshot.makeCursor(range)
+        var writer = ProcessSnapshotWriter(self.content)
+        let cursor = try self.snapshot.makeCursor(ColdRange(first: self.first, end: self.end))
         while !cursor.isAtEnd {
             let key = try ColdKey.key(cursor.key.slice(1, cursor.key.count))
             let record = try ColdRecord(cursor.value)

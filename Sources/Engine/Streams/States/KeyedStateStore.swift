@@ -6,7 +6,7 @@
 /// ## Call sequence
 /// Call ``fetch(_:)`` before any other operation on a key, unless ``nextTimer(upTo:)`` returned the key. The key then
 /// stays loaded until ``relieve()`` is called.
-package protocol KeyedStateStore: ~Copyable {
+package protocol KeyedStateStore: CheckpointedKeys, ~Copyable {
     /// Preallocates space for the expected number of keys, if the store is empty and they fit in memory.
     mutating func expect(keyCount: Int)
 
@@ -59,19 +59,6 @@ package protocol KeyedStateStore: ~Copyable {
     /// Removes the state and the timers of a key.
     mutating func removeAll(of key: StateKey)
 
-    /// Returns a full snapshot, to be encoded as a ``ProcessSnapshot``, and starts tracking changes.
-    mutating func freeze() throws(SpillError) -> any FrozenState
-
-    /// Returns the changes since the last snapshot.
-    ///
-    /// - Returns: Nil if changes were not tracked or most keys have changed. The caller must then take a full snapshot.
-    mutating func freezeChanges() throws(SpillError) -> FrozenChanges?
-
-    /// Starts tracking changes.
-    ///
-    /// The store's current contents must already be checkpointed.
-    mutating func noteChanges() throws(SpillError)
-
     /// The memory use in bytes.
     var bytes: Int { get }
 
@@ -80,9 +67,6 @@ package protocol KeyedStateStore: ~Copyable {
 
     /// Cumulative statistics on the data written to disk, including data that has since been deleted.
     var spills: StateSpills { get }
-
-    /// The number of keys that have a state or a timer.
-    var keyCount: Int { get }
 }
 
 /// A non-owning reference to a key.
@@ -145,16 +129,6 @@ package struct StateKey {
 package struct StoredState {
     let value: Bytes
     let writtenAt: Int64
-}
-
-/// A snapshot of the changed keys, to be encoded as a ``ProcessSnapshot``.
-package struct FrozenChanges {
-    let content: any FrozenState
-
-    /// The number of changed or deleted keys.
-    ///
-    /// A key may be counted more than once.
-    let keyCount: Int
 }
 
 /// A timer that is due.

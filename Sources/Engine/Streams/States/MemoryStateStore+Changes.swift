@@ -1,24 +1,24 @@
-/// The changes to a ``MemoryStateStore`` since its last snapshot.
+/// The changes to a ``MemoryStateStore`` or a ``SegmentStore`` since its last snapshot.
 ///
 /// Isolation: the same as that of the owning store.
 final class TrackedChanges {
     /// The numbers of the changed entries, without duplicates.
     ///
     /// Some of these entries may since have been removed.
-    fileprivate var numbers: [Int] = []
+    var numbers: [Int] = []
 
     /// The deleted keys that may still exist in a checkpoint.
     ///
     /// Some of them may have been added again since.
-    fileprivate var removed = ByteBuffer()
-    fileprivate var removedCount = 0
+    var removed = ByteBuffer()
+    var removedCount = 0
 
-    fileprivate var keyCount: Int { self.numbers.count + self.removedCount }
+    var keyCount: Int { self.numbers.count + self.removedCount }
 
     var bytes: Int { self.numbers.capacity * MemoryLayout<Int>.stride + self.removed.count }
 
     /// The size in bytes that the deletion log may always reach, however small the store is.
-    fileprivate static let removedBytesAllowed = 1 << 20
+    static let removedBytesAllowed = 1 << 20
 }
 
 extension MemoryStateStore {
@@ -50,41 +50,56 @@ extension MemoryStateStore {
         self.changes = TrackedChanges()
     }
 
+    package var encodedBytes: Int {
+        self.entryCount * ProcessSnapshot.recordBytes + self.contentBytes
+            + 8 * (self.timers.count - self.freeTimers.count)
+    }
+
+    private func append(_ number: Int, to encoder: inout KeyEncoder) {
+        guard self.entries[number].isLive else { return }
+        encoder.append(self.key(number), self.state(number), self.times(number))
+    }
+
     package mutating func freeze() -> any FrozenState {
-        var chunks: [[UInt8]] = []
-        var writer = ProcessSnapshotWriter(.everything)
-        for number in self.entries.indices where self.entries[number].isLive {
-            writer.append(self.key(number), self.state(number), self.times(number)) { chunks.append($0) }
-        }
-        writer.end { chunks.append($0) }
+        var encoder = KeyEncoder(.everything)
+        for number in self.entries.indices { self.append(number, to: &encoder) }
         self.noteChanges()
-        return EncodedState(chunks)
+        return encoder.finish().content
     }
 
     package mutating func freezeChanges() -> FrozenChanges? {
         guard let changes = self.changes, changes.keyCount <= self.keyCount / 2 else { return nil }
-        var chunks: [[UInt8]] = []
-        var writer = ProcessSnapshotWriter(.changes)
-        changes.forEachRemoved { key in writer.appendRemoval(of: key) { chunks.append($0) } }
+        var encoder = KeyEncoder(.changes)
+        changes.forEachRemoved { encoder.appendRemoval(of: $0) }
         for number in changes.numbers {
-            self.entries[number].isNoted = false
-            guard self.entries[number].isLive else { continue }
-            self.entries[number].isHeld = true
-            writer.append(self.key(number), self.state(number), self.times(number)) { chunks.append($0) }
+            (self.entries[number].isNoted, self.entries[number].isHeld) = (false, true)
+            self.append(number, to: &encoder)
         }
-        writer.end { chunks.append($0) }
         self.changes = TrackedChanges()
-        return FrozenChanges(content: EncodedState(chunks), keyCount: changes.keyCount)
+        return encoder.finish()
+    }
+
+    package func freezeStretch(_ byteCount: Int, from cursor: [UInt8]) -> FrozenStretch {
+        var encoder = KeyEncoder(.changes)
+        var number = KeyEncoder.index(cursor)
+        while number < self.entries.count, encoder.byteCount < byteCount {
+            self.append(number, to: &encoder)
+            number += 1
+        }
+        return FrozenStretch(
+            keys: encoder.finish(),
+            next: number < self.entries.count ? KeyEncoder.cursor(number) : nil
+        )
     }
 }
 
 extension TrackedChanges {
-    fileprivate func noteRemoved(_ key: StateKey) {
+    func noteRemoved(_ key: StateKey) {
         key.append(to: &self.removed)
         self.removedCount += 1
     }
 
-    fileprivate func forEachRemoved(_ body: (StateKey) -> Void) {
+    func forEachRemoved(_ body: (StateKey) -> Void) {
         var reader = StateReader(self.removed.bytes)
         for _ in 0..<self.removedCount {
             guard let key = try? StateKey(&reader) else {

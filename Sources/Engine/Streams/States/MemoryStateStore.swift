@@ -17,7 +17,9 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         /// The one-based indices of the key's first and last timers, or 0 if there are none.
         var firstTimer = 0
         var lastTimer = 0
-        var timerCount = 0
+        var timerCount: Int32 = 0
+        /// The encoded size of the key's record in the disk tier.
+        var storedBytes: Int32 = 0
         /// A serial number that distinguishes entries that reuse the same index and orders keys by creation.
         var serial: Int64
         /// The serial number of the key's record in the disk tier, or 0 if the key is not on disk.
@@ -62,6 +64,8 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
     /// A min-heap of states ordered by write time, or nil if states do not expire.
     private(set) var expiries: TimerHeap?
     private(set) var heldBytes = 0
+    /// The total size of the values and long keys, without unused capacity.
+    private(set) var contentBytes = 0
 
     /// The changes since the last snapshot, or nil if changes are not being tracked.
     var changes: TrackedChanges?
@@ -182,6 +186,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
             unsafe copy.copyMemory(from: bytes, byteCount: key.words.count)
             unsafe longKey = unsafe copy
             self.heldBytes += Self.allocated(key.words.count)
+            self.contentBytes += key.words.count
         }
         var entry = unsafe Entry(key: key.words, longKey: longKey, serial: serial)
         let number: Int
@@ -221,6 +226,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         if let longKey = unsafe entry.longKey {
             unsafe longKey.deallocate()
             self.heldBytes -= Self.allocated(entry.key.count)
+            self.contentBytes -= entry.key.count
         }
         if entry.isGone { self.goneCount -= 1 }
         self.entries[number].isLive = false
@@ -271,6 +277,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         if let target = unsafe self.entries[number].value {
             unsafe target.copyMemory(from: value.start, byteCount: value.count)
         }
+        self.contentBytes += value.count - Int(self.entries[number].valueCount)
         self.entries[number].valueCount = Int32(value.count)
     }
 
@@ -310,6 +317,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         guard let value = unsafe self.entries[number].value else { return }
         unsafe value.deallocate()
         self.heldBytes -= Self.allocated(Int(self.entries[number].valueCapacity))
+        self.contentBytes -= Int(self.entries[number].valueCount)
         unsafe self.entries[number].value = nil
         self.entries[number].valueCount = 0
         self.entries[number].valueCapacity = 0
@@ -441,7 +449,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
     }
 
     package func timerCount(of key: StateKey) -> Int {
-        self.find(key).map { self.entries[$0].timerCount } ?? 0
+        self.find(key).map { Int(self.entries[$0].timerCount) } ?? 0
     }
 
     /// Rebuilds the timer heap if it has accumulated too many stale items, which arise when a key's earliest timer

@@ -87,6 +87,13 @@ package struct TieredStateStore: ~Copyable, KeyedStateStore {
         return try lower.freezeChanges()
     }
 
+    package mutating func freezeStretch(_ byteCount: Int, from cursor: [UInt8]) throws(SpillError) -> FrozenStretch {
+        guard let lower = self.lower else { return self.upper.freezeStretch(byteCount, from: cursor) }
+        return try lower.freezeStretch(byteCount, from: cursor)
+    }
+
+    package var encodedBytes: Int { self.lower?.encodedBytes ?? self.upper.encodedBytes }
+
     package mutating func noteChanges() throws(SpillError) {
         guard let lower = self.lower else { return self.upper.noteChanges() }
         try lower.noteChanges()
@@ -128,8 +135,10 @@ package struct TieredStateStore: ~Copyable, KeyedStateStore {
         if let state = record.state, state.writtenAt > time {
             return lower.expire(key, serial, writtenAt: state.writtenAt)
         }
-        guard !record.times.isEmpty else { return lower.remove(key) }
-        lower.put(ColdRecord(serial: serial, state: nil, times: record.times, isExpiryStored: false), of: key)
+        let storedBytes = ProcessSnapshot.byteCount(key, record.state, timerCount: record.times.count)
+        guard !record.times.isEmpty else { return lower.remove(key, storedBytes: storedBytes) }
+        let rest = ColdRecord(serial: serial, state: nil, times: record.times, isExpiryStored: false)
+        lower.put(rest, of: key, storedBytes: storedBytes)
     }
 
     // MARK: Timers
@@ -223,9 +232,16 @@ extension MemoryStateStore {
         }
         for time in record.times { self.addTimer(at: time, of: number) }
         self.entries[number].storedSerial = record.serial
+        self.noteStoredBytes(number)
         self.entries[number].isExpiryStored = record.isExpiryStored
         self.entries[number].isChanged = false
         self.storedCount += 1
+    }
+
+    private mutating func noteStoredBytes(_ number: Int) {
+        let timerCount = Int(self.entries[number].timerCount)
+        let byteCount = ProcessSnapshot.byteCount(self.key(number), self.state(number), timerCount: timerCount)
+        self.entries[number].storedBytes = Int32(clamping: byteCount)
     }
 
     /// Evicts keys until at most `bytes` are in use, starting with those not accessed since the last scan.
@@ -261,6 +277,7 @@ extension MemoryStateStore {
                 continue
             }
             self.entries[number].storedSerial = self.entries[number].serial
+            self.noteStoredBytes(number)
             self.entries[number].isExpiryStored = isQueued
             self.entries[number].isChanged = false
         }

@@ -362,6 +362,7 @@ struct KeyedWindows: ~Copyable {
         self.store[number].isFired = metadata.isFired
         let target = unsafe self.store.states(of: number)
         try unsafe self.store.states.table.merge(states, into: target, arena: &self.arena)
+        self.store.setStoredBytes(WindowMetadata.byteCount + states.count + ProcessSnapshot.recordBytes, of: number)
         self.setTimer(number)
     }
 }
@@ -380,6 +381,8 @@ struct WindowMetadata {
     let early: Int64
     let fresh: Int64
     let isFired: Bool
+
+    static let byteCount = 49
 
     /// Creates the metadata of a window that has not fired.
     init(start: Int64, end: Int64) {

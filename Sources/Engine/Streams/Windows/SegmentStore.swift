@@ -30,12 +30,18 @@ struct SegmentStore: ~Copyable {
         /// A serial number that distinguishes segments that reuse the same index.
         let serial: Int64
         /// The one-based index of the key's next segment, or 0 if there is none.
-        fileprivate var next: Int
+        fileprivate(set) var next: Int
         fileprivate(set) var isLive = true
+        /// Whether the segment is the first of its key.
+        fileprivate(set) var isFirst = true
+        /// Whether the segment is listed in the ``TrackedChanges``.
+        var isNoted = false
+        /// The size of the segment in a checkpoint, or 0 if no checkpoint contains it.
+        var storedBytes: Int32 = 0
     }
 
     let layout: WindowLayout
-    private(set) var segments: [Segment] = []
+    var segments: [Segment] = []
     private var free: [Int] = []
     private(set) var liveCount = 0
     private var nextSerial: Int64 = 1
@@ -47,6 +53,12 @@ struct SegmentStore: ~Copyable {
 
     /// The aggregate states, keyed by serial number.
     private(set) var states: SliceBox
+    /// The changes since the last snapshot, or nil if changes are not being tracked.
+    var changes: TrackedChanges?
+    /// The sum of the segments' stored sizes.
+    var encodedBytes = 0
+    /// The number of compactions, each of which renumbers the segments.
+    private(set) var generation = 0
 
     private static let slotCountInitial = 64
 
@@ -58,6 +70,7 @@ struct SegmentStore: ~Copyable {
     var bytes: Int {
         self.segments.capacity * MemoryLayout<Segment>.stride + self.free.capacity * MemoryLayout<Int>.stride
             + self.short.bytes + self.long.bytes + self.keys.usedBytes + self.states.table.bytes
+            + (self.changes?.bytes ?? 0)
     }
 
     /// The additional memory, in bytes, that the store will need for its next resize.
@@ -71,7 +84,10 @@ struct SegmentStore: ~Copyable {
 
     subscript(number: Int) -> Segment {
         get { self.segments[number] }
-        set { self.segments[number] = newValue }
+        set {
+            self.segments[number] = newValue
+            self.note(number)
+        }
     }
 
     private mutating func head(of key: KeyWords, longKey: UnsafeRawPointer?) -> UnsafeMutablePointer<UInt64> {
@@ -99,7 +115,7 @@ struct SegmentStore: ~Copyable {
         let head = unsafe self.head(of: key, longKey: longKey)
         // The slot of a long key holds the address of its bytes.
         let address = unsafe longKey == nil ? 0 : UInt((head - 1)[0])
-        let segment = unsafe Segment(
+        var segment = unsafe Segment(
             key: key,
             longKey: address,
             start: start,
@@ -112,12 +128,15 @@ struct SegmentStore: ~Copyable {
         let number: Int
         if let reused = self.free.popLast() {
             number = reused
+            segment.isNoted = self.segments[number].isNoted
             self.segments[number] = segment
         } else {
             number = self.segments.count
             self.segments.append(segment)
         }
         unsafe head[0] = UInt64(number + 1)
+        if segment.next > 0 { self.segments[segment.next - 1].isFirst = false }
+        self.note(number)
         return number
     }
 
@@ -129,6 +148,7 @@ struct SegmentStore: ~Copyable {
         let head = unsafe self.head(of: segment.key, longKey: UnsafeRawPointer(bitPattern: segment.longKey))
         if unsafe Int(head[0]) == number + 1 {
             unsafe head[0] = UInt64(segment.next)
+            if segment.next > 0 { self.segments[segment.next - 1].isFirst = true }
         } else {
             var position = unsafe Int(head[0]) - 1
             while self.segments[position].next != number + 1 { position = self.segments[position].next - 1 }
@@ -137,6 +157,7 @@ struct SegmentStore: ~Copyable {
         self.segments[number].isLive = false
         self.free.append(number)
         self.liveCount -= 1
+        self.noteRemoved(segment)
     }
 
     /// Returns the states of a segment.
@@ -178,6 +199,7 @@ struct SegmentStore: ~Copyable {
     /// Compacts the live segments and calls `body` with the old and new index of each.
     mutating func compact(_ body: (Int, Int) -> Void) {
         var fresh = SegmentStore(self.layout)
+        var noted: [Int] = []
         for number in self.segments.indices where self.segments[number].isLive {
             let segment = self.segments[number]
             let longKey = unsafe UnsafeRawPointer(bitPattern: segment.longKey)
@@ -187,11 +209,16 @@ struct SegmentStore: ~Copyable {
             fresh.segments[new].earlyCount = segment.earlyCount
             fresh.segments[new].freshCount = segment.freshCount
             fresh.segments[new].isFired = segment.isFired
+            fresh.segments[new].isNoted = segment.isNoted
+            fresh.segments[new].storedBytes = segment.storedBytes
             let target = unsafe fresh.states(of: new)
             let source = unsafe self.states(of: number)
             unsafe fresh.states.table.merge(source, of: self.states.table, into: target)
+            if segment.isNoted { noted.append(new) }
             body(number, new)
         }
+        self.changes?.numbers = noted
+        (fresh.changes, fresh.encodedBytes, fresh.generation) = (self.changes, self.encodedBytes, self.generation &+ 1)
         self = fresh
     }
 }

@@ -7,20 +7,21 @@ extension SlicedWindows {
         var kept: [Int64: Int] = [:]
         for slice in self.slices.all { slice.countPieces(into: &kept) }
         self.writtenKeys = self.writtenKeys.filter { kept[$0.key] != nil }
-        let sparse = self.writtenKeys.filter { written in
-            kept[written.key].map { $0 * Self.sparseness < written.value } ?? false
+        var sparse: [Int64: Int] = [:]
+        for (number, written) in self.writtenKeys {
+            if let count = kept[number], count * Self.sparseness < written { sparse[number] = written - count }
         }
         var pieces: [StatePiece] = []
-        let (sparseNumbers, layout) = (Set(sparse.keys), self.layout)
+        let layout = self.layout
         do {
             try self.slices.changeAll { (slice) throws(ValueDecodingError) in
                 try slice.unpack({ SliceBox(layout) }, arena: &self.arena)
-                pieces += slice.freeze(sparse: sparseNumbers, next: next)
+                pieces += slice.freeze(sparse: sparse, next: next)
             }
         } catch {
             throw Self.corrupt(error)
         }
-        self.writtenKeys[checkpoint] = pieces.reduce(0) { $0 + ($1.content == nil ? 0 : $1.keyCount) }
+        self.writtenKeys[checkpoint] = pieces.reduce(0) { $0 + ($1.isNew ? $1.keyCount : 0) }
         return pieces
     }
 

@@ -49,14 +49,22 @@ package struct StatePiece: Sendable {
     package let id: PieceID
     package let keyCount: Int
 
-    /// The data to write, or nil if a completed checkpoint already contains it.
+    /// The data to write, or nil if completed checkpoints already contain it.
     package let content: (any FrozenState)?
+    /// The stored pieces whose chunks are copied into this piece, before any content.
+    ///
+    /// They are the newest pieces with this name, and the checkpoint no longer lists them.
+    package let absorbed: [PieceID]
 
-    package init(name: String, id: PieceID, keyCount: Int, content: (any FrozenState)?) {
+    /// Whether the piece must be written.
+    package var isNew: Bool { self.content != nil || !self.absorbed.isEmpty }
+
+    package init(name: String, id: PieceID, keyCount: Int, content: (any FrozenState)?, absorbed: [PieceID] = []) {
         self.name = name
         self.id = id
         self.keyCount = keyCount
         self.content = content
+        self.absorbed = absorbed
     }
 }
 

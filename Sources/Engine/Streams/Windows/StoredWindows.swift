@@ -64,7 +64,8 @@ final class StoredWindows {
 
     func settle(_ checkpoint: Int64, isStored: Bool) { self.pieces.settle(checkpoint, isStored: isStored) }
 
-    func noteStored(_ id: PieceID, keyCount: Int) throws(EngineError) {
+    func noteStored(_ id: PieceID, keyCount: Int, restoredBytes: Int) throws(EngineError) {
+        self.pieces.restoredBytes = restoredBytes
         try self.spilling { store throws(SpillError) in
             try self.pieces.noteStored(id, keyCount: keyCount, in: &store)
         }
@@ -144,13 +145,7 @@ final class StoredWindows {
         self.state.removeAll(capacityLimit: Self.bufferBytesLimit)
         self.state.append(littleEndian: self.dueAt)
         // The segments are linked newest first.
-        for number in numbers.reversed() {
-            WindowMetadata(windows.store[number]).append(to: &self.state)
-            let start = self.state.count
-            self.state.append(littleEndian: UInt32(0))
-            unsafe windows.store.states.table.encode(windows.store.states(of: number), into: &self.state)
-            self.state.replace(at: start, littleEndian: UInt32(self.state.count - start - 4))
-        }
+        for number in numbers.reversed() { windows.store.appendWindow(number, to: &self.state) }
         guard self.state.count <= ProcessLimits.stateBytes else { throw .spill(.windowsTooLarge(self.state.count)) }
         // These states never expire, so the write time is irrelevant.
         self.store.setState(of: key, to: self.state.bytes, writtenAt: 0)

@@ -24,6 +24,7 @@ extension WindowStage {
     /// Restores a key's windows from the ``StoredWindows`` format, optionally replacing its current state.
     mutating func restoreAllTime(_ stored: Bytes?, of key: StateKey, replaces: Bool) throws {
         if replaces {
+            guard self.sliced.spills.tables == 0 else { throw EngineError.spill(.windowsNotConverted) }
             let box = try self.sliced.slice(self.sliced.grid.sliceStart(of: 0))
             let states = unsafe box.table.states(of: key.words, longKey: key.longKey)
             unsafe states.update(repeating: 0, count: box.table.layout.wordCount)
@@ -54,5 +55,16 @@ extension WindowStage {
             try unsafe self.restoreKeyed(metadata, row.states.slice(0, count), of: row.key, longKey: row.longKey)
         }
         try reader.end()
+    }
+}
+
+extension SpillError {
+    /// A spilled table is immutable, so a later piece cannot replace the state of a key in it.
+    fileprivate static var windowsNotConverted: SpillError {
+        SpillError(
+            .failed,
+            "cannot restore a global window without its early trigger, because its state does not fit in memory; "
+                + "keep the trigger, or give the job more memory with --memory"
+        )
     }
 }

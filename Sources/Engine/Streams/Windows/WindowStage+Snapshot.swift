@@ -11,7 +11,7 @@ internal import WireFormat
 /// | i64, i64              | the watermark, the window end up to which windows have fired                              |
 /// | u32, then each        | windows with late firings: i64 end, u32 number of rows, rows with the firing counts       |
 /// | u32, then each        | key groups that had fired further before a restart: u32 group, i64 end                    |
-/// | u32, then each        | per-key windows: ``WindowMetadata``, a row                                                 |
+/// | u32, then each        | per-key windows, from earlier releases only: ``WindowMetadata``, a row                    |
 /// | u32, then each        | unfired windows: i64 end, u32 number of rows, rows with the early firing counts           |
 /// | u32, then each        | windows that late records have changed: i64 end, u32 number of rows, rows                 |
 ///
@@ -98,7 +98,7 @@ extension WindowStage {
         let rest = StatePiece(
             name: Self.restName,
             id: PieceID(checkpoint: checkpoint, index: index),
-            keyCount: self.isKeyed ? self.keyed.keyCount : 0,
+            keyCount: 0,
             content: EncodedState([chunk])
         )
         let slices = try self.sliced.freeze(checkpoint) {
@@ -106,7 +106,13 @@ extension WindowStage {
             return PieceID(checkpoint: checkpoint, index: index)
         }
         var pieces = [rest] + slices
-        if let stored = self.stored { pieces += try stored.freeze(checkpoint, firstIndex: index + 1) }
+        if let stored = self.stored {
+            pieces += try stored.freeze(checkpoint, firstIndex: index + 1)
+        } else if self.isKeyed {
+            do { pieces += try self.pieces.freeze(&self.keyed.store, checkpoint, firstIndex: index + 1) } catch {
+                throw .spill(error)
+            }
+        }
         return StageSnapshot(pieces: pieces, keyCount: self.keyCount, watermark: self.watermark)
     }
 
@@ -114,6 +120,7 @@ extension WindowStage {
     package mutating func settle(_ checkpoint: Int64, isStored: Bool) {
         self.sliced.settle(checkpoint, isStored: isStored)
         self.stored?.settle(checkpoint, isStored: isStored)
+        self.pieces.settle(checkpoint, isStored: isStored)
     }
 
     /// Performs some background work: continues a lazy restore, or merges layers that checkpoints have created.
@@ -126,7 +133,7 @@ extension WindowStage {
 
     private static var keysPerTidying: Int { 1_024 }
 
-    /// The name of the piece that holds all state other than slices.
+    /// The name of the piece that holds all state other than slices and per-key windows.
     static var restName: String { "windows" }
 
     private mutating func writeRest<Failure: Error>(_ write: (Bytes) throws(Failure) -> Void) throws(Failure) {
@@ -146,7 +153,7 @@ extension WindowStage {
             buffer.append(littleEndian: UInt32(group))
             buffer.append(littleEndian: end)
         }
-        try self.writeKeyed(&buffer, write)
+        buffer.append(littleEndian: UInt32(0))
         for panes in [self.early, self.gathered] {
             buffer.append(littleEndian: UInt32(panes.windows.count))
             for (end, box) in panes.windows.sorted(by: { $0.key < $1.key }) {
@@ -155,23 +162,6 @@ extension WindowStage {
             }
         }
         try write(buffer.bytes)
-    }
-
-    private mutating func writeKeyed<Failure: Error>(
-        _ buffer: inout ByteBuffer,
-        _ write: (Bytes) throws(Failure) -> Void
-    ) throws(Failure) {
-        buffer.append(littleEndian: UInt32(self.keyed.store.liveCount))
-        for number in self.keyed.store.segments.indices where self.keyed.store[number].isLive {
-            let segment = self.keyed.store[number]
-            WindowMetadata(segment).append(to: &buffer)
-            let row = self.keyed.rowOfWindow(number)
-            SnapshotFormat.append(row, of: self.keyed.store.states.table, to: &buffer)
-            if buffer.count >= Self.chunkBytes {
-                try write(buffer.bytes)
-                buffer.removeAll()
-            }
-        }
     }
 
     private static var chunkBytes: Int { 1 << 20 }
@@ -201,7 +191,6 @@ extension WindowStage {
         try StateReader.read(chunk, of: "windows") { bytes in
             switch piece {
             case Self.restName: try self.readRest(bytes)
-            // These are per-key windows that did not fit in memory, stored as a ``ProcessSnapshot``.
             case KeyedPieces.name: try self.readKeys(bytes)
             default: try self.readSlice(bytes)
             }
@@ -224,8 +213,13 @@ extension WindowStage {
     ///
     /// This subtask must have been the only one to restore the piece, and must have restored it in full.
     package mutating func noteStored(_ id: PieceID, name: String, keyCount: Int) throws(EngineError) {
-        // If the per-key windows now fit in memory, they are written with the rest of the state instead.
-        if name == KeyedPieces.name { try self.stored?.noteStored(id, keyCount: keyCount) }
+        if name == KeyedPieces.name, let stored = self.stored {
+            try stored.noteStored(id, keyCount: keyCount, restoredBytes: self.pieces.restoredBytes)
+        } else if name == KeyedPieces.name, self.isKeyed {
+            do { try self.pieces.noteStored(id, keyCount: keyCount, in: &self.keyed.store) } catch {
+                throw .spill(error)
+            }
+        }
         guard let start = Self.sliceStart(name) else { return }
         self.sliced.noteStored(id, keyCount: keyCount, slice: start)
     }
@@ -316,7 +310,9 @@ extension WindowStage {
     }
 
     private mutating func readKeys(_ chunk: Bytes) throws {
-        var reader = try ProcessSnapshotReader(chunk)
+        // The windows of one key have no size limit while they are in memory.
+        var reader = try ProcessSnapshotReader(chunk, valueBytesLimit: .max)
+        self.pieces.restoredBytes += chunk.count
         while let entry = try reader.next() {
             guard self.owns(entry.key.words.hash) else { continue }
             if self.keepsAllTimeAsSlice {

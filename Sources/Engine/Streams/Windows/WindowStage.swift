@@ -19,6 +19,8 @@ package struct WindowStage: ~Copyable {
     ///
     /// ``keyed`` then holds one key's windows at a time.
     private(set) var stored: StoredWindows?
+    /// The checkpoints of the per-key windows while they are in memory.
+    var pieces = KeyedPieces()
     private let cold: KeyedSpill?
     let routing: Routing
     let subtask: Int

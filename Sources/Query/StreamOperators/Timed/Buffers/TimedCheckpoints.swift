@@ -8,9 +8,6 @@ internal import RowState
 /// been removed. A header precedes the pieces and records the time up to which rows have been removed, so that a
 /// restore can skip them. Each chunk is a version byte followed by a batch encoded with `BatchCodec`.
 final class TimedCheckpoints {
-    /// The number of increments at which a full checkpoint is written instead of another increment.
-    private static let pieceLimit = 32
-
     /// The maximum ratio of checkpointed rows to live rows, above which a full checkpoint is written.
     private static let growthLimit = 4
 
@@ -20,7 +17,7 @@ final class TimedCheckpoints {
 
     /// The earlier increments that the next checkpoint may reuse, each with its latest timestamp, or nil if a full
     /// checkpoint is required.
-    private var pieces: [(piece: RowStatePiece, lastTime: Int64)]?
+    private var pieces: [(piece: PieceChain.Link, lastTime: Int64)]?
 
     /// For each key group, the time up to which rows had been removed, or nil if no header has been restored for it.
     private var removedThrough = [Int64?](repeating: nil, count: KeyGroups.count)
@@ -47,29 +44,36 @@ final class TimedCheckpoints {
     func freeze(_ checkpoint: Int64, watermark: Int64, firstIndex: Int) -> [RowStatePiece] {
         var kept = self.pieces?.filter { $0.lastTime > self.rows.removedThrough } ?? []
         let storedCount = kept.reduce(0) { $0 + $1.piece.keyCount }
-        let isFull =
-            self.pieces == nil || kept.count >= Self.pieceLimit || storedCount > Self.growthLimit * self.rows.count
+        let isFull = self.pieces == nil || storedCount > Self.growthLimit * self.rows.count
         if isFull { kept = [] }
         let context = self.rows.context
         let groups = KeyGroups.groups(of: context.subtask, parallelism: context.parallelism)
         let header = [watermark, self.rows.removedThrough, Int64(groups.lowerBound), Int64(groups.upperBound)]
-        var result =
-            [RowStatePiece(self.headerName, checkpoint, index: firstIndex, numbers: header)] + kept.map(\.piece)
+        var result = [RowStatePiece(self.headerName, checkpoint, index: firstIndex, numbers: header)]
+        result += kept.map { RowStatePiece(name: self.name, $0.piece) }
         let changed = self.rows.buckets.filter { isFull ? $0.count > 0 : $0.lists[TimedRows.unwritten].count > 0 }
         if let lastTime = changed.last?.bounds?.upperBound {
             let parts = changed.flatMap { isFull ? $0.rows : [$0.lists[TimedRows.unwritten].rows] }
             let added = HeldRows(self.rows.storages, joining: parts)
-            func piece(_ content: FrozenBatches?) -> RowStatePiece {
-                .init(
+            let rowBytes = (self.rows.memoryBytes + self.rows.diskBytes) / max(self.rows.count, 1) + 1
+            let count = PieceChain.absorbedCount(
+                of: kept.map { $0.piece.keyCount * rowBytes },
+                by: added.rowCount * rowBytes,
+                liveBytes: self.rows.count * rowBytes
+            )
+            let absorbed = kept.suffix(count)
+            let rowCount = absorbed.reduce(added.rowCount) { $0 + $1.piece.keyCount }
+            let link = PieceChain.Link(checkpoint: checkpoint, index: firstIndex + 1, keyCount: rowCount)
+            result.removeLast(count)
+            result.append(
+                RowStatePiece(
                     name: self.name,
-                    checkpoint: checkpoint,
-                    index: firstIndex + 1,
-                    keyCount: added.rowCount,
-                    content: content
+                    link,
+                    content: FrozenBatches(rows: added),
+                    absorbed: absorbed.map(\.piece)
                 )
-            }
-            result.append(piece(FrozenBatches(rows: added)))
-            kept.append((piece(nil), lastTime))
+            )
+            kept = kept.dropLast(count) + [(link, absorbed.reduce(lastTime) { max($0, $1.lastTime) })]
         }
         self.rows.markWritten()
         self.pieces = kept

@@ -25,8 +25,10 @@ final class CheckpointWriter: Sendable {
     private let report: @Sendable (Int64, Result<CheckpointManifest, CheckpointError>) -> Void
     private let thread: WorkThread
 
-    /// The blobs of the newest checkpoint, to which later checkpoints refer for unchanged state.
-    private let known: Mutex<[CheckpointManifest.Blob]>
+    /// The blobs of the two newest checkpoints, to which later checkpoints refer for unchanged state.
+    ///
+    /// The newest may still be abandoned after it has been written, if it was too slow.
+    private let known: Mutex<[(number: Int64, blobs: [CheckpointManifest.Blob])]>
 
     /// Creates the writer and starts its thread.
     ///
@@ -42,7 +44,7 @@ final class CheckpointWriter: Sendable {
         self.witness = witness
         self.report = report
         self.thread = try WorkThread(name: "weir-state", isLowPriority: true)
-        self.known = Mutex(base?.blobs ?? [])
+        self.known = Mutex(base.map { [($0.number, $0.blobs)] } ?? [])
         self.thread.post { store.removeLeftovers() }
     }
 
@@ -58,6 +60,7 @@ final class CheckpointWriter: Sendable {
     func remove(_ number: Int64) {
         self.thread.post {
             Failpoint.removalBegun.reach()
+            self.known.withLock { $0.removeAll { $0.number == number } }
             self.store.remove(number)
             Failpoint.removalEnded.reach()
         }
@@ -77,7 +80,7 @@ final class CheckpointWriter: Sendable {
     }
 
     private func write(_ draft: CheckpointDraft) throws(CheckpointError) -> CheckpointManifest {
-        let known = self.known.withLock { $0 }
+        let known = Dictionary(grouping: self.known.withLock { $0.last?.blobs ?? [] }, by: \.owner)
         var manifest = draft.manifest
         for (owner, snapshot) in draft.states {
             for piece in snapshot.pieces {
@@ -91,26 +94,44 @@ final class CheckpointWriter: Sendable {
                     )
                 )
             }
-            let named = Set(snapshot.pieces.filter { $0.content == nil }.map(\.id.checkpoint))
-            manifest.blobs += known.filter { $0.owner == owner && named.contains($0.checkpoint) }
-            manifest.blobs.append(try self.writeBlob(owner, snapshot, manifest))
+            let blobs = known[owner] ?? []
+            let named = Set(snapshot.pieces.filter { !$0.isNew }.map(\.id.checkpoint))
+            manifest.blobs += try named.sorted().map { number throws(CheckpointError) in
+                try Self.blob(number, in: blobs)
+            }
+            manifest.blobs.append(try self.writeBlob(owner, snapshot, manifest, absorbingFrom: blobs))
         }
         Failpoint.stateWritten.reach()
         try self.witness.check(draft.positions)
         try self.store.commit(manifest)
         Failpoint.manifestWritten.reach()
-        if !manifest.isSavepoint { self.known.withLock { $0 = manifest.blobs } }
+        if !manifest.isSavepoint { self.known.withLock { $0 = $0.suffix(1) + [(manifest.number, manifest.blobs)] } }
         return manifest
+    }
+
+    private static func blob(
+        _ checkpoint: Int64,
+        in blobs: [CheckpointManifest.Blob]
+    ) throws(CheckpointError) -> CheckpointManifest.Blob {
+        guard let blob = blobs.first(where: { $0.checkpoint == checkpoint }) else {
+            throw .state("the state refers to checkpoint \(checkpoint), which no longer exists")
+        }
+        return blob
     }
 
     private func writeBlob(
         _ owner: StateOwner,
         _ snapshot: StageSnapshot,
-        _ manifest: CheckpointManifest
+        _ manifest: CheckpointManifest,
+        absorbingFrom blobs: [CheckpointManifest.Blob]
     ) throws(CheckpointError) -> CheckpointManifest.Blob {
         try self.store.writeBlob(of: owner, checkpoint: manifest.number, isSavepoint: manifest.isSavepoint) {
             (writer) throws(CheckpointError) in
             for piece in snapshot.pieces {
+                for id in piece.absorbed {
+                    let blob = try Self.blob(id.checkpoint, in: blobs)
+                    try self.store.copy(piece: id.index, of: blob, to: writer, as: piece.id.index)
+                }
                 do {
                     try piece.content?.encode { chunk in try writer.append(chunk, ofPiece: piece.id.index) }
                 } catch {

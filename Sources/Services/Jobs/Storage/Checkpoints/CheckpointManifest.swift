@@ -191,7 +191,8 @@ extension CheckpointManifest {
         return body + "end \(String(Self.hash(body.utf8), radix: 16))\n"
     }
 
-    package init(parsing bytes: [UInt8]) throws(ManifestError) {
+    /// Parses a manifest, optionally without its splits and pieces, which take most of the time.
+    package init(parsing bytes: [UInt8], onlyBlobs: Bool = false) throws(ManifestError) {
         guard let text = String(validating: bytes, as: UTF8.self) else {
             throw ManifestError(line: 1, reason: "it is not valid UTF-8")
         }
@@ -214,6 +215,7 @@ extension CheckpointManifest {
         self.init(number: 0, job: "", parallelism: 0, createdAt: 0, watermark: 0)
         self.version = version
         for (index, line) in lines.enumerated().dropFirst() {
+            if onlyBlobs, line.utf8.starts(with: "split ".utf8) || line.utf8.starts(with: "piece ".utf8) { continue }
             let fields = line.utf8.split(separator: UInt8(ascii: " "), omittingEmptySubsequences: false).map {
                 String(Substring($0))
             }

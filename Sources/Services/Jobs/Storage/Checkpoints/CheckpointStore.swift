@@ -90,6 +90,24 @@ extension CheckpointStore {
         }
     }
 
+    /// Appends the chunks of a piece in a shared blob to a piece of a new blob.
+    package func copy(
+        piece: Int,
+        of blob: CheckpointManifest.Blob,
+        to writer: StateBlobWriter,
+        as index: Int
+    ) throws(CheckpointError) {
+        let shared = CheckpointManifest(number: blob.checkpoint, job: "", parallelism: 1, createdAt: 0, watermark: 0)
+        var reader = try self.reader(of: blob, in: shared)
+        var isFound = false
+        while let next = try reader.next(), next.piece <= piece {
+            guard next.piece == piece else { continue }
+            isFound = true
+            try writer.append(next.chunk, ofPiece: index)
+        }
+        guard isFound else { throw .damaged(blob.file, "a section listed in the manifest is missing") }
+    }
+
     /// Verifies the checksums of a blob, and throws if it is corrupt or missing.
     package func check(_ blob: CheckpointManifest.Blob, in manifest: CheckpointManifest) throws(CheckpointError) {
         try self.reader(of: blob, in: manifest).check()
@@ -272,6 +290,13 @@ package struct DiskCheckpointStore: CheckpointStore {
     }
 
     package func manifest(_ number: Int64) throws(CheckpointError) -> CheckpointManifest {
+        var manifest = try self.manifest(number, onlyBlobs: false)
+        manifest.fingerprints = self.table(Self.fingerprintsName, of: number)
+        manifest.counts = self.table(Self.countsName, of: number)
+        return manifest
+    }
+
+    private func manifest(_ number: Int64, onlyBlobs: Bool) throws(CheckpointError) -> CheckpointManifest {
         let path = "\(self.path(number))/\(Self.manifestName)"
         do {
             let file = try self.disk.openFile(path)
@@ -279,9 +304,7 @@ package struct DiskCheckpointStore: CheckpointStore {
             guard size <= self.byteLimit else {
                 throw CheckpointError.damaged(path, "it exceeds the maximum size of a manifest")
             }
-            var manifest = try CheckpointManifest(parsing: file.read(at: 0, count: Int(size)))
-            manifest.fingerprints = self.table(Self.fingerprintsName, of: number)
-            manifest.counts = self.table(Self.countsName, of: number)
+            let manifest = try CheckpointManifest(parsing: file.read(at: 0, count: Int(size)), onlyBlobs: onlyBlobs)
             guard manifest.number == number else {
                 throw CheckpointError.damaged(path, "it is the manifest of another checkpoint")
             }
@@ -390,7 +413,7 @@ package struct DiskCheckpointStore: CheckpointStore {
         guard let files = try? self.disk.list(directory), let numbers = try? self.list().numbers else { return }
         var named: Set<String> = []
         for number in numbers {
-            guard let manifest = try? self.manifest(number) else { return }
+            guard let manifest = try? self.manifest(number, onlyBlobs: true) else { return }
             if !manifest.isSavepoint { named.formUnion(manifest.blobs.map(\.file)) }
         }
         // Keep files that this store did not write.

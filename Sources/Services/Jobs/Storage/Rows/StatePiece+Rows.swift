@@ -8,7 +8,8 @@ extension StatePiece {
             name: piece.name,
             id: PieceID(checkpoint: piece.checkpoint, index: piece.index),
             keyCount: piece.keyCount,
-            content: piece.content.map { FrozenRows(content: $0) }
+            content: piece.content.map { FrozenRows(content: $0) },
+            absorbed: piece.absorbed.map { PieceID(checkpoint: $0.checkpoint, index: $0.index) }
         )
     }
 }

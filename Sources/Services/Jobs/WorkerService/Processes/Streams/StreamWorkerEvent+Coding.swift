@@ -8,14 +8,23 @@ extension StreamWorkerEvent {
     private enum Tag: UInt8 {
         case opened = 1
         case snapshot, finished, failed, cancelled, metrics, state, stateEnd, ask, lost
+        /// A snapshot that is followed by the absorbed pieces of each of its pieces.
+        case absorbingSnapshot
     }
 
     func write(to writer: inout MessageWriter) {
         switch self {
         case .opened: writer.write(Tag.opened.rawValue)
         case .snapshot(let snapshot):
-            writer.write(Tag.snapshot.rawValue)
+            let isAbsorbing = snapshot.pieces.contains { !$0.absorbed.isEmpty }
+            writer.write((isAbsorbing ? Tag.absorbingSnapshot : .snapshot).rawValue)
             snapshot.write(to: &writer)
+            for piece in snapshot.pieces where isAbsorbing {
+                writer.write(piece.absorbed) { id, writer in
+                    writer.write(id.checkpoint)
+                    writer.write(Int64(id.index))
+                }
+            }
         case .finished(let subtask, let remainder):
             writer.write(Tag.finished.rawValue)
             subtask.write(to: &writer)
@@ -53,6 +62,14 @@ extension StreamWorkerEvent {
         switch Tag(rawValue: try reader.read()) {
         case .opened: self = .opened
         case .snapshot: self = .snapshot(try SentSnapshot(from: &reader))
+        case .absorbingSnapshot:
+            var snapshot = try SentSnapshot(from: &reader)
+            for index in snapshot.pieces.indices {
+                snapshot.pieces[index].absorbed = try reader.readArray { reader throws(MessageError) in
+                    PieceID(checkpoint: try reader.read(), index: try reader.readCount())
+                }
+            }
+            self = .snapshot(snapshot)
         case .finished: self = .finished(try StreamSubtaskID(from: &reader), try SentRemainder(from: &reader))
         case .failed: self = .failed(try StreamSubtaskID(from: &reader), try JobFailure(from: &reader))
         case .cancelled: self = .cancelled(try StreamSubtaskID(from: &reader))

@@ -34,6 +34,7 @@ package struct SentSnapshot: Hashable, Sendable {
         package var id: PieceID
         package var keyCount: Int
         package var hasContent: Bool
+        package var absorbed: [PieceID] = []
     }
 
     package struct InFlight: Hashable, Sendable {
@@ -67,7 +68,13 @@ package struct SentSnapshot: Hashable, Sendable {
             self.keyCount = state.keyCount
             self.watermark = state.watermark
             self.pieces = state.pieces.map { piece in
-                Piece(name: piece.name, id: piece.id, keyCount: piece.keyCount, hasContent: piece.content != nil)
+                Piece(
+                    name: piece.name,
+                    id: piece.id,
+                    keyCount: piece.keyCount,
+                    hasContent: piece.content != nil,
+                    absorbed: piece.absorbed
+                )
             }
         }
     }
@@ -82,7 +89,8 @@ package struct SentSnapshot: Hashable, Sendable {
                     name: piece.name,
                     id: piece.id,
                     keyCount: piece.keyCount,
-                    content: piece.hasContent ? content(index) : nil
+                    content: piece.hasContent ? content(index) : nil,
+                    absorbed: piece.absorbed
                 )
             },
             keyCount: self.keyCount,
