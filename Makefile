@@ -534,6 +534,10 @@ bench-stream: build ## Benchmark streams against reference programs (FILTER=slid
 	@scripts/setup --bench
 	scripts/bench-stream $(WEIR) $(if $(FILTER),--filter '$(FILTER)')
 
+.PHONY: bench-growth
+bench-growth: build ## Benchmark the cost of small updates at ten times the state (FILTER=session selects rows)
+	scripts/bench-growth $(WEIR) $(if $(FILTER),--filter '$(FILTER)')
+
 bench-kafka: build test-broker ## Benchmark the throughput and latency of Kafka-to-Kafka streams (FILTER=latency selects rows)
 	@scripts/setup --bench
 	scripts/bench-kafka $(WEIR) $(if $(FILTER),--filter '$(FILTER)')
