@@ -198,7 +198,7 @@ class JobHealth(harness.WithCluster):
         serving.eventually(lambda: self.job(job)["checkpoints"][0]["number"] > number + 2, "a checkpoint has the counts")
         worker = self.job(job)["workers"][0]
         next(node for node in self.nodes if node.number == worker).kill()
-        serving.eventually(lambda: self.stream(job).get("restoredCheckpoint"), "the stream resumes")
+        serving.eventually(lambda: (s := self.stream(job)).get("restoredCheckpoint") and s["state"] == "running", "the stream resumes")
         self.assertEqual(counts(self.job(job)["progress"]["graphs"][0])[2], {"received": 7, "late": 3, "emitted": 2})
         self.cancel(job)
         self.assertIn(reason, self.weir("jobs").stdout)

@@ -304,7 +304,7 @@ final class StreamProgramRun: ManagedRun {
 
     private func end(_ ending: RunEnding, _ runState: inout RunState) {
         runState.spans.endsAs = ending.state
-        runState.ending = ending
+        runState.ending = ending.keepingLosses(of: self.progress?.streams ?? [])
         runState.isOver = true
     }
 

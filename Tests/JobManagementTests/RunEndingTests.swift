@@ -1,0 +1,23 @@
+import JobExecution
+import JobsCore
+import Testing
+
+@testable import JobManagement
+
+struct RunEndingTests {
+    @Test func aJobThatIsCancelledDuringARestartKeepsItsLateRecords() {
+        var last = StreamStatus()
+        (last.job, last.state, last.writtenAt, last.lateRecords) = ("clicks", "restarting", 1_000, 3)
+
+        let ending = RunEnding(.cancelled, failure: nil).keepingLosses(of: [last.text])
+
+        #expect(ProgramResult(json: ending.detail)?.health?.warnings.map(\.text) == ["3 records were dropped as late"])
+    }
+
+    @Test func aMissingResultStaysMissing() {
+        var last = StreamStatus()
+        (last.job, last.state, last.lateRecords) = ("clicks", "restarting", 3)
+
+        #expect(RunEnding(state: .cancelled, detail: "").keepingLosses(of: [last.text]).detail.isEmpty)
+    }
+}
