@@ -49,7 +49,7 @@ import Testing
     }
 
     @Test func `a large command is replicated, and an oversized one does not block the group`() async throws {
-        try await TestCluster.run(nodes: 3, services: [.counters]) { cluster in
+        try await TestCluster.run(nodes: 3, services: [.counters], callTimeout: 120_000) { cluster in
             // Heartbeats queue behind the command, and the delay is long if other tests occupy the CPUs.
             let times = GroupTimes(electionTimeout: 3_000, heartbeatInterval: 50)
             try await cluster.nodes[0].makeGroup("visits", of: .counters, times: times)

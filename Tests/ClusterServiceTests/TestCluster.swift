@@ -20,6 +20,7 @@ final class TestCluster {
     private let directory = FileManager.default.temporaryDirectory.path + "/weir-cluster-\(UUID().uuidString)"
     private let snapshotThreshold: Int
     private let isSecured: Bool
+    private let callTimeout: Int64
 
     /// The services of nodes that are started from now on.
     var services: [ServiceKind]
@@ -32,7 +33,8 @@ final class TestCluster {
     /// Their event loops have shut down, so the nodes must not be called.
     private var stopped: [Int: NodeAddress] = [:]
 
-    private init(snapshotThreshold: Int, isSecured: Bool, services: [ServiceKind]) {
+    private init(snapshotThreshold: Int, isSecured: Bool, services: [ServiceKind], callTimeout: Int64) {
+        self.callTimeout = callTimeout
         self.services = services
         self.snapshotThreshold = snapshotThreshold
         self.isSecured = isSecured
@@ -43,12 +45,14 @@ final class TestCluster {
         snapshotThreshold: Int = 10_000,
         isSecured: Bool = false,
         services: [ServiceKind] = [.raftKV],
+        callTimeout: Int64 = 10_000,
         _ body: (TestCluster) async throws -> Void
     ) async throws {
         let cluster = TestCluster(
             snapshotThreshold: snapshotThreshold,
             isSecured: isSecured,
-            services: services
+            services: services,
+            callTimeout: callTimeout
         )
         defer { try? FileManager.default.removeItem(atPath: cluster.directory) }  // A leftover is harmless.
         do {
@@ -85,7 +89,7 @@ final class TestCluster {
         configuration.raft.trailingEntryCount = self.snapshotThreshold / 10
         // Other test suites compete for the CPUs.
         configuration.raft.electionTimeout = 600
-        configuration.callTimeout = 10_000
+        configuration.callTimeout = self.callTimeout
         return ClusterNode(configuration: configuration, services: self.services) { _ in }
     }
 
