@@ -5,7 +5,7 @@ import Testing
 @testable import JobManagement
 
 struct RunEndingTests {
-    @Test func aJobThatIsCancelledDuringARestartKeepsItsLateRecords() {
+    @Test func `a job that is cancelled during a restart keeps its late records`() {
         var last = StreamStatus()
         (last.job, last.state, last.writtenAt, last.lateRecords) = ("clicks", "restarting", 1_000, 3)
 
@@ -14,7 +14,7 @@ struct RunEndingTests {
         #expect(ProgramResult(json: ending.detail)?.health?.warnings.map(\.text) == ["3 records were dropped as late"])
     }
 
-    @Test func aMissingResultStaysMissing() {
+    @Test func `a missing result stays missing`() {
         var last = StreamStatus()
         (last.job, last.state, last.lateRecords) = ("clicks", "restarting", 3)
 
