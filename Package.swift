@@ -168,7 +168,8 @@ let base: [Target] = [
     target("Base/Compression", ["CZstd", "CZlib", "CLzma", "CBzip2", "CLz4", "CBrotli", "CSnappy"]),
     target("Base/Environment", ["CoreTypes"]),
     target("Base/PathCalls"),
-    target("Base/RowState", ["CKernels"]),
+    target("Base/Pieces"),
+    target("Base/RowState", ["CKernels", "Pieces"]),
     target("Base/Platform", ["CoreTypes", "Environment", "PathCalls", "CPlatform"]),
     target("Base/Telemetry", ["CoreTypes", "WireFormat", "Environment", tracing]),
 ]
@@ -188,7 +189,7 @@ let engine: [Target] = [
         "Engine",
         [
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "ConnectorKit", "RegularExpressions", "CKernels",
-            "Calendars", "Counters", "RowState",
+            "Calendars", "Counters", "Pieces",
         ]
     )
 ]
@@ -208,7 +209,7 @@ let query: [Target] = [
     target("Query/ViewSnapshots", ["Columns", "Expressions", "QueryEngine", "QueryPlan"]),
     target(
         "Query/StreamOperators",
-        ["Columns", "Expressions", "QueryEngine", "QueryPlan", "RowState", "StreamQuery", "Counters"]
+        ["Columns", "Expressions", "QueryEngine", "QueryPlan", "RowState", "StreamQuery", "Counters", "Pieces"]
     ),
 ]
 
@@ -321,7 +322,7 @@ let services: [Target] = [
         "Services/Jobs/Storage",
         [
             "CoreTypes", "WireFormat", "JobsCore", "Environment", "Compression", "ConnectorKit", "Engine", "CRocksdb",
-            "CSHA256", "RowState",
+            "CSHA256", "RowState", "Pieces",
         ]
     ),
     target("Services/Backups/BackupCore", ["FluentSyntax"], isCold: true),
@@ -694,7 +695,7 @@ let testTargets: [Target] = [
         ]
     ),
     tests("TidyTests", []),
-    tests("RowStateTests", ["RowState", "CoreTypes", "SeedKit"]),
+    tests("RowStateTests", ["RowState", "Pieces", "CoreTypes", "SeedKit"]),
     tests("CompressionTests", ["Compression", "CoreTypes"]),
     tests("TelemetryTests", ["Telemetry", "CoreTypes", "Environment", "WireFormat", tracing]),
     tests("PlatformTests", ["CoreTypes", "Environment", "PathCalls", "Platform"]),

@@ -1,4 +1,5 @@
 import CoreTypes
+import Pieces
 import SeedKit
 import Testing
 

@@ -1,3 +1,4 @@
+import Pieces
 import Testing
 
 @testable import RowState

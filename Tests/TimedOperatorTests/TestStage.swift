@@ -1,5 +1,6 @@
 import Columns
 import CoreTypes
+import Pieces
 import QueryEngine
 import RowState
 import StreamOperators

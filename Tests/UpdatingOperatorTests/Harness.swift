@@ -1,5 +1,6 @@
 import Columns
 import Expressions
+import Pieces
 import QueryEngine
 import RowState
 import StreamQuery

@@ -1,3 +1,5 @@
+package import Pieces
+
 /// State that is immutable until its checkpoint has completed or been aborted, so that any thread can encode it in the
 /// meantime.
 package protocol FrozenRowState: Sendable {

@@ -1,3 +1,5 @@
+internal import Pieces
+
 /// The checkpoint and restore progress of a state store.
 struct CheckpointProgress {
     var stored = PieceChain()

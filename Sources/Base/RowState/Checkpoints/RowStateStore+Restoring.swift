@@ -1,3 +1,5 @@
+internal import Pieces
+
 extension RowStateStore {
     /// The headers of all subtasks whose chunks have been restored.
     package var restoredHeaders: [[UInt8]] { self.progress.restoredHeaders }

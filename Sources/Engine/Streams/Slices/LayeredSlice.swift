@@ -1,4 +1,4 @@
-internal import RowState
+internal import Pieces
 internal import WireFormat
 
 /// The keyed aggregate states of one time slice, stored in layers from oldest to newest.

@@ -1,4 +1,4 @@
-internal import RowState
+internal import Pieces
 
 /// A store whose keys are checkpointed incrementally, in the format of a ``ProcessSnapshot``.
 package protocol CheckpointedKeys: ~Copyable {

@@ -1,4 +1,5 @@
 internal import Columns
+internal import Pieces
 internal import QueryEngine
 internal import RowState
 

@@ -1,4 +1,5 @@
 package import Engine
+internal import Pieces
 package import RowState
 
 extension StatePiece {
