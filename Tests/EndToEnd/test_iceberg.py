@@ -88,6 +88,30 @@ class IcebergCommits(lake.WithCatalog):
         versions = [int(path.name[1:].split(".")[0]) for path in (self.folder / "folder/metadata").glob("v*.metadata.json")]
         self.assertEqual(sorted(version for version in versions if version > max(versions) - 3), [max(versions) - 1, max(versions)])
 
+    def test_snapshots_expire_with_their_files_if_the_table_asks_for_it(self):
+        options = "'properties.history.expire.max-snapshot-age-ms' = '1', 'properties.commit.manifest.min-count-to-merge' = '4'"
+        self.insert(*range(30), options=options, name="./folder")
+        self.assertEqual(self.ids(name="./folder"), list(range(30)))
+        self.assertLess(len(list((self.folder / "folder/metadata").glob("*.avro"))), 12)
+
+    def test_expiry_keeps_tagged_snapshots_and_the_minimum_number(self):
+        self.insert(0, 1, options="'properties.commit.manifest.min-count-to-merge' = '2'")
+        self.metadata["refs"]["first"] = {"type": "tag", "snapshot-id": self.metadata["snapshots"][0]["snapshot-id"]}
+        self.insert(*range(2, 8))
+        self.assertEqual(self.snapshot_count(), 8)
+        self.metadata["properties"] |= {"history.expire.max-snapshot-age-ms": "1", "history.expire.min-snapshots-to-keep": "3"}
+        self.stream(8)
+        self.assertEqual(self.snapshot_count(), 4)
+        self.stream(9)
+        self.assertEqual([self.ids(options="snapshot = 'first'"), self.ids()], [[0], list(range(10))])
+
+    def test_a_growing_history_causes_a_warning(self):
+        self.insert(0)
+        first = self.metadata["snapshots"][0]
+        self.metadata["snapshots"][:0] = [first | {"snapshot-id": number} for number in range(1, 1023)]
+        process = self.start("sql", table("id BIGINT") + "INSERT INTO t VALUES (1)")
+        self.assertRegex(process.communicate(timeout=WAIT_SECONDS)[1], "1024 snapshots.*history.expire.max-snapshot-age-ms")
+
     def test_a_commit_to_another_branch_causes_a_retry(self):
         self.once(lambda commit: self.metadata.update({"last-sequence-number": 7}) or commit())
         self.insert(1)

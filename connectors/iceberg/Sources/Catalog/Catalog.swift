@@ -44,6 +44,9 @@ struct TableUpdate {
     var properties: [String: String]
     var removals: [String]
 
+    /// The IDs of the snapshots that expire.
+    var expired: [Int] = []
+
     /// Returns the main branch after the update, which keeps its retention settings.
     private func branch(of metadata: TableMetadata) -> JSONValue {
         var branch = metadata.document["refs"]?["main"] ?? JSONValue(["type": .string("branch")])
@@ -73,6 +76,10 @@ struct TableUpdate {
                 ])
             )
         }
+        if !self.expired.isEmpty {
+            let ids = JSONValue.array(self.expired.map { JSONValue.count($0) })
+            updates.append(JSONValue(["action": .string("remove-snapshots"), "snapshot-ids": ids]))
+        }
         if let snapshot = self.snapshot {
             var branch = self.branch(of: metadata)
             branch["action"] = .string("set-snapshot-ref")
@@ -90,6 +97,7 @@ struct TableUpdate {
         document["metadata-log"] = .array(log.suffix(metadata.setting("write.metadata.previous-versions-max", or: 100)))
         let kept = metadata.properties.filter { !self.removals.contains($0.key) }
         document["properties"] = JSONValue(properties: kept.merging(self.properties) { $1 })
+        if !self.expired.isEmpty { try self.removeExpired(from: &document) }
         guard let snapshot = self.snapshot else { return document }
         let entry = JSONValue(["timestamp-ms": snapshot["timestamp-ms"], "snapshot-id": snapshot["snapshot-id"]])
         var references = document["refs"] ?? .object([])
@@ -101,5 +109,16 @@ struct TableUpdate {
         document["last-sequence-number"] = snapshot["sequence-number"]
         document["last-updated-ms"] = snapshot["timestamp-ms"]
         return document
+    }
+
+    private func removeExpired(from document: inout JSONValue) throws(QueryError) {
+        let ids = Set(self.expired)
+        let isKept = { (entry: JSONValue) in !ids.contains(entry["snapshot-id"]?.integerValue ?? -1) }
+        for name in ["snapshots", "statistics", "partition-statistics"] where document[name] != nil {
+            document[name] = .array(try document.list(name).filter(isKept))
+        }
+        // With a gap in the log, a query for a time in that gap would read an older snapshot.
+        let log = try document.list("snapshot-log", or: [])
+        document["snapshot-log"] = .array(log.reversed().prefix(while: isKept).reversed())
     }
 }

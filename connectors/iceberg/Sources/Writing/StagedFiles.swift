@@ -44,7 +44,7 @@ struct StagedFiles: Sendable {
                 update.snapshot = try self.snapshot(of: table)
                 if let history { update.properties[history.key] = update.snapshot.map(SnapshotMarker.value) }
                 let outcome = try catalog.commit(update, to: table)
-                if case .committed = outcome { return }
+                if case .committed = outcome { return SnapshotExpiry.run(after: table.metadata, in: catalog) }
                 if case .unknown(let error) = outcome {
                     doubt = error
                     // The engine retries a stream's delivery, and reports the reason while it does.
