@@ -234,6 +234,18 @@ class S3StreamOutput(WithBucket):
         self.catch_up("--parallelism", "3", "--processes", "2")
         self.assertEqual([self.stored(), self.uploads()], [list(range(10)), []])
 
+    def test_a_restart_does_not_list_all_earlier_output(self):
+        self.feed(1)
+        self.catch_up()
+        (first,) = self.parts()
+        for number in range(2, 1100):
+            self.bucket.put(f"{self.prefix}/{first.replace('-00000001', f'-{number:08}')}", b"")
+        self.proxy.requests.clear()
+        self.feed(1)
+        self.catch_up()
+        self.assertEqual([request.target for request in self.proxy.requests if "continuation-token" in request.query], [])
+        self.assertEqual(len(self.parts()), 1100)
+
     def test_a_lost_upload_is_an_error_that_mentions_lifecycle_rules(self):
         self.feed(5)
         self.kill_at(is_completion, *self.running(), "--until-idle", "200ms")

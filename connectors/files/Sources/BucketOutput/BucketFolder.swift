@@ -54,13 +54,18 @@ struct BucketFolder: Sendable {
     }
 
     /// Lists the objects, given the runs that may not have finished.
-    func contents(unfinished runs: [String]) throws(ConnectorError) -> Contents {
+    ///
+    /// With `acceptsSample`, only the first page is listed unless a job has marked the output as complete.
+    func contents(unfinished runs: [String], acceptsSample: Bool = false) throws(ConnectorError) -> Contents {
         let (manifest, unchanged) = try self.store.manifest(of: self.prefix)
         var contents = Contents(manifest: manifest, unchanged: unchanged)
         let (listed, replaced, runs) = (Set(manifest?.files ?? []), Set(manifest?.replaced ?? []), Set(runs))
+        let page =
+            acceptsSample && unchanged == .absent
+            ? try self.store.list(prefix: self.prefix, isRecursive: true, after: nil).wait()
+            : try self.store.listAll(prefix: self.prefix)
         // Consoles represent a folder as an object whose key ends with a slash.
-        for key in try self.store.listAll(prefix: self.prefix).objects.map(\.key)
-        where self.contains(key) && key.utf8.last != UInt8(ascii: "/") {
+        for key in page.objects.map(\.key) where self.contains(key) && key.utf8.last != UInt8(ascii: "/") {
             let name = BucketName.relative(key, to: self.prefix)
             let isUnfinished = runs.contains(BucketName.run(of: name) ?? "") && BucketName.isOfBatch(name)
             if !listed.contains(name), isUnfinished || replaced.contains(name) {

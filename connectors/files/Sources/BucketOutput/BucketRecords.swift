@@ -8,12 +8,16 @@ enum BucketName {
     private static let runBytes = 20
 
     /// Returns a random name of a run, which starts with the time so that the files of a subtask sort by age.
-    static func newRun() -> String {
+    static func newRun(isStream: Bool = false) -> String {
         var now = timespec()
         unsafe clock_gettime(CLOCK_REALTIME, &now)
         let time = self.padded(now.tv_sec * 1_000 + now.tv_nsec / 1_000_000, to: 11, radix: 16)
-        return "r" + time + self.padded(Int(UInt32.random(in: 0 ... .max)), to: 8, radix: 16)
+        let ending = isStream ? self.streamEnding : self.padded(.random(in: 1...0xFF), to: 2, radix: 16)
+        return "r" + time + self.padded(.random(in: 0...0xFF_FFFF), to: 6, radix: 16) + ending
     }
+
+    /// The last digits of a stream's run, which leaves no uncommitted objects that a listing would have to find.
+    static let streamEnding = "00"
 
     static func padded(_ number: Int, to count: Int, radix: Int = 10) -> String {
         let digits = String(number, radix: radix)

@@ -41,7 +41,7 @@ final class BucketStreamSink: StreamSink, CapableSink {
     private let state: Mutex<State>
     private let shared = Mutex(Shared())
 
-    init(_ folder: BucketFolder, options: PathSinkOptions, run: String = BucketName.newRun()) {
+    init(_ folder: BucketFolder, options: PathSinkOptions, run: String = BucketName.newRun(isStream: true)) {
         (self.folder, self.options, self.run) = (folder, options, run)
         self.schedule = RollSchedule(after: options.rollAfter)
         self.state = Mutex(State(fence: BucketFence(folder, run: run)))
@@ -137,7 +137,8 @@ final class BucketStreamSink: StreamSink, CapableSink {
                 guard owner.position == observed ?? owner.position || owner.position <= position else {
                     throw self.folder.refusal("another run is writing there; stop it, or choose another directory")
                 }
-                let contents = try self.folder.contents(unfinished: owner.runs)
+                let isContinued = observed != nil && owner.runs.allSatisfy { $0.hasSuffix(BucketName.streamEnding) }
+                let contents = try self.folder.contents(unfinished: owner.runs, acceptsSample: isContinued)
                 (garbage, names) = (contents.garbage, contents.names)
                 try PartitionTree(path: self.summary, names: names).checkAccepts(
                     keys: self.options.folderKeys,
