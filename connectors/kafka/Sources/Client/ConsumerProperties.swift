@@ -22,10 +22,22 @@ enum ConsumerProperties {
         return properties
     }()
 
-    /// Returns the defaults of a reader for a view, because some brokers delay a fetch even if records arrive meanwhile.
-    static func preset(freshness: Int64?) -> [String: String] {
-        guard let freshness, freshness < 500 else { return self.preset }
-        return self.preset.merging(["fetch.wait.max.ms": String(freshness / 2)]) { $1 }
+    /// The memory between which a reader's prefetched messages stay.
+    private static let prefetchBytesRange = (8 << 20)...(48 << 20)
+
+    /// The memory that librdkafka needs for a prefetched message, besides its content.
+    private static let messageOverheadBytes = 320
+
+    /// Returns the defaults of a reader that may prefetch about `memoryBytes`.
+    ///
+    /// `freshness` is that of a view, because some brokers delay a fetch even if records arrive meanwhile.
+    static func preset(freshness: Int64?, memoryBytes: Int) -> [String: String] {
+        let limit = min(max(memoryBytes, self.prefetchBytesRange.lowerBound), self.prefetchBytesRange.upperBound)
+        var properties = self.preset
+        properties["queued.max.messages.kbytes"] = String(limit / 2 / 1_024)
+        properties["queued.min.messages"] = String(limit / 2 / self.messageOverheadBytes)
+        if let freshness, freshness < 500 { properties["fetch.wait.max.ms"] = String(freshness / 2) }
+        return properties
     }
 
     /// Returns the properties of a client that queries topic metadata and offsets.

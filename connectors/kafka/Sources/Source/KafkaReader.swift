@@ -73,7 +73,10 @@ final class KafkaReader: LogReader {
         self.monitor = monitor
         self.wake = wake
         let properties = configuration.properties(
-            preset: ConsumerProperties.preset(freshness: monitor.freshness),
+            preset: ConsumerProperties.preset(
+                freshness: monitor.freshness,
+                memoryBytes: ReadAhead.current?.byteLimit ?? .max
+            ),
             required: ConsumerProperties.reader(group: configuration.group)
         )
         let client = try KafkaClient(.consumer, configuration, properties: properties, wake: wake)
