@@ -185,6 +185,14 @@ class SQLConnections(WithConnections):
         self.fails("57014", connection.run, "SET statement_timeout = 200; SELECT sum(slow(n)) FROM generate_series(1, 1000000000) t(n)")
         self.await_metric("running_queries", 0)
 
+    def test_a_timeout_stops_slow_constants_and_patterns(self):
+        connection = self.connect()
+        connection.run("SET statement_timeout = 200")
+        slow = "repeat('a', 9000000) || {} LIKE '%' || repeat('a_', 100000) || 'b%'"
+        for query in f"SELECT {slow.format(1)}", f"SELECT count(*) FROM range(2) t(n) WHERE {slow.format('n')}":
+            self.fails("57014", connection.run, query)
+        self.await_metric("running_queries", 0)
+
     def test_a_cancel_request_needs_the_secret_and_a_running_statement(self):
         connection = self.connect()
         connection.cancel()

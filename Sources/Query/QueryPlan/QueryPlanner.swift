@@ -45,6 +45,7 @@ package enum QueryPlanner {
         identifiers: PlanIdentifiers,
         options: PlannerOptions
     ) throws(QueryError) -> QueryGraph {
+        try Interruption.check()
         let shared = SharedPlans(identifiers)
         var bound = roots.map(\.plan)
         if options.breaksTies || identifiers.hasVersions {
@@ -72,10 +73,12 @@ package enum QueryPlanner {
         shared.rewrite(&plans, with: MarkLowering(shared: shared).rewrite)
         let ordering = JoinOrdering(shared: shared, reorders: options.uses(.joinOrder))
         shared.rewrite(&plans, with: CostBasedRewrites(shared: shared, ordering: ordering, options: options).rewrite)
+        try Interruption.check()
         let planner = StagePlanner(plans, shared: shared, estimator: ordering.estimator, options: options)
         for (index, plan) in plans.enumerated() {
             planner.addRoot(plan, sink: index, isSingleOutput: roots[index].isSingleOutput)
         }
+        try Interruption.check()
         if let error = planner.error { throw error }
         var graph = QueryGraph(stages: planner.stages, isRepeatable: planner.stages.areRepeatable)
         graph.weighsKeyFilters = options.uses(.workerKeyFilters)

@@ -55,14 +55,16 @@ enum PatternFunctions {
     private static func like(_ call: FunctionCall) -> Column {
         let first = call.row(0)
         guard call.hasConstantOptions, (1..<first.count).allSatisfy({ !first.isNull($0) }),
-            let pattern = first.prepared(self.likePattern)
+            let pattern = first.prepared(self.likePattern), !pattern.isInterruptible
         else { return call.run(.boolean(self.isLike)) }
         return pattern.matches(call.arguments[0])
     }
 
     private static func isLike(_ row: Row) -> Bool? {
         if row.count == 2, let isMatch = LikePattern.matches(row.text(0), uncompiled: row.text(1)) { return isMatch }
-        return row.prepared(self.likePattern)?.matches(row.text(0))
+        guard let pattern = row.prepared(self.likePattern) else { return nil }
+        let isMatch = pattern.matches(row.text(0))
+        return pattern.isInterruptible && Interruption.isRequested ? row.reject("the query was cancelled") : isMatch
     }
 
     private static func escape(_ row: Row) -> Bytes? {

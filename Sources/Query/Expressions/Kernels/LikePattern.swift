@@ -26,6 +26,9 @@ final class LikePattern {
         let segments: Cells<Segment>
     }
 
+    /// The number of pieces from which a search can be slow enough to need a check for cancellation.
+    private static let slowPieceCount = 256
+
     private let buffers: [Buffer]
     private let program: Program
 
@@ -67,6 +70,9 @@ final class LikePattern {
         for (index, element) in elements.enumerated() { buffer.cells()[index] = element }
         return buffer
     }
+
+    /// Whether matching gives up if the statement is cancelled, so that the caller must check for that afterwards.
+    var isInterruptible: Bool { self.program.pieces.count >= Self.slowPieceCount }
 
     func matches(_ text: Bytes) -> Bool { Self.matches(text, self.program) }
 
@@ -185,6 +191,7 @@ final class LikePattern {
                 return end
             }
             offset = found + 1
+            if segment.end - segment.start >= Self.slowPieceCount, Interruption.isRequested { return nil }
         }
         return nil
     }

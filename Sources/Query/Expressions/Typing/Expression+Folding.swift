@@ -35,7 +35,7 @@ extension Expression {
         if tested.contains(where: { $0.literalValue == .null }), self.kind == .inList || self.isStrict {
             return self.constant(.null)
         }
-        guard self.arguments.allSatisfy({ $0.literalValue != nil }), !self.isVolatileItself,
+        guard self.arguments.allSatisfy({ $0.literalValue != nil }), !self.isVolatileItself, !Interruption.isRequested,
             let columns = try? Evaluator([self]).evaluate(ColumnBatch([], count: 1))
         else { return self }
         return self.constant(columns[0][0])

@@ -127,7 +127,7 @@ private struct JoinSearch {
 
     mutating func run() -> LogicalPlan {
         for _ in 1..<self.plans.count {
-            let links = self.links()
+            let links = Interruption.isRequested ? [:] : self.links()
             let candidates = links.map {
                 (pair: $0.key, rank: $0.value.isIndexed ? 0 : 1, rows: self.rows($0.key, $0.value))
             }

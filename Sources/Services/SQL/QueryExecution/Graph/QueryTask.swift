@@ -146,7 +146,10 @@ final class QueryTask: StageTask {
     private func work<Value>(_ body: () throws(QueryError) -> Value) throws(JobFailure) -> Value {
         let start = ContinuousClock.now
         defer { self.busy += ContinuousClock.now - start }
-        do { return try body() } catch { throw self.job.failure(error) }
+        let isCancelled = self.context.isCancelled
+        do { return try Interruption.observe(isCancelled, body) } catch {
+            throw self.job.failure(isCancelled() ? .cancelled : error)
+        }
     }
 
     private func makeOutput(_ shared: SharedStage) throws(QueryError) -> any StageOutput {

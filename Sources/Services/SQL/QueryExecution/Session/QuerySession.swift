@@ -58,7 +58,9 @@ package final class QuerySession {
         cancellation: QueryCancellation = QueryCancellation()
     ) -> QueryOutcome {
         self.perform(source, output: output, cancellation) { run, statements throws(QueryError) in
-            try run.caller.run { () throws(QueryError) in try run.execute(statements, combinesWrites: combinesWrites) }
+            try run.cancellably { () throws(QueryError) in
+                try run.execute(statements, combinesWrites: combinesWrites)
+            }
         }
         .outcome
     }

@@ -89,6 +89,12 @@ extension StatementComponent {
         )
     }
 
+    /// Runs `body` so that connectors, planning and constant expressions see the cancellation.
+    func cancellably<Value>(_ body: () throws(QueryError) -> Value) throws(QueryError) -> Value {
+        let caller = self.caller
+        return try caller.run { () throws(QueryError) in try Interruption.observe(caller.isCancelled, body) }
+    }
+
     func notify(_ message: String) { self.session.observer.log(.warning, message) }
 }
 

@@ -187,7 +187,7 @@ extension QuerySession {
         _ body: (StatementRun) throws(QueryError) -> Value
     ) throws(QueryError) -> Value {
         let run = StatementRun(StatementRequest(self, text: text, results: .columns, cancellation: cancellation))
-        do { return try run.caller.run { () throws(QueryError) in try body(run) } } catch {
+        do { return try run.cancellably { () throws(QueryError) in try body(run) } } catch {
             throw text.masked(self.advising(error))
         }
     }

@@ -57,6 +57,11 @@ final class ResultBuffer: RowCursor, @unchecked Sendable {
 
     func add(_ batch: ColumnBatch) throws(QueryError) {
         guard batch.count > 0 else { return }
+        // Rows can share one large value, which a copy of the whole batch would repeat.
+        if batch.count > 1, batch.columns.reduce(0, { $0 + $1.outOfLineByteCount }) > Self.memoryBytesLimit {
+            try self.add(batch[0..<batch.count / 2])
+            return try self.add(batch[batch.count / 2..<batch.count])
+        }
         // The copy keeps no input block alive.
         var builder = BatchBuilder(self.storages, capacity: batch.count)
         builder.append(batch)
