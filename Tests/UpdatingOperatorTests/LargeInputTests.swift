@@ -83,4 +83,20 @@ private final class LimitedFile: ScratchFile {
 
         #expect(Bag(try harness.flush()) == Bag([Self.change(0, 750), Self.change(1, 750)]))
     }
+
+    @Test func `a join that is far larger than its memory sorts its input and keeps the order of each key`() throws {
+        let step = StreamJoinStep(.left, keys: [.init(left: 0, right: 0)], residual: nil, output: [0, 3])
+        let harness = try Harness(.init(.join(step), [Self.pair, Self.pair], Self.pair), memoryBytes: 1 << 18)
+        let (keys, matched) = (0..<40_000, 0..<4_000)
+
+        try harness.send(keys.map { Self.change($0, 0) })
+        try harness.send(matched.map { Self.change(10 * $0, 1) }, input: 1)
+        try harness.send(matched.flatMap { [Self.change(10 * $0, 1, weight: -1), Self.change(10 * $0, 2)] }, input: 1)
+        for target in harness.operators { try target.advance(to: 5) }
+        #expect(harness.operators[0].watermark == .min)
+        let output = try harness.flush()
+
+        #expect(Bag(output) == Bag(keys.map { ([.int64(Int64($0)), $0 % 10 == 0 ? .int64(2) : .null], 1) }))
+        #expect(harness.operators[0].watermark == 5)
+    }
 }

@@ -1,5 +1,5 @@
 internal import CColumnKernels
-internal import Columns
+package import Columns
 
 extension Column {
     /// The number of rows in which a boolean column is true.
@@ -40,7 +40,7 @@ extension Column {
     /// Converts the column to the storage used by the given type.
     ///
     /// All values must fit.
-    func stored(as type: SQLType) -> Column {
+    package func stored(as type: SQLType) -> Column {
         guard self.storage != type.storage else { return self }
         guard self.storage == .int128 else { return self.widened }
         var result = Column(.int64, count: self.count)

@@ -26,6 +26,10 @@ final class UpdatingJoin: ExpiringOperator {
     private let bufferBytes: Int
     /// The inputs whose buffers are being joined.
     private var draining: [Int] = []
+    private var spool: JoinSpool?
+    private var drainsSpool = false
+    /// The input watermark from before the spool's first row.
+    private var heldWatermark: Int64?
 
     init(_ stage: StreamQuery.Stage, _ step: StreamJoinStep, _ context: StreamContext) throws(QueryError) {
         // With expiry, a retraction and an insertion of the same row do not cancel, because the row may be missing.
@@ -42,12 +46,32 @@ final class UpdatingJoin: ExpiringOperator {
         self.isAppending = inputsAppend && (step.kind == .inner || step.kind == .semi)
         self.withheld = inputsAppend ? nil : context.withheld
         self.scan = JoinScan(self.state, self.sides, step)
+        if stage.timeToLive == nil, !step.keys.isEmpty {
+            self.spool = JoinSpool(stage.inputTypes, keys: self.sides.map(\.keys), context)
+        }
+    }
+
+    var watermark: Int64 { self.heldWatermark ?? self.state.watermark }
+
+    func expire(now: Int64) {
+        self.state.setClock(now)
+        if self.spool?.isDue(now: now) == true { self.drainsSpool = true }
     }
 
     func take(_ batch: ChangeBatch, input: Int) throws(QueryError) {
         if !self.sides[input].mayRetract { try batch.requireAppends() }
-        guard self.bufferBytes > 0, try self.buffers[input].add(batch) else { return self.begin(batch, input: input) }
+        guard self.bufferBytes > 0, try self.buffers[input].add(batch) else {
+            return try self.submit(batch, input: input)
+        }
         if self.buffers[input].contentBytes > self.bufferBytes { self.draining = [input] }
+    }
+
+    private func submit(_ batch: ChangeBatch, input: Int) throws(QueryError) {
+        guard try self.spool?.add(batch, input: input, writtenBytes: self.state.store.writes.bytes) == true else {
+            return self.begin(batch, input: input)
+        }
+        self.heldWatermark = self.watermark
+        if self.spool?.isFull == true { self.drainsSpool = true }
     }
 
     private func begin(_ batch: ChangeBatch, input: Int) {
@@ -62,15 +86,22 @@ final class UpdatingJoin: ExpiringOperator {
         self.scan.begin(batch, input: input)
     }
 
-    func flush() { self.draining = [0, 1] }
+    func flush() { (self.draining, self.drainsSpool) = ([0, 1], true) }
 
     func next() throws(QueryError) -> ChangeBatch? {
         if let changes = self.pending.next() { return changes }
         while self.batch == nil, let input = self.draining.last {
             if let changes = try self.buffers[input].next() {
-                self.begin(changes, input: input)
+                try self.submit(changes, input: input)
             } else {
                 self.draining.removeLast()
+            }
+        }
+        if self.batch == nil, self.drainsSpool {
+            if let (changes, input) = try self.spool?.next() {
+                self.begin(changes, input: input)
+            } else {
+                (self.drainsSpool, self.heldWatermark) = (false, nil)
             }
         }
         guard let batch = self.batch else { return try self.state.expiryStep(self.types) }
