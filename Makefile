@@ -418,7 +418,7 @@ verify-part-views:
 	scripts/chaos-views $(WEIR) --seed 1
 
 verify-part-view-failures:
-	$(LONG_TESTS) -k test_views.LongViews
+	$(LONG_TESTS) -k test_views.LongViews -k test_a_result_of_very_wide_rows -k test_ten_jobs_with
 
 verify-part-view-sources:
 	$(LONG_TESTS) -k LongViewsOfSources
@@ -537,6 +537,10 @@ bench-stream: build ## Benchmark streams against reference programs (FILTER=slid
 .PHONY: bench-growth
 bench-growth: build ## Benchmark the cost of small updates at ten times the state (FILTER=session selects rows)
 	scripts/bench-growth $(WEIR) $(if $(FILTER),--filter '$(FILTER)')
+
+.PHONY: check-aging
+check-aging: build ## Check that a node's disk and memory level off during 20,000 checkpoints (about 40 minutes)
+	scripts/check-aging $(WEIR)
 
 bench-kafka: build test-broker ## Benchmark the throughput and latency of Kafka-to-Kafka streams (FILTER=latency selects rows)
 	@scripts/setup --bench

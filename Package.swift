@@ -169,7 +169,8 @@ let base: [Target] = [
     target("Base/Environment", ["CoreTypes"]),
     target("Base/PathCalls"),
     target("Base/Pieces"),
-    target("Base/RowState", ["CKernels", "Pieces"]),
+    target("Base/MemoryShare"),
+    target("Base/RowState", ["CKernels", "MemoryShare", "Pieces"]),
     target("Base/Platform", ["CoreTypes", "Environment", "PathCalls", "CPlatform"]),
     target("Base/Telemetry", ["CoreTypes", "WireFormat", "Environment", tracing]),
 ]
@@ -189,7 +190,7 @@ let engine: [Target] = [
         "Engine",
         [
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "ConnectorKit", "RegularExpressions", "CKernels",
-            "Calendars", "Counters", "Pieces",
+            "Calendars", "Counters", "MemoryShare", "Pieces",
         ]
     )
 ]
@@ -205,11 +206,14 @@ let query: [Target] = [
     target("Query/StreamQuery", ["Columns", "Expressions", "QueryPlan"]),
     target("Query/SQLBinder", ["Columns", "Expressions", "QueryPlan", "SQLSyntax", "StreamQuery"]),
     target("Query/StreamPlanning", ["Columns", "Expressions", "QueryPlan", "StreamQuery"], isCold: true),
-    target("Query/QueryEngine", ["Columns", "Expressions", "QueryPlan"]),
-    target("Query/ViewSnapshots", ["Columns", "Expressions", "QueryEngine", "QueryPlan"]),
+    target("Query/QueryEngine", ["Columns", "Expressions", "MemoryShare", "QueryPlan"]),
+    target("Query/ViewSnapshots", ["Columns", "Expressions", "MemoryShare", "QueryEngine", "QueryPlan"]),
     target(
         "Query/StreamOperators",
-        ["Columns", "Expressions", "QueryEngine", "QueryPlan", "RowState", "StreamQuery", "Counters", "Pieces"]
+        [
+            "Columns", "Expressions", "QueryEngine", "QueryPlan", "RowState", "StreamQuery", "Counters", "Pieces",
+            "MemoryShare",
+        ]
     ),
 ]
 
@@ -336,6 +340,7 @@ let services: [Target] = [
         [
             "CoreTypes", "WireFormat", "JobPlan", "JobsCore", "Compression", "Engine", "ConnectorKit", "Environment",
             "Platform", "Storage", "SecureChannels", "Telemetry", "Counters", "ObjectStorage", "TableKit",
+            "MemoryShare",
         ] + nio
     ),
     target(
@@ -392,7 +397,7 @@ let services: [Target] = [
             "BackupStorage",
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment",
             "ClusterCore", "ClusterService", "ClusterMessages", "Credentials", "Platform", "Storage", "SecureChannels",
-            "WorkerService", "JobExecution", "Telemetry", "PathCalls", "Counters",
+            "WorkerService", "JobExecution", "Telemetry", "PathCalls", "Counters", "MemoryShare",
         ],
         isCold: true
     ),
@@ -408,7 +413,7 @@ let runtime: [Target] = [
             "WorkerService", "JobExecution", "Telemetry", "PathCalls", "ActorsCore", "ActorService", "ActorSimulation",
             "DataCore", "DataService", "ServingCore", "ServingService", "HTTPCore", "HTTPCalls", "EventualService",
             "QueryExecution", "StreamingSQL", "Calendars", "TableKit", "CatalogCore", "Columns",
-            "JobManagement", "ViewService",
+            "JobManagement", "ViewService", "MemoryShare",
         ]
     ),
     target(

@@ -47,7 +47,7 @@ PARTS = {
     "backups": ["Sources/Services/Backups/*", "Tests/EndToEnd/test_backups.py"],
     "kubernetes": ["packaging/kubernetes/*", "Sources/*Formation*", "Tests/EndToEnd/test_formation.py", "scripts/test-kubernetes"],
     "views": [*VIEWS, "scripts/chaos-views"],
-    "view-failures": [*VIEWS, "Tests/EndToEnd/test_views.py"],
+    "view-failures": [*VIEWS, "Tests/EndToEnd/test_views.py", "Tests/EndToEnd/test_node_memory.py"],
     "view-sources": [*VIEWS, "Tests/EndToEnd/test_view_jobs.py"],
 }
 

@@ -58,6 +58,15 @@ def cost_of(pid: int) -> Cost:
     return Cost(1000 * seconds, written)
 
 
+def anonymous_bytes(pid: int) -> int:
+    """Returns the memory of a process and its running descendants, without mapped files."""
+    total = 0
+    for member in family(pid):
+        with contextlib.suppress(OSError, IndexError):
+            total += 1024 * int(pathlib.Path(f"/proc/{member}/status").read_text().split("RssAnon:")[1].split()[0])
+    return total
+
+
 class Trickle:
     """A directory with followed tables of the columns k, v and ts, and the state of one stream that reads them."""
 
@@ -104,22 +113,22 @@ class Trickle:
             self.process.wait()
         self.process = None
 
-    def newest(self) -> Checkpoint:
-        manifests = {int(path.parent.name.split("-")[1]): path for path in self.directory.glob("**/checkpoint-*/manifest")}
+    def newest(self, folder: pathlib.Path | None = None) -> Checkpoint:
+        manifests = {int(path.parent.name.split("-")[1]): path for path in (folder or self.directory).glob("**/checkpoint-*/manifest")}
         number = max(manifests)
         text = manifests[number].read_text()
         positions = {table: int(position) for table, position in POSITION.findall(text)}
         return Checkpoint(number, positions, [(int(writer), int(size)) for writer, size in BLOB.findall(text)])
 
-    def settle(self, seconds: float = WAIT_SECONDS) -> Checkpoint:
+    def settle(self, seconds: float = WAIT_SECONDS, folder: pathlib.Path | None = None, pause: float = 0.01) -> Checkpoint:
         """Waits for a checkpoint that includes all records, and returns it."""
         deadline = time.monotonic() + seconds
         while time.monotonic() < deadline and (not self.process or self.process.poll() is None):
             # There may be no checkpoint yet, or one may be removed while it is being listed.
             with contextlib.suppress(OSError, ValueError):
-                checkpoint = self.newest()
+                checkpoint = self.newest(folder)
                 if checkpoint.positions == self.ends:
                     return checkpoint
-            time.sleep(0.01)
+            time.sleep(pause)
         log = self.directory / "log"
         raise AssertionError(f"no checkpoint includes all records: {log.read_text()[-2000:] if log.exists() else ''}")

@@ -249,6 +249,28 @@ class S3InputStreams(WithBucket):
         self.assertIn("a.csv' was replaced", self.errors)
         self.assertEqual(len(self.reads()), 1)
 
+    def test_removed_objects_leave_the_checkpoints_and_are_not_read_again(self):
+        def listed():
+            with contextlib.suppress(OSError, ValueError):
+                manifests = self.folder.glob("state/*/checkpoint-*/manifest")
+                return max(manifests, key=lambda path: int(path.parent.name.split("-")[1])).read_text().count("object:")
+
+        program = self.copying("in/", "format = 'json', follow = true")
+        self.bucket.put("in/kept.json", lines([0]))
+        for options, starts in ((), (1, 7)), (WORKERS, (13, 19)):
+            with self.running(program, *options):
+                for start in starts:
+                    for id in range(start, start + 6):
+                        self.bucket.put(f"in/{id}.json", lines([id]))
+                    self.wait_for(range(start + 6))
+                    for id in range(start, start + 6):
+                        self.bucket.remove(f"in/{id}.json")
+                    serving.eventually(lambda: listed() == 1, "only the remaining object is listed")
+                self.bucket.put(f"in/{start}.json", lines([start]))
+                serving.eventually(lambda: listed() == 2, "the object that has returned is listed")
+                self.bucket.remove(f"in/{start}.json")
+        self.assertEqual(self.ids(), list(range(25)))
+
     def test_a_released_checkpoint_resumes(self):
         self.bucket.name = "followed-objects"
         self.bucket.server.request("PUT", "/followed-objects")

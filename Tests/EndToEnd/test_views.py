@@ -298,21 +298,6 @@ class LongViews(WithViews):
         self.sql.run("CREATE OR REPLACE MATERIALIZED VIEW v0 AS SELECT v FROM shared")
         self.assertEqual(self.sql.value("TABLE v0"), "2")
 
-    def test_memory_is_freed_by_evicting_views_and_ending_stalled_readers(self):
-        self.start("--sql-memory", "64MiB")
-        create = "CREATE OR REPLACE MATERIALIZED VIEW {} AS SELECT i, repeat('{}', 10000) || i AS t FROM range({}) r(i)"
-        for name, count in ("a", 2000), ("b", 2000), ("small", 1), ("huge", 4000):
-            self.sql.run(create.format(name, "x", count))
-        for name in "aba":
-            self.assertEqual(self.sql.value(f"SELECT count(*) FROM {name}"), "2000")
-        self.refuses("SELECT count(*) FROM huge", "53200", "--sql-memory")
-        stalled = self.connect()
-        stalled.query("BEGIN; DECLARE c CURSOR FOR SUBSCRIBE a; FETCH 1 c")
-        self.refuses("SELECT count(*) FROM b", "53200", "--sql-memory")
-        self.sql.run(create.format("a", "y", 2000))
-        self.assertEqual(self.sql.value("SELECT count(*) FROM small"), "1")
-        self.assertEqual(stalled.error("FETCH 5000 c").sqlstate, "53200")
-
     def test_a_slow_subscriber_receives_one_batch_for_many_checkpoints(self):
         self.start()
         self.follow("ticks", (1, 1))

@@ -39,6 +39,18 @@ import Testing
         #expect(scheduler.waiting[2]?.contains("it needs 2 slots, and 2 of the cluster's 2 are in use") == true)
     }
 
+    @Test func `a job waits until a node reports memory for its workers`() {
+        var scheduler = Self.scheduler(Self.submission)
+        scheduler.note(spareWorkers: 0, of: Self.node)
+
+        let refused = scheduler.decide([:], nodes: Self.nodes, at: .zero)
+        let reason = scheduler.waiting[1]
+        scheduler.note(spareWorkers: 1, of: Self.node)
+
+        #expect(refused.beginning.isEmpty && reason?.contains("memory") == true)
+        #expect(scheduler.decide([:], nodes: Self.nodes, at: .zero).beginning.map(\.id) == [1])
+    }
+
     @Test func `a run that ends immediately is not restarted within a second`() {
         var scheduler = Self.scheduler(Self.submission)
 

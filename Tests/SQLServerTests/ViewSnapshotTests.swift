@@ -1,6 +1,7 @@
 import Columns
 import CoreTypes
 import SeedKit
+import Synchronization
 import Testing
 import ViewSnapshots
 
@@ -37,10 +38,37 @@ private func add(_ changes: ChangeBatch, to rows: inout Multiset) {
     }
 }
 
-private func scan(_ snapshot: ViewSnapshot, _ bounds: [ColumnBound] = []) throws -> Multiset {
-    let (table, request) = (
-        ViewTable("v", fields, snapshot), ScanRequest(columns: Array(fields.indices), bounds: bounds)
-    )
+/// A disk in memory, whose files are filled with garbage until they are written, and which can be full.
+private final class FakeDisk: RunDisk {
+    private final class File: RunFile {
+        let buffer: Buffer
+        let disk: FakeDisk
+
+        init(_ capacity: Int, _ disk: FakeDisk) {
+            (self.buffer, self.disk) = (Buffer(copying: [UInt8](repeating: 0xAB, count: capacity)), disk)
+        }
+
+        var contents: Bytes { self.buffer.bytes }
+
+        func write(_ bytes: Bytes, at offset: Int) throws(QueryError) {
+            guard !self.disk.isFull.load(ordering: .relaxed) else { throw QueryError("disk-full", "the disk is full") }
+            precondition(offset + bytes.count <= self.buffer.byteCount)
+            unsafe (self.buffer.base + offset).copyMemory(from: bytes.base, byteCount: bytes.count)
+        }
+
+        func finishWriting() {}
+    }
+
+    let isFull = Atomic(false)
+
+    func makeFile(capacity: Int) -> any RunFile { File(capacity, self) }
+    func noteRead(_ byteCount: Int) {}
+}
+
+private func scan(_ snapshot: ViewSnapshot, _ bounds: [ColumnBound] = [], first: FirstRows? = nil) throws -> Multiset {
+    let table = ViewTable("v", fields, snapshot)
+    var request = ScanRequest(columns: Array(fields.indices), bounds: bounds)
+    request.firstRows = first
     let reader = table.makeReader(for: request)
     var rows = Multiset()
     for split in table.splits(for: request) {
@@ -65,8 +93,13 @@ private func apply(_ difference: ViewDifference, to rows: inout Multiset) {
     #expect(signs == signs.sorted() && !signs.contains(0))
 }
 
-private func makeWriter(key: [Int], limitBytes: Int64 = 1 << 30) throws -> ViewWriter {
-    try ViewWriter(ViewLayout(fields.map(\.type.storage), key: key), limitBytes: limitBytes, error: .cancelled)
+private func makeWriter(key: [Int], limitBytes: Int64 = 1 << 30, in space: RunSpace = RunSpace()) throws -> ViewWriter {
+    try ViewWriter(
+        ViewLayout(fields.map(\.type.storage), key: key),
+        in: space,
+        limitBytes: limitBytes,
+        error: .cancelled
+    )
 }
 
 private func row(_ number: Int64, _ double: Double = 1) -> [Scalar] {
@@ -83,6 +116,7 @@ private func snapshot(_ rows: Multiset, key: [Int]) throws -> ViewSnapshot {
 /// A job, its stored checkpoints, a reader and a subscriber, next to the multiset that they must equal.
 private struct ModelRun {
     var random: SplitMix64
+    let space: RunSpace
     var writer: ViewWriter
     var inserted: [[Scalar]] = []
     var model = Multiset()
@@ -128,18 +162,18 @@ private struct ModelRun {
         let (layout, old) = (self.writer.snapshot.layout, self.loaded)
         let runs = try ids.dropFirst().map { id in
             if let old, let index = old.runIDs.firstIndex(of: id) { return old.runs[index] }
-            var decoder = RunDecoder(layout)
+            var decoder = RunDecoder(layout, in: self.space)
             for chunk in self.chunks[id] ?? [] { try decoder.append(chunk) }
             return try decoder.finish()
         }
-        let new = try ViewSnapshot(layout, runs: runs, ids: Array(ids.dropFirst()), after: old)
-        apply(new.changes(since: old), to: &self.subscribed)
+        let new = try ViewSnapshot(layout, runs: runs, ids: Array(ids.dropFirst()), in: self.space, after: old)
+        apply(try new.changes(since: old), to: &self.subscribed)
         self.loaded = new
         #expect(new.rowCount == self.model.values.reduce(0, +))
     }
 
     mutating func restart() throws {
-        (self.writer, self.model) = (try makeWriter(key: []), self.committed.model)
+        (self.writer, self.model) = (try makeWriter(key: [], in: self.space), self.committed.model)
         for piece in self.committed.pieces {
             for chunk in self.chunks["\(piece.checkpoint)/\(piece.index)"] ?? [] {
                 try self.writer.restore(chunk, piece: piece.name)
@@ -167,16 +201,43 @@ private struct ModelRun {
             ColumnBound(field: second, lower: sample[second], upper: nil),
         ]
         #expect(try scan(snapshot, bounds) == matching.filter { !Scalar.isLess($0.key[second], sample[second]) })
+        try self.comparePage(from: sample[column])
+    }
+
+    /// Checks that a page of 20 rows after or before a key has all rows up to the 20th in order.
+    mutating func comparePage(from limit: Scalar) throws {
+        let (snapshot, isDescending) = (try #require(self.loaded), self.pick([false, true]))
+        let column = snapshot.layout.key[0]
+        let precedes = { (left: Scalar, right: Scalar) in
+            isDescending ? Scalar.isLess(right, left) : Scalar.isLess(left, right)
+        }
+        let matching = self.committed.model.filter { $0.key[column] != .null && precedes(limit, $0.key[column]) }
+        let keys = matching.flatMap { repeatElement($0.key[column], count: Int($0.value)) }.sorted(by: precedes)
+        let bound = ColumnBound(field: column, lower: isDescending ? nil : limit, upper: isDescending ? limit : nil)
+        let found = try scan(
+            snapshot,
+            [bound],
+            first: FirstRows(fields: [column], isDescending: isDescending, count: 20)
+        )
+        let isComplete = matching.allSatisfy {
+            precedes(keys.prefix(20).last ?? limit, $0.key[column]) || found[$0.key] == $0.value
+        }
+        #expect(isComplete)
     }
 }
 
 @Suite struct ViewSnapshotTests {
-    @Test(arguments: Seeds.first(2)) func `a view equals a multiset across aborted checkpoints and restarts`(
-        seed: UInt64
+    @Test(arguments: Seeds.first(2), [false, true])
+    func `a view equals a multiset across aborted checkpoints, full disks and restarts`(
+        seed: UInt64,
+        spills: Bool
     ) throws {
+        let disk = FakeDisk()
+        let space = RunSpace(memoryBytes: 0, disk: spills ? disk : nil)
         var run = ModelRun(
             random: SplitMix64(seed: seed),
-            writer: try makeWriter(key: seed % 2 == 0 ? [2, 1] : [1, 4])
+            space: space,
+            writer: try makeWriter(key: seed % 2 == 0 ? [2, 1] : [1, 4], in: space)
         )
         for _ in 0..<3 { try run.change(count: 2_000) }
         try run.checkpoint(1, isStored: true)
@@ -184,6 +245,10 @@ private struct ModelRun {
 
         for number in Int64(2)...40 {
             try run.change(count: run.pick([1, 30, 200, 400]))
+            disk.isFull.store(run.pick([false, false, true]), ordering: .relaxed)
+            let hasFailed = (try? run.writer.commit()) == nil
+            disk.isFull.store(false, ordering: .relaxed)
+            if hasFailed { try run.restart() }
             try run.checkpoint(number, isStored: run.pick([true, true, false]))
             if run.random.next() % 12 == 0 { try run.restart() }
             if number % 10 == 0 { try run.compare() }
@@ -191,6 +256,23 @@ private struct ModelRun {
         }
 
         #expect((2...6).contains(runCount))
+        #expect((run.writer.diskBytes > 0) == spills)
+    }
+
+    @Test func `many retractions of a spilled run are applied, and a page by key reads only its rows`() throws {
+        var writer = try makeWriter(key: [2], in: RunSpace(memoryBytes: 0, disk: FakeDisk()))
+        for (range, weight) in [(Int64(0)..<30_000, Int64(1)), (1..<10_001, -1)] {
+            for start in stride(from: range.lowerBound, to: range.upperBound, by: 2_000) {
+                try writer.add(batch((start..<start + 2_000).map { (row($0), weight) }))
+            }
+            try writer.commit()
+        }
+        let (first, bound) = (
+            FirstRows(fields: [2], isDescending: false, count: 2), ColumnBound(field: 2, lower: .int64(0), upper: nil)
+        )
+
+        #expect(writer.snapshot.runs.count == 2)
+        #expect(try scan(writer.snapshot, [bound], first: first) == [row(0): 1, row(10_001): 1, row(10_002): 1])
     }
 
     @Test(arguments: [(0.0, 2), (-0.0, 2), (-Double.nan, 1), (7, 0)])
@@ -214,7 +296,7 @@ private struct ModelRun {
         let new = try snapshot([row(1, 9): 1, row(2, 8): 1, row(0, 6): 1], key: [2])
         var changes = Multiset()
 
-        apply(new.changes(since: old), to: &changes)
+        apply(try new.changes(since: old), to: &changes)
 
         #expect(changes == [row(2, 8): -1, row(3, 7): -1, row(0, 6): 1])
     }
@@ -242,8 +324,6 @@ private struct ModelRun {
         writer.freeze(1)[1].encode { chunk = $0 }
         var decoder = RunDecoder(try makeWriter(key: [0]).snapshot.layout)
 
-        for count in chunk.indices { #expect(throws: QueryError.self) { try decoder.append(Array(chunk[..<count])) } }
-        try decoder.append(chunk)
-        #expect(throws: QueryError.self) { try decoder.finish() }
+        for count in 0...chunk.count { #expect(throws: QueryError.self) { try decoder.append(Array(chunk[..<count])) } }
     }
 }

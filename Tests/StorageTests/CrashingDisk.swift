@@ -131,7 +131,8 @@ final class CrashingDisk: Disk {
             var current = ""
             for part in path.split(separator: "/") {
                 current += current.isEmpty ? part : "/" + part
-                if state.names[current] == nil { state.names[current] = State.directory }
+                guard state.names[current] == nil else { continue }
+                (state.names[current], state.durableNames[current]) = (State.directory, State.directory)
             }
         }
     }

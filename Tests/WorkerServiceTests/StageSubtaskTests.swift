@@ -95,6 +95,8 @@ private final class CallLog: Sendable {
 
 /// A stage that produces a result for each watermark, in the step that reports no further work.
 private struct LoggedStage: StageOperator {
+    func shrink() {}
+
     let calls: CallLog
     let results = OutputBlock()
     private var isDue = false

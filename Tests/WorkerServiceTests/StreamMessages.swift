@@ -30,7 +30,7 @@ enum StreamMessages {
         return [
             .open(opening), .begin([WorkerAddress(place: 0, host: "::1", port: 9)]),
             .post(.tick(5), to: 2), .post(.add([split]), to: 2), .post(.noMoreSplits, to: 2),
-            .post(.release(["orders": 7]), to: 2),
+            .post(.release(["orders": 7]), to: 2), .post(.forget(["in"]), to: 2),
             .post(.checkpoint(3, isLast: true), to: 2), .post(.completed(3), to: 2), .post(.stop(fires: true), to: 2),
             .settle(3, isStored: false), .unalign(3), .alignSources([1, .max]), .stateTaken(9), .wake(writer: 4),
             .cancel,

@@ -26,7 +26,7 @@ private func check(_ chunks: [ArraySlice<UInt8>], _ types: [SQLType]) throws {
         return try decoder.finish()
     }
     let snapshot = try ViewSnapshot(layout, runs: runs)
-    let difference = snapshot.changes(since: nil)
+    let difference = try snapshot.changes(since: nil)
     var count: Int64 = 0
     while let changes = difference.next() {
         for case .int64(let weight) in changes.weights?.scalars ?? [] { count += weight }

@@ -1,3 +1,5 @@
+private import Glibc
+
 /// The amount of memory that this process could still allocate.
 package enum AvailableMemory {
     /// Returns the number of bytes that can be used without swapping or being killed, or nil if the kernel does not
@@ -13,6 +15,36 @@ package enum AvailableMemory {
         )
         guard let machine else { return group }
         return group.map { min($0, machine) } ?? machine
+    }
+
+    /// The variable through which the child processes of a node learn its budget.
+    private static let budgetVariable = "WEIR_MEMORY_BUDGET"
+
+    /// The amount that is assumed if the kernel reports none.
+    private static let fallbackBytes: Int64 = 2 << 30
+
+    /// The budget of the node to which this process belongs, or else the memory that was available at first use.
+    package static let budgetBytes =
+        ProcessEnvironment.value(Self.budgetVariable).flatMap { Int64($0) } ?? Self.bytes() ?? Self.fallbackBytes
+
+    /// The default memory limit of a job on one machine.
+    package static var jobBytes: Int64 { max(self.budgetBytes / 2, 64 << 20) }
+
+    /// Sets the budget of a node and its child processes, by default to its control group's limit or the available memory.
+    ///
+    /// Call this before starting any threads, because they may read the environment.
+    package static func setBudget(_ byteCount: Int64?) {
+        let total = TextFile.read("/proc/meminfo").flatMap { TextFile.kibibytes("MemTotal", in: $0) } ?? .max
+        let limit = self.controlGroupLimit(membership: TextFile.read("/proc/self/cgroup") ?? "", read: TextFile.read)
+        let budget = byteCount ?? limit.flatMap { $0 < total ? $0 : nil } ?? self.bytes() ?? self.fallbackBytes
+        _ = unsafe setenv(self.budgetVariable, String(budget), 1)
+    }
+
+    /// Returns the lowest limit among a process's control groups and their ancestors.
+    static func controlGroupLimit(membership: String, read: (String) -> String?) -> Int64? {
+        ControlGroup.all(of: "memory", membership: membership)
+            .compactMap { ($0.isVersion2 ? ControlGroupFiles.version2 : .version1).limit(of: $0.directory, read) }
+            .min()
     }
 
     /// Returns the memory left under the lowest limit among a process's control groups and their ancestors.
@@ -47,10 +79,13 @@ private struct ControlGroupFiles {
         reclaimable: ["total_inactive_file", "total_active_file"]
     )
 
-    func left(in directory: String, _ read: (String) -> String?) -> Int64? {
+    func limit(of directory: String, _ read: (String) -> String?) -> Int64? {
         // "max" isn't a number, and means that there is no limit.
-        guard
-            let limit = self.limits.compactMap({ read("\(directory)/\($0)").flatMap(Self.number) }).min(),
+        self.limits.compactMap { read("\(directory)/\($0)").flatMap(Self.number) }.min()
+    }
+
+    func left(in directory: String, _ read: (String) -> String?) -> Int64? {
+        guard let limit = self.limit(of: directory, read),
             let usage = read("\(directory)/\(self.usage)").flatMap(Self.number)
         else { return nil }
         // The usage includes cached files, although the kernel drops them when memory is needed.

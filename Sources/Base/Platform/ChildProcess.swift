@@ -16,6 +16,11 @@ package final class ChildProcess: Sendable {
     /// The descriptor from which the child's standard error is read, or -1 if standard error is inherited.
     private let errors: Int32
 
+    private static let running = Mutex<Set<Int32>>([])
+
+    /// The IDs of all child processes that have not been waited for.
+    package static var identifiers: Set<Int32> { self.running.withLock { $0 } }
+
     /// The path of this process's own executable.
     package static let ownProgram = "/proc/self/exe"
 
@@ -49,6 +54,7 @@ package final class ChildProcess: Sendable {
         }
         self.identifier = identifier
         self.errors = ends[0]
+        Self.running.withLock { [identifier] in _ = $0.insert(identifier) }
     }
 
     deinit { if self.errors >= 0 { close(self.errors) } }
@@ -117,6 +123,7 @@ package final class ChildProcess: Sendable {
         while unsafe waitid(P_PID, id_t(self.identifier), &information, WEXITED | WNOWAIT) != 0 && errno == EINTR {}
         return self.hasEnded.withLock { hasEnded in
             hasEnded = true
+            Self.running.withLock { _ = $0.remove(self.identifier) }
             var status: Int32 = 0
             var found: Int32
             repeat {

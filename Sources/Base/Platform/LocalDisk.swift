@@ -38,13 +38,19 @@ package struct LocalDisk: Disk {
         }
     }
 
-    package func createFile(_ path: String) throws(EnvironmentError) -> any DiskFile {
+    package func createFile(_ path: String) throws(EnvironmentError) -> any DiskFile { try self.newFile(path) }
+
+    private func newFile(_ path: String) throws(EnvironmentError) -> LocalFile {
         let descriptor = PathCalls.open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o666)
         guard descriptor >= 0 else { throw .last("create '\(path)'") }
         return LocalFile(path: path, descriptor: descriptor)
     }
 
     package func createUnnamedFile(in directory: String) throws(EnvironmentError) -> any DiskFile {
+        try self.unnamedFile(in: directory)
+    }
+
+    func unnamedFile(in directory: String) throws(EnvironmentError) -> LocalFile {
         let descriptor = unsafe PathCalls.pass(directory, failure: -1) { unsafe weir_open_unnamed($0) }
         if descriptor >= 0 { return LocalFile(path: directory, descriptor: descriptor) }
         // Old kernels return EISDIR and file systems without support return EOPNOTSUPP. In either case, create a named
@@ -53,7 +59,7 @@ package struct LocalDisk: Disk {
             throw .last("create a temporary file in '\(directory)'")
         }
         let path = "\(directory)/.weir-spill-\(String(self.entropy.next(), radix: 36))"
-        let file = try self.createFile(path)
+        let file = try self.newFile(path)
         try self.remove(path)
         return file
     }
@@ -113,7 +119,7 @@ package struct LocalDisk: Disk {
 /// An open file on a ``LocalDisk``.
 package final class LocalFile: DiskFile {
     package let path: String
-    private let descriptor: Int32
+    let descriptor: Int32
 
     init(path: String, descriptor: Int32) {
         self.path = path

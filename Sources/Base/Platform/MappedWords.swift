@@ -28,6 +28,12 @@ package final class MappedWords: Sendable {
 
     deinit { unsafe munmap(self.words, 8 * self.count) }
 
+    /// Returns the address of a word, which stays valid until the process ends.
+    package func permanentAddress(of place: Int) -> UInt {
+        _ = unsafe Unmanaged.passRetained(self)
+        return unsafe UInt(bitPattern: self.words + self.checked(place))
+    }
+
     package subscript(place: Int) -> UInt64 {
         get { unsafe self.words[self.checked(place)] }
         set { unsafe self.words[self.checked(place)] = newValue }

@@ -18,9 +18,10 @@ package struct ProcessUsage: Hashable, Sendable {
     /// Returns the current anonymous memory usage in bytes, or 0 if the kernel does not report it.
     ///
     /// This reads `/proc/self/statm`, which is the cheapest source. The second of its seven fields counts all resident
-    /// pages, and the third counts the file-backed pages.
-    package static func anonymousBytesNow() -> Int64 {
-        let pages = (TextFile.read("/proc/self/statm") ?? "").utf8.split(separator: UInt8(ascii: " "))
+    /// pages, and the third counts the file-backed pages. `process` selects another process than this one.
+    package static func anonymousBytesNow(of process: Int32? = nil) -> Int64 {
+        let path = "/proc/\(process.map { String($0) } ?? "self")/statm"
+        let pages = (TextFile.read(path) ?? "").utf8.split(separator: UInt8(ascii: " "))
             .compactMap { Int64(String(decoding: $0, as: UTF8.self)) }
         guard pages.count >= 3 else { return 0 }
         return max(0, pages[1] - pages[2]) * Int64(sysconf(Int32(_SC_PAGESIZE)))

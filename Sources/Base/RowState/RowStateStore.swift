@@ -81,9 +81,16 @@
         if self.pool.isFull { try self.evict() }
     }
 
-    private func evict() throws(RowStateError) {
+    /// Evicts nearly all pages if the state does not fit in a budget that has been lowered.
+    ///
+    /// The allocator could not return the memory between the pages that an ordinary eviction keeps.
+    package func shrink() throws(RowStateError) {
+        if self.pool.isFull || self.pool.hasOverflowed { try self.evict(isThorough: true) }
+    }
+
+    private func evict(isThorough: Bool = false) throws(RowStateError) {
         self.pool.hasOverflowed = true
-        while self.pool.isFull {
+        while isThorough ? self.pool.hasEvictablePages : self.pool.isFull {
             if self.pool.shouldSpillRetired {
                 try self.pool.spillRetired()
             } else if let next = unsafe try self.trees[self.hand.tree].tree.evict(from: self.hand.place) {

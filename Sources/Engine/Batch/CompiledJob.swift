@@ -2,6 +2,7 @@ package import ConnectorKit
 internal import CoreTypes
 package import FluentSyntax
 package import JobPlan
+internal import MemoryShare
 
 /// A job graph together with its compiled lambdas.
 ///
@@ -140,7 +141,7 @@ package final class CompiledJob: Sendable {
                 program: self.program,
                 limits: self.limits,
                 policy: self.policy,
-                tableBytes: Int(self.graph.memory.combineTableBytes)
+                tableBytes: MemoryShare.scaled(Int(self.graph.memory.combineTableBytes))
             )
         }
     }
@@ -293,7 +294,10 @@ package final class CompiledJob: Sendable {
             output: writer,
             store: store,
             isStaging: self.policy != .fail,
-            distinctBytesLimit: max(Int(self.graph.memory.reduceTableBytes) / 4, Self.distinctBytesMinimum),
+            distinctBytesLimit: max(
+                MemoryShare.scaled(Int(self.graph.memory.reduceTableBytes)) / 4,
+                Self.distinctBytesMinimum
+            ),
             context: RecordContext(tables: known)
         )
         let emitter = ReduceEmitter(

@@ -14,6 +14,16 @@ package final class Buffer: @unchecked Sendable {
     @usableFromInline package let base: UnsafeMutableRawPointer
     @usableFromInline package let byteCount: Int
 
+    /// The object that owns the memory, or nil if the buffer has allocated it.
+    private let owner: (any AnyObject & Sendable)?
+
+    /// Creates a read-only buffer from memory that is followed by ``padding`` and stays valid while `owner` is alive.
+    package init(borrowing bytes: Bytes, from owner: any AnyObject & Sendable) {
+        unsafe self.base = UnsafeMutableRawPointer(mutating: bytes.base)
+        self.byteCount = bytes.count
+        self.owner = owner
+    }
+
     /// Allocates a buffer, whose contents are undefined unless `isZeroed` is set.
     package init(byteCount: Int, isZeroed: Bool = false) {
         if byteCount < Self.hugeBytes {
@@ -25,10 +35,12 @@ package final class Buffer: @unchecked Sendable {
             unsafe self.base = base
         }
         self.byteCount = byteCount
+        self.owner = nil
         if isZeroed { unsafe self.base.initializeMemory(as: UInt8.self, repeating: 0, count: byteCount) }
     }
 
     deinit {
+        guard self.owner == nil else { return }
         if self.byteCount < Self.hugeBytes {
             unsafe self.base.deallocate()
         } else {

@@ -4,6 +4,7 @@ internal import Columns
 struct RunSum {
     private struct Cursor: BitwiseCopyable {
         let rows: RowAccess
+        let run: Int
         let sign: Int64
         var position = 0
     }
@@ -17,7 +18,7 @@ struct RunSum {
     init(_ layout: ViewLayout, adding added: [ViewRun], subtracting subtracted: [ViewRun] = []) {
         self.layout = layout
         self.runs = added + subtracted
-        let cursors = added.map { Cursor(rows: $0.rows, sign: 1) } + subtracted.map { Cursor(rows: $0.rows, sign: -1) }
+        let cursors = self.runs.enumerated().map { Cursor(rows: $1.rows, run: $0, sign: $0 < added.count ? 1 : -1) }
         self.cursors = cursors.filter { $0.rows.count > 0 }.sorted { layout.compare($0.rows[0], $1.rows[0]) < 0 }
     }
 
@@ -46,6 +47,9 @@ struct RunSum {
     /// Moves a cursor by insertion, which needs about two comparisons because the sizes of the runs grow geometrically.
     @inline(__always) private mutating func advance(_ cursor: Int) {
         self.cursors[cursor].position &+= 1
+        if self.cursors[cursor].position % ColumnBatch.rowLimit == 0 {
+            self.runs[self.cursors[cursor].run].noteScan(of: ColumnBatch.rowLimit)
+        }
         guard self.cursors[cursor].position < self.cursors[cursor].rows.count else {
             self.cursors.remove(at: cursor)
             return

@@ -8,19 +8,25 @@ package final class ViewDifference {
     private var insertions: RunSum
     private var page: PageBuilder
 
-    init(from old: ViewSnapshot?, to new: ViewSnapshot) {
+    init(from old: ViewSnapshot?, to new: ViewSnapshot) throws(QueryError) {
         precondition(old == nil || old?.layout.storages == new.layout.storages, "the snapshots must have equal columns")
-        var (added, removed) = (new.runs, [ViewRun]())
-        for run in old?.runs ?? [] {
-            if let index = added.firstIndex(where: { $0 === run }) {
+        var (added, removed) = (new.runs, old?.runs ?? [])
+        if old?.layout == new.layout {
+            removed = removed.filter { run in
+                guard let index = added.firstIndex(where: { $0 === run }) else { return true }
                 added.remove(at: index)
-            } else if old?.layout == new.layout {
-                removed.append(run)
-            } else {
-                var rows = UnsortedRows(new.layout)
-                for page in run.pages { rows.append(page) }
-                removed.append(rows.sorted())
+                return false
             }
+        } else {
+            var sorted = SortedRuns(new.layout, in: new.space)
+            for run in removed {
+                for page in run.pages {
+                    run.noteScan(of: page.count)
+                    if sorted.add(page) { try sorted.sort() }
+                }
+            }
+            try sorted.sort()
+            removed = sorted.runs
         }
         self.page = PageBuilder(new.layout.storages)
         self.insertions = RunSum(new.layout, adding: added, subtracting: removed)

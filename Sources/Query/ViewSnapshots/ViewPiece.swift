@@ -30,7 +30,7 @@ package struct ViewPiece: Sendable {
     /// The checkpoint whose blob contains the piece, and the position in that blob.
     package let checkpoint: Int64
     package let index: Int
-    let run: ViewRun?
+    var run: ViewRun?
 
     package var rowCount: Int { self.run?.rows.count ?? 0 }
 

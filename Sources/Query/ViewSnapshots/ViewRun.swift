@@ -2,7 +2,8 @@ package import Columns
 
 /// An immutable, sorted list of distinct rows, each with a weight other than zero.
 package final class ViewRun: Sendable {
-    package let memoryBytes: Int
+    /// The size of the pages, whether they are in memory or on disk.
+    package let byteCount: Int
 
     /// The sum of the weights, and of the rows' sizes multiplied by their weights.
     let netCount: Int128
@@ -16,49 +17,47 @@ package final class ViewRun: Sendable {
 
     private let directory: RowDirectory
 
+    /// The first row of each page after the first, which stays in memory so that a search reads only one page.
+    private let fences: RowDirectory?
+    private let memory: RunSpace.Reservation
+
+    /// The disk that has some of the pages, or nil if all are in memory.
+    private let disk: (any RunDisk)?
+
     var pages: [ChangeBatch] { self.directory.pages }
     var rows: RowAccess { self.directory.rows }
+    var memoryBytes: Int { self.memory.byteCount }
 
-    init(_ pages: [ChangeBatch], _ layout: ViewLayout) {
-        var (count, textBytes) = (Int128(0), Int128(0))
-        for page in pages {
-            guard let weights = page.weights?.int64s else {
-                count += Int128(page.count)
-                for column in page.rows.columns { textBytes += Int128(column.outOfLineByteCount) }
-                continue
-            }
-            for row in 0..<page.count { count &+= Int128(weights[row]) }
-            for column in page.rows.columns where !column.owners.isEmpty {
-                let texts = column.texts
-                for row in 0..<page.count where !texts[row].isInline {
-                    textBytes &+= Int128(weights[row]) &* Int128(texts[row].count)
-                }
-            }
-        }
-        let weights = Self.range(of: pages.compactMap(\.weights)) ?? 1...1
-        self.weights = min(weights.lowerBound, 1)...max(weights.upperBound, 1)
-        (self.netCount, self.netBytes) = (count, count * Int128(layout.rowBytes) + textBytes)
-        self.memoryBytes = pages.reduce(0) { $0 + $1.rows.byteCount + ($1.weights?.byteCount ?? 0) }
-        self.ranges = layout.storages.indices.map { index in Self.range(of: pages.map { $0.rows.columns[index] }) }
-        self.directory = RowDirectory(pages)
+    init(_ built: RunBuilder) {
+        let totals = built.totals
+        (self.byteCount, self.weights, self.ranges) = (totals.byteCount, totals.weights, totals.ranges)
+        self.netCount = totals.count
+        self.netBytes = totals.count &* Int128(built.layout.rowBytes) &+ totals.textBytes
+        self.directory = RowDirectory(built.pages)
+        self.fences = built.fences.map { RowDirectory([ChangeBatch($0.batch)]) }
+        (self.memory, self.disk) = (built.memory, built.isMapped ? built.memory.space.disk : nil)
     }
 
-    convenience init(merging runs: [ViewRun], _ layout: ViewLayout) {
-        var (sum, page, pages) = (RunSum(layout, adding: runs), PageBuilder(layout.storages), [ChangeBatch]())
-        while sum.fill(&page) { pages.append(page.take()) }
+    static func merging(_ runs: [ViewRun], _ layout: ViewLayout, in space: RunSpace) throws(QueryError) -> ViewRun {
+        var (sum, page) = (RunSum(layout, adding: runs), PageBuilder(layout.storages))
+        var builder = RunBuilder(layout, in: space)
+        while sum.fill(&page) { try builder.append(page.take()) }
         extendLifetime(runs)
-        self.init(pages, layout)
+        return builder.finish()
     }
 
-    private static func range(of columns: [Column]) -> ClosedRange<Int64>? {
-        var (lowest, highest) = (Int64.max, Int64.min)
-        for column in columns where column.storage == .int64 {
-            let (values, nulls) = (column.int64s, column.nullFlags)
-            for row in 0..<column.count where nulls?[row] != 1 {
-                (lowest, highest) = (min(lowest, values[row]), max(highest, values[row]))
-            }
-        }
-        return lowest <= highest ? lowest...highest : nil
+    /// Records that some rows were read in order.
+    func noteScan(of rowCount: Int) { self.disk?.noteRead(rowCount * (self.byteCount / self.rows.count)) }
+
+    /// Records that some rows were read from different places.
+    func noteLookups(_ count: Int) { self.disk?.noteRead(count * self.ranges.count * RunSpace.faultBytes) }
+
+    /// Returns the first position for which `isBefore` is false.
+    @inline(__always) func partitionPoint(_ isBefore: (RowReference) -> Bool) -> Int {
+        let rows = self.rows
+        let page = self.fences.map(\.rows).map { firsts in (0..<firsts.count).partitionPoint { isBefore(firsts[$0]) } }
+        let start = (page ?? 0) * ColumnBatch.rowLimit
+        return (start..<min(start + ColumnBatch.rowLimit, rows.count)).partitionPoint { isBefore(rows[$0]) }
     }
 
     /// Writes each page as a chunk in the format of `BatchCodec`, with its weights as a last column unless all are 1.
@@ -67,6 +66,7 @@ package final class ViewRun: Sendable {
             let columns = page.rows.columns + (page.weights.map { [$0] } ?? [])
             let buffer = BatchCodec.encode(ColumnBatch(columns, count: page.count))
             defer { extendLifetime(buffer) }
+            self.noteScan(of: page.count)
             try write(buffer.bytes.array)
         }
     }
@@ -74,34 +74,40 @@ package final class ViewRun: Sendable {
 
 /// A decoder of a run's chunks, which may be damaged.
 package struct RunDecoder {
-    private let layout: ViewLayout
-    private var pages: [ChangeBatch] = []
+    private var builder: RunBuilder
+    private var previous: RowDirectory?
 
-    package init(_ layout: ViewLayout) { self.layout = layout }
+    package init(_ layout: ViewLayout, in space: RunSpace = RunSpace()) { self.builder = RunBuilder(layout, in: space) }
 
     package mutating func append(_ chunk: [UInt8]) throws(QueryError) {
-        let (buffer, storages) = (Buffer(copying: chunk), self.layout.storages)
+        let (buffer, storages) = (Buffer(copying: chunk), self.builder.layout.storages)
         defer { extendLifetime(buffer) }
         let hasWeights = chunk.count >= 8 && buffer.bytes.word(at: 0) >> 32 > storages.count
         guard var rows = try? BatchCodec.decode(buffer.bytes, as: storages + (hasWeights ? [.int64] : [])),
             (1...ColumnBatch.rowLimit).contains(rows.count),
-            self.pages.isEmpty || self.pages.last?.count == ColumnBatch.rowLimit
+            self.previous == nil || self.previous?.rows.count == ColumnBatch.rowLimit
         else { throw .damagedView("a page does not match its columns") }
         let weights = hasWeights ? rows.columns.removeLast() : nil
-        self.pages.append(ChangeBatch(rows, weights: weights))
+        let page = RowDirectory([ChangeBatch(rows, weights: weights)])
+        try self.check(page)
+        try self.builder.append(page.pages[0])
+        self.previous = page
+    }
+
+    private func check(_ page: RowDirectory) throws(QueryError) {
+        let (layout, rows) = (self.builder.layout, page.rows)
+        var last = self.previous.map { $0.rows[$0.rows.count - 1] }
+        for position in 0..<rows.count {
+            let row = rows[position]
+            guard row.weight != 0 else { throw .damagedView("a row has no weight") }
+            if let last, layout.compare(last, row) >= 0 { throw .damagedView("a run is not sorted") }
+            last = row
+        }
     }
 
     package func finish() throws(QueryError) -> ViewRun {
-        guard !self.pages.isEmpty else { throw .damagedView("a run is missing") }
-        let run = ViewRun(self.pages, self.layout)
-        let rows = run.rows
-        for position in 0..<rows.count {
-            guard rows[position].weight != 0 else { throw .damagedView("a row has no weight") }
-            guard position == 0 || self.layout.compare(rows[position &- 1], rows[position]) < 0 else {
-                throw .damagedView("a run is not sorted")
-            }
-        }
-        return run
+        guard self.previous != nil else { throw .damagedView("a run is missing") }
+        return self.builder.finish()
     }
 }
 
@@ -128,12 +134,12 @@ struct UnsortedRows {
         self.weights.append(changes.weights ?? Self.unitWeights[0..<changes.count])
     }
 
-    func sorted() -> ViewRun {
+    func sorted(in space: RunSpace) throws(QueryError) -> ViewRun {
         let directory = RowDirectory([ChangeBatch(self.rows.batch, weights: self.weights.column)])
         let order = self.layout.sorted(self.rows.batch)
         defer { extendLifetime((directory, order)) }
         let (rows, positions) = (directory.rows, order.rows)
-        var (page, pages, next) = (PageBuilder(self.layout.storages), [ChangeBatch](), 0)
+        var (page, run, next) = (PageBuilder(self.layout.storages), RunBuilder(self.layout, in: space), 0)
         while next < order.count {
             let row = rows[Int(positions[next])]
             var weight: Int64 = 0
@@ -142,8 +148,8 @@ struct UnsortedRows {
                 next &+= 1
             } while next < order.count && self.layout.compare(row, rows[Int(positions[next])]) == 0
             if weight != 0 { page.append(row, weight: weight) }
-            if page.isFull || (next == order.count && page.count > 0) { pages.append(page.take()) }
+            if page.isFull || (next == order.count && page.count > 0) { try run.append(page.take()) }
         }
-        return ViewRun(pages, self.layout)
+        return run.finish()
     }
 }

@@ -6,9 +6,22 @@ package import Columns
 /// read every run on its own.
 package final class ViewSnapshot: Sendable {
     /// The number of copies of a row that a newer run retracts.
-    struct Deletion {
+    struct Deletion: BitwiseCopyable {
         let position: Int
         let count: Int64
+    }
+
+    /// The deletions that one run makes in another, in ascending order.
+    struct Deletions: RandomAccessCollection, Sendable {
+        /// The entries, or nil if there are none.
+        let buffer: Buffer?
+
+        var startIndex: Int { 0 }
+        var endIndex: Int { (self.buffer?.byteCount ?? 0) / MemoryLayout<Deletion>.stride }
+
+        @inline(__always) subscript(index: Int) -> Deletion {
+            self.buffer?.cells(Deletion.self)[index] ?? Deletion(position: 0, count: 0)
+        }
     }
 
     /// The limits on the size of a view and on its runs, which keep all sums within 64 bits.
@@ -28,14 +41,16 @@ package final class ViewSnapshot: Sendable {
     /// The size of the rows, including each duplicate.
     package let byteCount: Int64
 
-    /// For each run, a list of deletions in ascending order from each newer run.
-    let deletions: [[[Deletion]]]
+    /// For each run, its deletions by each newer run.
+    let deletions: [[Deletions]]
+    let space: RunSpace
 
     /// Creates a snapshot, and reuses the work for the oldest runs if `previous` has them too.
     package init(
         _ layout: ViewLayout,
         runs: [ViewRun],
         ids: [String] = [],
+        in space: RunSpace = RunSpace(),
         after previous: ViewSnapshot? = nil
     ) throws(QueryError) {
         let byteCount = runs.reduce(0) { $0 + $1.netBytes }
@@ -47,54 +62,56 @@ package final class ViewSnapshot: Sendable {
             Array(lists.prefix(sharedCount - 1 - index))
         }
         for run in runs[sharedCount...] {
-            for (index, list) in try Self.match(run, with: runs, deletions, layout).enumerated() {
+            for (index, list) in try Self.match(run, with: runs, deletions, layout, space).enumerated() {
                 deletions[index].append(list)
             }
             deletions.append([])
         }
         (self.layout, self.runs, self.runIDs, self.deletions) = (layout, runs, ids, deletions)
         self.rowCount = Int64(runs.reduce(0) { $0 + $1.netCount })
-        self.byteCount = Int64(byteCount)
-    }
-
-    package var memoryBytes: Int {
-        let deletionCount = self.deletions.joined().reduce(0) { $0 + $1.count }
-        return self.runs.reduce(deletionCount * MemoryLayout<Deletion>.stride) { $0 + $1.memoryBytes }
+        (self.byteCount, self.space) = (Int64(byteCount), space)
     }
 
     /// Returns the changes since a snapshot with the same columns, or all rows if there is none.
-    package func changes(since old: ViewSnapshot?) -> ViewDifference { ViewDifference(from: old, to: self) }
+    package func changes(since old: ViewSnapshot?) throws(QueryError) -> ViewDifference {
+        try ViewDifference(from: old, to: self)
+    }
 
     /// Returns the rows that a run deletes from each of the older runs, whose earlier deletions are given.
     private static func match(
         _ run: ViewRun,
         with runs: [ViewRun],
-        _ earlier: [[[Deletion]]],
-        _ layout: ViewLayout
-    ) throws(QueryError) -> [[Deletion]] {
-        var found = earlier.map { _ in [Deletion]() }
-        guard run.weights.lowerBound < 0 else { return found }
+        _ earlier: [[Deletions]],
+        _ layout: ViewLayout,
+        _ space: RunSpace
+    ) throws(QueryError) -> [Deletions] {
+        guard run.weights.lowerBound < 0 else { return earlier.map { _ in Deletions(buffer: nil) } }
         let (changes, older) = (run.rows, runs.map { $0.rows })
+        var found = earlier.map { _ in DeletionBuilder(capacity: changes.count, in: space) }
         var starts = earlier.map { _ in 0 }
+        defer { run.noteScan(of: changes.count) }
         for change in 0..<changes.count where changes[change].weight < 0 {
             let row = changes[change]
             var missing = -row.weight
             for index in earlier.indices where missing > 0 {
                 let rows = older[index]
                 let position = (starts[index]..<rows.count).nearPartitionPoint { layout.compare(rows[$0], row) < 0 }
+                if position / ColumnBatch.rowLimit != starts[index] / ColumnBatch.rowLimit {
+                    runs[index].noteLookups(1)
+                }
                 starts[index] = position
                 guard position < rows.count, layout.compare(rows[position], row) == 0 else { continue }
                 let count = min(missing, rows[position].weight - self.deletedCount(at: position, earlier[index]))
                 guard count > 0 else { continue }
-                found[index].append(Deletion(position: position, count: count))
+                try found[index].append(Deletion(position: position, count: count))
                 missing -= count
             }
             guard missing == 0 else { throw .damagedView("a row was retracted that had not been inserted") }
         }
-        return found
+        return try found.indices.map { index throws(QueryError) in try found[index].finish() }
     }
 
-    static func deletedCount(at position: Int, _ lists: [[Deletion]]) -> Int64 {
+    static func deletedCount(at position: Int, _ lists: [Deletions]) -> Int64 {
         var count: Int64 = 0
         for list in lists {
             let index = list.indices.partitionPoint { list[$0].position < position }
@@ -113,11 +130,48 @@ package final class ViewSnapshot: Sendable {
         let (first, last) = (from.rows[0], through.rows[0])
         return self.runs.map { run in
             let rows = run.rows
-            let start = (0..<rows.count).partitionPoint { layout.compare(rows[$0], first, keyCount: lower.count) < 0 }
+            let start = run.partitionPoint { layout.compare($0, first, keyCount: lower.count) < 0 }
+            run.noteLookups(1)
+            guard lower == upper else {
+                return start..<max(start, run.partitionPoint { layout.compare($0, last, keyCount: upper.count) <= 0 })
+            }
             let end = (start..<rows.count).nearPartitionPoint {
                 layout.compare(rows[$0], last, keyCount: upper.count) <= 0
             }
             return start..<end
         }
+    }
+}
+
+/// A builder of one list of deletions, which moves to the disk if it is large.
+private struct DeletionBuilder {
+    private static let batchCount = 256
+
+    private var batch: Buffer?
+    private var count = 0
+    private var contents: SpillingBuffer
+
+    init(capacity: Int, in space: RunSpace) {
+        self.contents = SpillingBuffer(capacity: capacity * MemoryLayout<ViewSnapshot.Deletion>.stride, in: space)
+    }
+
+    mutating func append(_ deletion: ViewSnapshot.Deletion) throws(QueryError) {
+        if self.batch == nil {
+            self.batch = Buffer(byteCount: Self.batchCount * MemoryLayout.stride(ofValue: deletion))
+        }
+        self.batch?.cells(ViewSnapshot.Deletion.self)[self.count] = deletion
+        self.count += 1
+        if self.count == Self.batchCount { try self.flush() }
+    }
+
+    private mutating func flush() throws(QueryError) {
+        guard let batch = self.batch else { return }
+        let byteCount = exchange(&self.count, with: 0) * MemoryLayout<ViewSnapshot.Deletion>.stride
+        try self.contents.append(batch.bytes[0..<byteCount])
+    }
+
+    mutating func finish() throws(QueryError) -> ViewSnapshot.Deletions {
+        try self.flush()
+        return ViewSnapshot.Deletions(buffer: self.batch == nil ? nil : try self.contents.finish())
     }
 }

@@ -55,23 +55,34 @@ package final class ViewTable: KeyedTable {
         return page.take().rows
     }
 
-    /// Returns the positions in each run that can satisfy the bounds.
-    private func ranges(_ bounds: [ColumnBound]) -> [Range<Int>] {
-        var (lower, upper) = ([Scalar](), [Scalar]())
+    /// Returns the prefixes of the key between which rows can satisfy the bounds.
+    private func limits(_ bounds: [ColumnBound]) -> KeyLimits {
+        var limits = KeyLimits()
         for column in self.keyColumns {
             let own = bounds.filter { $0.field == column }
             let from = own.compactMap(\.lower).max { Scalar.isLess($0, $1) }
             let through = own.compactMap(\.upper).min { Scalar.isLess($0, $1) }
-            if let from { lower.append(from) }
-            if let through { upper.append(through) }
+            if let from { limits.lower.append(from) }
+            if let through { limits.upper.append(through) }
             guard from != nil, from == through else { break }
+            limits.equalCount += 1
         }
-        return self.snapshot.ranges(from: lower, through: upper) ?? self.snapshot.runs.map { 0..<$0.rows.count }
+        return limits
+    }
+
+    /// Returns the positions in each run that can satisfy the bounds, and that are among the first rows if those are given.
+    private func ranges(_ bounds: [ColumnBound], first: FirstRows? = nil) -> [Range<Int>] {
+        let limits = self.limits(bounds)
+        guard let ranges = self.snapshot.ranges(from: limits.lower, through: limits.upper) else {
+            return self.snapshot.runs.map { 0..<$0.rows.count }
+        }
+        guard let first, let page = KeyPage(first, key: self.keyColumns, bounds, limits) else { return ranges }
+        return page.narrowing(ranges, of: self.snapshot)
     }
 
     package func splits(for request: ScanRequest) -> [TableSplit] {
         let rowBytes = self.snapshot.layout.rowBytes
-        return self.ranges(request.bounds).enumerated().flatMap { run, range in
+        return self.ranges(request.bounds, first: request.firstRows).enumerated().flatMap { run, range in
             stride(from: range.lowerBound, to: range.upperBound, by: Self.splitRowCount).map { start in
                 let count = min(Self.splitRowCount, range.upperBound - start)
                 let offset = Int64(run << Self.positionBits + start)
@@ -142,6 +153,7 @@ package final class ViewTable: KeyedTable {
         private func openPage() -> Bool {
             let (index, first) = self.unread.lowerBound.quotientAndRemainder(dividingBy: ColumnBatch.rowLimit)
             let page = self.snapshot.runs[self.run].pages[index]
+            self.snapshot.runs[self.run].noteScan(of: page.count)
             let (base, positions) = (self.unread.lowerBound - first, self.unread.prefix(page.count - first))
             (self.page, self.unread) = (page.rows, positions.upperBound..<self.unread.upperBound)
             let deletions = self.snapshot.deletions[self.run].map { list in

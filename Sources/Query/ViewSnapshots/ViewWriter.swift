@@ -2,39 +2,31 @@ package import Columns
 
 /// The state of a view's job, which turns changes into runs and tracks the runs that checkpoints have stored.
 package struct ViewWriter {
-    /// The size at which changes are sorted without waiting for a checkpoint.
-    private static let unsortedBytesLimit = 64 << 20
-
-    /// The size below which a run is always merged with the newer ones.
-    private static let runBytesMinimum = 64 << 10
-
     /// The rows as of the last call of ``commit(mergesAll:)``.
     package private(set) var snapshot: ViewSnapshot
 
     /// The timestamp column without NULLs by which rows expire, and the earliest value that is kept.
     package var expiry: (fields: [Field], column: Int, cutoff: Int64)?
 
-    private var layout: ViewLayout
     private let limit: (bytes: Int64, error: QueryError)
-    private var runs: [ViewRun] = []
-    private var unsorted: UnsortedRows
+    private var rows: SortedRuns
     private var stored: [ViewPiece] = []
     private var frozen: [ViewPiece] = []
     private var restored: [(name: String, decoder: RunDecoder)] = []
 
     /// Creates an empty view, which throws `error` when its rows exceed `limitBytes`.
-    package init(_ layout: ViewLayout, limitBytes: Int64, error: QueryError) throws(QueryError) {
-        (self.layout, self.limit, self.unsorted) = (layout, (limitBytes, error), UnsortedRows(layout))
-        self.snapshot = try ViewSnapshot(layout, runs: [])
+    package init(_ layout: ViewLayout, in space: RunSpace, limitBytes: Int64, error: QueryError) throws(QueryError) {
+        (self.limit, self.rows) = ((limitBytes, error), SortedRuns(layout, in: space))
+        self.snapshot = try ViewSnapshot(layout, runs: [], in: space)
     }
 
-    package var memoryBytes: Int { self.runs.reduce(self.unsorted.byteCount) { $0 + $1.memoryBytes } }
+    package var memoryBytes: Int { self.rows.memoryBytes }
+    package var diskBytes: Int { self.rows.runs.reduce(0) { $0 + $1.byteCount - $1.memoryBytes } }
 
     package mutating func add(_ changes: ChangeBatch) throws(QueryError) {
-        self.unsorted.append(changes)
-        guard self.unsorted.byteCount >= Self.unsortedBytesLimit else { return }
+        guard self.rows.add(changes) else { return }
         try self.retractExpiredRows()
-        self.sort(mergesAll: false)
+        try self.rows.sort()
         // Between checkpoints, new rows can arrive before the retractions of the rows that they replace.
         try self.checkSize(factor: 2)
     }
@@ -42,36 +34,41 @@ package struct ViewWriter {
     /// Updates ``snapshot`` with all changes so far.
     package mutating func commit(mergesAll: Bool = false) throws(QueryError) {
         try self.retractExpiredRows()
-        self.sort(mergesAll: mergesAll)
+        try self.rows.sort(mergesAll: mergesAll)
         try self.checkSize(factor: 1)
-        self.snapshot = try ViewSnapshot(self.layout, runs: self.runs, after: self.snapshot)
+        try self.updateSnapshot()
+    }
+
+    /// Moves the largest runs to the disk until the rest fit in a space whose limit has been lowered.
+    package mutating func shrink() throws(QueryError) {
+        let (layout, space) = (self.rows.layout, self.rows.space)
+        var excess = space.usedBytes - space.limitBytes
+        for (index, old) in self.rows.runs.enumerated() where excess > 0 && old.memoryBytes > RunSpace.smallBytes {
+            let new = try ViewRun.merging([old], layout, in: space)
+            excess -= old.memoryBytes - new.memoryBytes
+            self.rows.runs[index] = new
+            // The copy has the same pages, so a checkpoint need not write it again.
+            for piece in self.stored.indices where self.stored[piece].run === old { self.stored[piece].run = new }
+            for piece in self.frozen.indices where self.frozen[piece].run === old { self.frozen[piece].run = new }
+            let runs = self.snapshot.runs.map { $0 === old ? new : $0 }
+            self.snapshot = try ViewSnapshot(layout, runs: runs, in: space, after: self.snapshot)
+        }
+    }
+
+    private mutating func updateSnapshot() throws(QueryError) {
+        let (layout, runs, space) = (self.rows.layout, self.rows.runs, self.rows.space)
+        self.snapshot = try ViewSnapshot(layout, runs: runs, in: space, after: self.snapshot)
     }
 
     private func checkSize(factor: Int64) throws(QueryError) {
-        if self.runs.reduce(0, { $0 + $1.netBytes }) > factor * self.limit.bytes { throw self.limit.error }
+        if self.rows.runs.reduce(0, { $0 + $1.netBytes }) > factor * self.limit.bytes { throw self.limit.error }
     }
-
-    /// Adds a run, and merges the newest runs until each is at least twice as large as the next.
-    private mutating func sort(mergesAll: Bool) {
-        if !self.unsorted.isEmpty { self.push(exchange(&self.unsorted, with: UnsortedRows(self.layout)).sorted()) }
-        var (start, bytes) = (self.runs.count - 1, self.runs.last?.memoryBytes ?? 0)
-        while start > 0, mergesAll || self.runs[start - 1].memoryBytes < max(2 * bytes, Self.runBytesMinimum) {
-            start -= 1
-            bytes += self.runs[start].memoryBytes
-        }
-        guard start < self.runs.count - 1 else { return }
-        let merged = ViewRun(merging: Array(self.runs[start...]), self.layout)
-        self.runs.removeSubrange(start...)
-        self.push(merged)
-    }
-
-    private mutating func push(_ run: ViewRun) { if run.rows.count > 0 { self.runs.append(run) } }
 
     private mutating func retractExpiredRows() throws(QueryError) {
         guard let (fields, column, cutoff) = self.expiry else { return }
-        self.sort(mergesAll: false)
-        guard self.runs.contains(where: { $0.ranges[column]?.lowerBound ?? .max < cutoff }) else { return }
-        self.snapshot = try ViewSnapshot(self.layout, runs: self.runs, after: self.snapshot)
+        try self.rows.sort()
+        guard self.rows.runs.contains(where: { $0.ranges[column]?.lowerBound ?? .max < cutoff }) else { return }
+        try self.updateSnapshot()
         let bound = ColumnBound(field: column, lower: nil, upper: .int64(cutoff))
         let request = ScanRequest(columns: Array(fields.indices), bounds: [bound])
         let table = ViewTable("", fields, self.snapshot)
@@ -87,7 +84,8 @@ package struct ViewWriter {
                 let columns = try fields.indices.map { index throws(QueryError) in try reader.column(index, rows: rows)
                 }
                 let weights = Column(.int64, repeating: .int64(-1), count: rows.count)
-                self.unsorted.append(ChangeBatch(ColumnBatch(columns, count: rows.count), weights: weights))
+                let retractions = ChangeBatch(ColumnBatch(columns, count: rows.count), weights: weights)
+                if self.rows.add(retractions) { try self.rows.sort() }
             }
         }
     }
@@ -114,10 +112,12 @@ package struct ViewWriter {
     /// Reads a chunk of a checkpoint, whose pieces must arrive in their order.
     package mutating func restore(_ chunk: [UInt8], piece: String) throws(QueryError) {
         if let summary = ViewSummary(name: piece) {
-            self.layout = try ViewLayout(self.layout.storages, key: summary.key)
-            return self.unsorted = UnsortedRows(self.layout)
+            let layout = try ViewLayout(self.rows.layout.storages, key: summary.key)
+            return self.rows = SortedRuns(layout, in: self.rows.space)
         }
-        if self.restored.last?.name != piece { self.restored.append((piece, RunDecoder(self.layout))) }
+        if self.restored.last?.name != piece {
+            self.restored.append((piece, RunDecoder(self.rows.layout, in: self.rows.space)))
+        }
         try self.restored[self.restored.count - 1].decoder.append(chunk)
     }
 
@@ -126,12 +126,12 @@ package struct ViewWriter {
         keeping pieces: [(name: String, checkpoint: Int64, index: Int)]
     ) throws(QueryError) {
         for (name, decoder) in exchange(&self.restored, with: []) {
-            self.runs.append(try decoder.finish())
+            self.rows.runs.append(try decoder.finish())
             guard let piece = pieces.first(where: { $0.name == name }) else { continue }
             self.stored.append(
-                ViewPiece(name: name, checkpoint: piece.checkpoint, index: piece.index, run: self.runs.last)
+                ViewPiece(name: name, checkpoint: piece.checkpoint, index: piece.index, run: self.rows.runs.last)
             )
         }
-        self.snapshot = try ViewSnapshot(self.layout, runs: self.runs)
+        try self.updateSnapshot()
     }
 }

@@ -9,6 +9,7 @@ package import FluentSyntax
 internal import JobPlan
 internal import JobsCore
 internal import JobExecution
+internal import MemoryShare
 internal import Platform
 internal import QueryExecution
 internal import Storage
@@ -132,7 +133,11 @@ final class ProgramContext: Sendable {
     ///
     /// `own` is the limit specified in the job's definition, if any.
     func memoryBytes(_ own: Int64?) -> Int64 {
-        self.options.memoryBytes ?? own ?? Self.memoryStandardBytes * Int64(self.machineCount)
+        guard let explicit = self.options.memoryBytes ?? own else {
+            return AvailableMemory.jobBytes * Int64(self.machineCount)
+        }
+        MemoryShare.fix()
+        return explicit
     }
 
     /// The total number of threads in all processes.
@@ -147,9 +152,6 @@ final class ProgramContext: Sendable {
 
     /// The number of machines on which jobs run.
     private var machineCount: Int { self.options.cluster?.machineCount ?? 1 }
-
-    /// The default memory limit per machine: half of the available memory.
-    private static let memoryStandardBytes = max((AvailableMemory.bytes() ?? 2 << 30) / 2, 64 << 20)
 
     /// Returns the resource limits for processing one record of a job.
     ///

@@ -5,7 +5,7 @@ package struct SQLSettings: Sendable {
     /// The address for PostgreSQL clients, or nil to serve only HTTP clients and programs.
     package var address: NodeAddress?
 
-    /// The memory for snapshots and queries, or nil to use a quarter of the machine's memory.
+    /// The memory for snapshots and queries, or nil to use a quarter of the node's memory.
     package var memoryBytes: Int64?
     package var certificate: (chain: String, key: String)?
 

@@ -1,3 +1,5 @@
+internal import MemoryShare
+
 /// The pool of memory and scratch file space shared by all trees of a state store.
 @safe final class PagePool {
     /// The initial page split threshold, which applies while the index is small.
@@ -5,7 +7,8 @@
     private static var pageByteLimit: Int { 1 << 20 }
     private static var allocatorOverheadBytes: Int { 16 }
 
-    let budgetBytes: Int
+    /// The budget while the node has enough memory, which also determines the size of the pages.
+    private let plannedBytes: Int
     private let makeScratchFile: () throws -> any ScratchFile
     @exclusivity(unchecked) private(set) var log: ScratchLog?
 
@@ -35,15 +38,19 @@
     private let freePages: FreePages
 
     init(budgetBytes: Int, makeScratchFile: @escaping () throws -> any ScratchFile) {
-        self.budgetBytes = max(budgetBytes, 1024)
+        self.plannedBytes = max(budgetBytes, 1024)
         self.freePages = FreePages(budgetBytes: budgetBytes)
         self.makeScratchFile = makeScratchFile
     }
 
+    var budgetBytes: Int { MemoryShare.scaled(self.plannedBytes) }
+
     /// Whether pages must be evicted.
     ///
     /// Pages can always use an eighth of the budget, regardless of the size of the index.
-    var isFull: Bool { unsafe self.memoryBytes > self.budgetBytes && self.pageBytes > self.budgetBytes >> 3 }
+    var isFull: Bool { unsafe self.memoryBytes > self.budgetBytes && self.hasEvictablePages }
+
+    var hasEvictablePages: Bool { unsafe self.pageBytes > self.budgetBytes >> 3 }
 
     /// Records a change in the size of the index, and adjusts the page size.
     ///
@@ -52,7 +59,7 @@
     func addIndexBytes(_ byteCount: Int) {
         unsafe self.indexBytes += byteCount
         unsafe self.memoryBytes += byteCount
-        let doublings = unsafe min(max(self.indexBytes / (self.budgetBytes / 32) - 5, 0), 20)
+        let doublings = unsafe min(max(self.indexBytes / (self.plannedBytes / 32) - 5, 0), 20)
         unsafe self.splitBytes = self.fixedSplitBytes ?? min(Self.basePageBytes << doublings, Self.pageByteLimit)
     }
 

@@ -1,6 +1,7 @@
 package import ConnectorKit
 package import FluentSyntax
 package import JobPlan
+internal import MemoryShare
 internal import WireFormat
 
 /// The destination of the pairs that a map function emits: a pre-aggregation table, the shuffle or the sink.
@@ -44,7 +45,8 @@ package struct MapOutput: ~Copyable {
     var pairs = PairBuffer(directLimit: Self.drainCount - 1)
     private var aggregation: Aggregation
     private(set) var misfits: MisfitValues
-    private let tableBytesLimit: Int
+    private var tableBytesLimit: Int { MemoryShare.scaled(self.plannedTableBytes) }
+    private let plannedTableBytes: Int
     private var combiner: (any PairCombiner)?
     private var rows: RowOutput
     private var formatter: PairFormatter
@@ -122,14 +124,14 @@ package struct MapOutput: ~Copyable {
         case .aggregate(let columns, let tableBytes, let routing):
             self.kind = .aggregate
             self.aggregation = Aggregation(columns: columns)
-            self.tableBytesLimit = tableBytes
+            self.plannedTableBytes = tableBytes
             self.rows = RowOutput(routing: routing, batchBytes: batchBytes)
             self.formatter = PairFormatter(format: .text)
             self.writer = nil
         case .combine(let step, let routing):
             self.kind = .combine
             self.aggregation = Aggregation(columns: [.count])
-            self.tableBytesLimit = 0
+            self.plannedTableBytes = 0
             self.combiner = step.makePairCombiner()
             self.rows = RowOutput(routing: routing, batchBytes: batchBytes)
             self.formatter = PairFormatter(format: .text)
@@ -137,14 +139,14 @@ package struct MapOutput: ~Copyable {
         case .ship(let routing):
             self.kind = .ship
             self.aggregation = Aggregation(columns: [.count])
-            self.tableBytesLimit = 0
+            self.plannedTableBytes = 0
             self.rows = RowOutput(routing: routing, batchBytes: batchBytes)
             self.formatter = PairFormatter(format: .text)
             self.writer = nil
         case .write(let format, let writer):
             self.kind = .write
             self.aggregation = Aggregation(columns: [.count])
-            self.tableBytesLimit = 0
+            self.plannedTableBytes = 0
             self.rows = RowOutput(routing: noRouting, batchBytes: RecordBatch.headerBytes)
             self.formatter = PairFormatter(format: format, warnings: warnings)
             self.writer = writer

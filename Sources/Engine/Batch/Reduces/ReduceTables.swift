@@ -1,4 +1,5 @@
 internal import JobPlan
+internal import MemoryShare
 internal import WireFormat
 
 /// The receiving end of a shuffle, which holds the data received for each key in memory or in sorted runs.
@@ -13,7 +14,8 @@ struct ReduceTables: ~Copyable {
     let routing: Routing
     var aggregation: Aggregation
     var groups = GroupTable()
-    private let bytesLimit: Int
+    private var bytesLimit: Int { MemoryShare.scaled(self.plannedBytes) }
+    private let plannedBytes: Int
     private let store: any SpillStore
 
     /// The combiner that reduces the values of a key before they are spilled.
@@ -35,7 +37,7 @@ struct ReduceTables: ~Copyable {
         self.kind = kind
         self.combiner = combiner
         self.routing = routing
-        self.bytesLimit = bytesLimit
+        self.plannedBytes = bytesLimit
         self.store = store
         if case .aggregates(let columns) = kind {
             self.aggregation = Aggregation(columns: columns)

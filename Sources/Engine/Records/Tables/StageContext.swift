@@ -43,6 +43,12 @@ struct StageContext: ~Copyable {
         if origin?.place?.fieldNames.isEmpty == false { self.hasFields = true }
     }
 
+    mutating func replaceSplit(_ number: Int, _ origin: SplitOrigin?) {
+        self.origins[number] = origin
+        if origin?.place?.fieldNames.isEmpty == false { self.hasFields = true }
+        if self.placeSplit == number { self.placeSplit = -1 }
+    }
+
     /// Switches to the given split, and returns whether the fields derived from its path differ from the previous
     /// split's.
     @inline(__always)

@@ -113,6 +113,11 @@ package final class ExternalSourceStage: SourceStage {
         return self.clock.addSplit(latest: latest)
     }
 
+    package func replaceSplit(_ number: Int, named name: String, latest: Int64, origin: SplitOrigin?) {
+        self.splits[number] = SplitState(name: name)
+        self.clock.replaceSplit(number, latest: latest)
+    }
+
     package func splitName(_ number: Int) -> String { self.splits[number].name }
     package func skipRecords(before position: Int64, of split: Int) { self.splits[split].position = position }
     package func positionAfterLastRecord(of split: Int) -> Int64 { self.splits[split].position }

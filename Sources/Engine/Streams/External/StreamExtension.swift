@@ -133,6 +133,8 @@ package protocol ExternalOperator: AnyObject {
     func tick() throws(EngineError)
     /// Reports that the preceding `tick` came from the clock, so that ``StreamExtension/alignsTicks`` applies to it.
     func passClock()
+    /// Frees the memory above a limit that has been lowered, after `step` has returned false.
+    func shrink() throws(EngineError)
     /// Asks the operator to emit all pending output, before a checkpoint barrier or the end of the stream.
     func flush() throws(EngineError)
     /// Performs a bounded amount of work, and returns false if no work remains.

@@ -8,6 +8,8 @@ package import ConnectorKit
 /// Isolation: one worker thread.
 package protocol SourceStage: AnyObject {
     func addSplit(named name: String, latest: Int64, origin: SplitOrigin?, isOfMessages: Bool) -> Int
+    /// Gives the number of an idle split of messages to a new one.
+    func replaceSplit(_ number: Int, named name: String, latest: Int64, origin: SplitOrigin?)
     func splitName(_ number: Int) -> String
     func skipRecords(before position: Int64, of split: Int)
     func positionAfterLastRecord(of split: Int) -> Int64
@@ -44,6 +46,9 @@ package final class MapSourceStage: SourceStage {
 
     package func addSplit(named name: String, latest: Int64, origin: SplitOrigin?, isOfMessages: Bool) -> Int {
         self.stage.addSplit(named: name, latest: latest, origin: origin, isOfMessages: isOfMessages)
+    }
+    package func replaceSplit(_ number: Int, named name: String, latest: Int64, origin: SplitOrigin?) {
+        self.stage.replaceSplit(number, named: name, latest: latest, origin: origin)
     }
     package func splitName(_ number: Int) -> String { self.stage.splitName(number) }
     package func skipRecords(before position: Int64, of split: Int) {

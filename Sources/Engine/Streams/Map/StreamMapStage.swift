@@ -1,6 +1,7 @@
 package import ConnectorKit
 internal import FluentSyntax
 internal import JobPlan
+internal import MemoryShare
 internal import WireFormat
 
 /// The map stage of one stream subtask, which decodes, timestamps and maps records, and then pre-aggregates them by
@@ -107,6 +108,12 @@ package struct StreamMapStage: ~Copyable {
             isOfMessages ? self.messageDecoder : SplitDecoder(self.decode, place: origin?.place, warnings: warnings)
         )
         return self.clock.addSplit(latest: latest)
+    }
+
+    mutating func replaceSplit(_ number: Int, named name: String, latest: Int64, origin: SplitOrigin?) {
+        self.splitNames[number] = name
+        self.context.replaceSplit(number, origin)
+        self.clock.replaceSplit(number, latest: latest)
     }
 
     package func splitName(_ number: Int) -> String { self.splitNames[number] }
@@ -348,7 +355,7 @@ package struct StreamMapStage: ~Copyable {
         self.metrics.steps.sent += count
         self.machine.host.removeAll()
         self.pairTimes.removeAll(keepingCapacity: true)
-        guard self.tables.bytes > self.tableBytesLimit else { return }
+        guard self.tables.bytes > MemoryShare.scaled(self.tableBytesLimit) else { return }
         self.drain()
     }
 

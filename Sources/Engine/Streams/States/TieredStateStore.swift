@@ -1,3 +1,5 @@
+internal import MemoryShare
+
 /// A store for keyed state and timers that spills to disk when memory is full.
 ///
 /// While everything fits, it is simply a ``MemoryStateStore``. When the limit is first exceeded, all keys move to disk.
@@ -56,6 +58,24 @@ package struct TieredStateStore: ~Copyable, KeyedStateStore {
         try self.upper.evict(to: lower, leaving: spill.upperBytes / 8 * 7)
     }
 
+    /// Frees the memory above a limit that has been lowered.
+    mutating func shrink() throws(SpillError) {
+        guard let spill = self.spill, let lower = self.lower, self.upper.bytes > spill.upperBytes else {
+            return try self.relieve()
+        }
+        // An eviction alone would keep the capacity of the tables.
+        try self.upper.evict(to: lower, leaving: -1)
+        self.replaceUpper(spill)
+    }
+
+    private mutating func replaceUpper(_ spill: KeyedSpill) {
+        self.upper = MemoryStateStore(
+            expires: self.expires,
+            after: self.upper.nextSerial,
+            capacityBytes: spill.upperBytes
+        )
+    }
+
     private mutating func moveDown(_ spill: KeyedSpill) throws(SpillError) {
         let lower = ColdStates(
             try spill.tier.makeTable(memoryBytes: spill.lowerBytes),
@@ -63,11 +83,7 @@ package struct TieredStateStore: ~Copyable, KeyedStateStore {
             filterBytes: spill.filterBytes
         )
         try self.upper.writeChanges(to: lower)
-        self.upper = MemoryStateStore(
-            expires: self.expires,
-            after: self.upper.nextSerial,
-            capacityBytes: spill.upperBytes
-        )
+        self.replaceUpper(spill)
         self.lower = lower
     }
 
@@ -174,16 +190,24 @@ package struct TieredStateStore: ~Copyable, KeyedStateStore {
     }
 }
 
+extension ProcessStage where Store == TieredStateStore {
+    /// Frees the memory above a limit that has been lowered; the stage must be between two batches.
+    package mutating func shrink() throws(EngineError) {
+        try self.spilling { store throws(SpillError) in try store.shrink() }
+    }
+}
+
 /// The spill destination and memory limit of a keyed stage.
 package struct KeyedSpill: Sendable {
     let tier: any ColdTier
 
     /// The memory limit in bytes for the states and timers of one subtask.
-    let bytesLimit: Int
+    var bytesLimit: Int { MemoryShare.scaled(self.plannedBytes) }
+    private let plannedBytes: Int
 
     package init(_ tier: any ColdTier, bytesLimit: Int) {
         self.tier = tier
-        self.bytesLimit = bytesLimit
+        self.plannedBytes = bytesLimit
     }
 
     /// The portion of the memory limit used to cache recently used keys after spilling has started.

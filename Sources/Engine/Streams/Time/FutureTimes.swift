@@ -61,6 +61,8 @@ package struct FutureTimes: Sendable {
         if self.isRecent(latest) { self.endedAtPresent = true }
     }
 
+    mutating func replaceSplit(_ split: Int, latest: Int64) { self.runs[split] = Run(anchor: latest) }
+
     /// Returns the latest time that immediately advances a split with the given event time.
     func limit(after latest: Int64) -> Int64 { latest > self.present && !self.isLive ? .max : self.present }
 

@@ -103,6 +103,14 @@ package struct WatermarkTracker: Sendable {
         return self.splits.count - 1
     }
 
+    /// Gives the index of an idle split to a new one.
+    package mutating func replaceSplit(_ split: Int, latest: Int64) {
+        self.settleTimes()
+        self.splits[split].latest = latest > self.horizon ? Self.none : latest
+        self.future.replaceSplit(split, latest: self.splits[split].latest)
+        self.setActive(split)
+    }
+
     /// Returns the highest event time observed in the given split.
     package func latest(of split: Int) -> Int64 { self.splits[split].latest }
 

@@ -1,3 +1,5 @@
+internal import MemoryShare
+
 /// The spill destination and memory limit for windows.
 package struct StateSpill: Sendable {
     let store: any SpillStore
@@ -6,11 +8,12 @@ package struct StateSpill: Sendable {
     ///
     /// The limit can be exceeded during a checkpoint, because the tables that the checkpoint is not reading may always
     /// use a quarter of it.
-    let bytesLimit: Int
+    var bytesLimit: Int { MemoryShare.scaled(self.plannedBytes) }
+    let plannedBytes: Int
 
     package init(_ store: any SpillStore, bytesLimit: Int) {
         self.store = store
-        self.bytesLimit = bytesLimit
+        self.plannedBytes = bytesLimit
     }
 }
 
@@ -29,10 +32,10 @@ package struct StateSpills: Hashable, Sendable {
 /// a time.
 extension SlicedWindows {
     /// Spills slices, largest first, if the tables exceed the memory limit or would do so by growing.
-    mutating func spillIfLarge() throws(EngineError) {
+    mutating func spillIfLarge(isForced: Bool = false) throws(EngineError) {
         guard let spill = self.spill else { return }
         // Check only occasionally, since there may be hundreds of slices and each batch changes only a few.
-        guard self.takenBytes >= spill.bytesLimit / Self.checksPerLimit else { return }
+        guard isForced || self.takenBytes >= spill.bytesLimit / Self.checksPerLimit else { return }
         self.takenBytes = 0
         let metrics = self.slices.metrics
         let lent = metrics.bytes - metrics.bytesToSpill

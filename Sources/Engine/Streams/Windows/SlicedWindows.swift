@@ -98,7 +98,7 @@ struct SlicedWindows: ~Copyable {
     /// Whether small slices are kept as packed rows, which are never spilled.
     ///
     /// This is off for very small memory limits.
-    private var packs: Bool { self.spill.map { $0.bytesLimit >= Self.spilledBytesLeast } ?? true }
+    private var packs: Bool { self.spill.map { $0.plannedBytes >= Self.spilledBytesLeast } ?? true }
 
     /// The memory use in bytes.
     var bytes: Int { self.slices.metrics.bytes + (self.rolls ? self.rolling.bytes : 0) }

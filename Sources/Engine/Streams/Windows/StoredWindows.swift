@@ -81,6 +81,8 @@ final class StoredWindows {
         }
     }
 
+    func shrink() throws(EngineError) { try self.spilling { store throws(SpillError) in try store.shrink() } }
+
     private func spilling<Result>(
         _ body: (inout TieredStateStore) throws(SpillError) -> Result
     ) throws(EngineError) -> Result {

@@ -133,6 +133,13 @@ extension WindowStage {
 
     private static var keysPerTidying: Int { 1_024 }
 
+    /// Frees the memory above a limit that has been lowered; the stage must not be firing a window.
+    package mutating func shrink() throws(EngineError) {
+        guard !self.isRestoring else { return }
+        guard self.isKeyed else { return try self.sliced.spillIfLarge(isForced: true) }
+        if let stored = self.stored { try stored.shrink() } else { try self.spillIfLarge() }
+    }
+
     /// The name of the piece that holds all state other than slices and per-key windows.
     static var restName: String { "windows" }
 

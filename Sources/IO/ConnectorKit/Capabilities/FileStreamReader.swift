@@ -13,4 +13,7 @@ package protocol FileStreamReader: CapableReader {
 
     /// Whether the source has no file yet or an empty one, which becomes a split only when it is written.
     var expectsSplit: Bool { get }
+
+    /// Removes retired splits, given in ascending order, between two blocks; the later splits move up.
+    func remove(_ splits: [Int])
 }

@@ -34,6 +34,14 @@ package struct SourceCapabilities: Sendable {
     /// Whether the source decodes a binary format itself, so that its positions are not offsets in a text file.
     package var decodesRecords = false
 
+    /// Whether each split of the stream is a file or an object, most of which never change again.
+    package var followsFiles = false
+
+    /// Returns the splits that no longer exist and that a checkpoint names as finished, and then forgets them.
+    ///
+    /// The function's argument lists the checkpoint's names, and is called only if there are candidates.
+    package var takeExpired: (@Sendable (_ checkpointed: () -> [String]) -> [(name: String, checkpointName: String)])?
+
     /// Returns the decoded record at a position of a resource, together with its 1-based row number.
     package var findRecord: (@Sendable (Int64, String) throws(ConnectorError) -> (row: Int64, text: [UInt8])?)?
 

@@ -7,6 +7,7 @@ import CoreTypes
 import Credentials
 import HTTPCalls
 import HTTPCore
+import JobManagement
 import JobsCore
 import PathCalls
 import Platform
@@ -70,7 +71,17 @@ struct NodeCommand: ToolCommand {
 
     @Option(
         help: ArgumentHelp(
-            "The memory for the queries of SQL clients and the views that they read. (default: a quarter of the machine)",
+            "The memory that the node, its workers and its SQL process share. (default: the limit of its control "
+                + "group, or the available memory)",
+            valueName: "size"
+        ),
+        transform: OptionValue.memory
+    )
+    var memory: Int64?
+
+    @Option(
+        help: ArgumentHelp(
+            "The memory for the queries of SQL clients and the views that they read. (default: a quarter of --memory)",
             valueName: "size"
         ),
         transform: OptionValue.memory
@@ -207,6 +218,11 @@ struct NodeCommand: ToolCommand {
         guard (1...Self.slotsLimit).contains(self.slots) else {
             throw ValidationError("cannot use --slots \(self.slots): it must be from 1 to \(Self.slotsLimit)")
         }
+        if let memory, memory < Self.memoryMinimum || self.sqlMemory ?? 0 > memory {
+            throw ValidationError(
+                "--memory must be at least \(Self.memoryMinimum >> 20) MiB, and at least --sql-memory"
+            )
+        }
         do { _ = try NodeLabels(self.label) } catch { throw ValidationError("\(error)") }
         do { _ = try HostPolicy(self.allowHosts.joined(separator: ",")) } catch {
             throw ValidationError("cannot use --allow-hosts: \(error)")
@@ -215,6 +231,9 @@ struct NodeCommand: ToolCommand {
             throw ValidationError("cannot use --voters \(self.voters): it must be 1, 3, 5 or 7")
         }
     }
+
+    /// The smallest budget, in which a node, its SQL process and a worker fit.
+    private static let memoryMinimum: Int64 = 128 << 20
 
     /// The runtime configuration, which makes this build's connectors available to programs.
     static var runtime: RuntimeConfiguration {
@@ -232,6 +251,7 @@ struct NodeCommand: ToolCommand {
     private var guardedPaths: [String] {
         let names = [
             "credentials", "eventual", "groups", "metadata", "streams", "identity.json", "lock", "store-relay",
+            MemoryBoard.fileName,
         ]
         let state = names.map { "\(self.data)/\($0)" }
         let files = [self.httpKey, self.httpTokens, self.config, self.formation.clusterSecret].compactMap(\.self)
@@ -240,6 +260,7 @@ struct NodeCommand: ToolCommand {
 
     func perform(_ console: Console) -> CommandStatus {
         GuardedPaths.add(self.guardedPaths)
+        AvailableMemory.setBudget(self.memory)
         ConnectorCatalog.protectCredentials(lending: self.lendS3Credentials)
         OutboundClient.restrictProcess(to: self.allowHosts.joined(separator: ","))
         guard let listen = NodeAddress(self.listen), let http = NodeAddress(self.httpAddress) else { return .refused }

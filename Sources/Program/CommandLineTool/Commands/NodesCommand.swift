@@ -2,6 +2,9 @@ import APIClient
 import ArgumentParser
 import ClusterService
 import ControlAPI
+import CoreTypes
+import JobManagement
+import JobsCore
 
 /// `weir nodes`, which lists the members of a cluster.
 struct NodesCommand: ToolCommand {
@@ -19,6 +22,9 @@ struct NodesCommand: ToolCommand {
     )
     var remove: UInt32?
 
+    @Flag(help: "Show which processes and jobs hold the memory of each node.")
+    var memory = false
+
     @OptionGroup var watching: WatchOptions
     @OptionGroup var options: ServerOptions
 
@@ -29,11 +35,28 @@ struct NodesCommand: ToolCommand {
             if self.options.json, !self.watching.watch { return .done }
         }
         return self.watching.show(console) {
-            switch self.options.ask(.get, "/v1/nodes", as: NodeStatus.self, console) {
+            guard !self.memory else {
+                return switch self.options.ask(.get, "/v1/load", as: LoadDocument.self, console) {
+                case .failure(let problem): .init(problem)
+                case .success(let loads): .init(self.options.json ? nil : MarkedText(Self.holders(loads)))
+                }
+            }
+            return switch self.options.ask(.get, "/v1/nodes", as: NodeStatus.self, console) {
             case .failure(let problem): .init(problem)
             case .success(let status): .init(self.options.json ? nil : MarkedText(Self.table(status)))
             }
         }
+    }
+
+    private static func holders(_ loads: LoadDocument) -> String {
+        let rows = loads.nodes.flatMap { node -> [[String]] in
+            guard let memory = node.load.memory else { return [] }
+            let total = NodeMemory.Holder(name: "total", usedBytes: memory.usedBytes, shareBytes: memory.budgetBytes)
+            return ([total] + memory.holders).map {
+                [String(node.node), $0.name, Quantity.memory($0.usedBytes), $0.shareBytes.map(Quantity.memory) ?? "-"]
+            }
+        }
+        return TextTable.text([["NODE", "HOLDER", "USED", "LIMIT"]] + rows)
     }
 
     static func table(_ status: NodeStatus) -> String {

@@ -100,8 +100,8 @@ struct VerifyCommand: ToolCommand {
 
     private static func verifier(of place: String, _ server: ServerOptions, _ options: QueryOptions) -> StreamVerifier {
         guard ServerOptions.isJob(place) else { return StreamVerifier(directory: place, options: options) }
-        let blob: @Sendable (String, Int) throws -> [UInt8] = { file, byteCount in
-            try stride(from: 0, to: byteCount, by: BlobDocument.bytesLimit).flatMap {
+        let blob: @Sendable (String, Range<Int>) throws -> [UInt8] = { file, range in
+            try stride(from: range.lowerBound, to: range.upperBound, by: BlobDocument.bytesLimit).flatMap {
                 try server.reply(.get, "/v1/jobs/\(place)/blobs/\(file)?offset=\($0)", as: BlobDocument.self).0.bytes
             }
         }

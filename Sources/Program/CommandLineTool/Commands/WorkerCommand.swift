@@ -1,3 +1,4 @@
+import JobManagement
 import StreamingSQL
 import ArgumentParser
 import ConnectorCatalog
@@ -53,6 +54,12 @@ struct WorkerCommand: ToolCommand {
     @Option(help: ArgumentHelp("The directory in which to store output for other workers.", valueName: "dir"))
     var outputs: String?
 
+    @Option(help: "The position at which the worker's node publishes the worker's share of its memory.")
+    var memorySeat: Int?
+
+    @Flag(help: "Write checkpoints that the previous release can read.")
+    var mixedCluster = false
+
     func validate() throws {
         guard self.place >= 0, self.incarnation >= 1 else {
             throw ValidationError("--place must be at least 0, and --life at least 1")
@@ -75,6 +82,8 @@ struct WorkerCommand: ToolCommand {
         guard let token = self.token ?? Self.inheritedToken else { return .refused }
         ProcessRank.preferForOutOfMemoryKill()
         ProcessRank.takePriorityOfParent()
+        if self.mixedCluster { CheckpointFormats.restrict() }
+        if let memorySeat, let credentials { MemoryBoard.follow(seat: memorySeat, in: credentials) }
         let security: NodeTLS?
         do {
             security = try self.credentials.flatMap { directory throws(PeerRefusal) in

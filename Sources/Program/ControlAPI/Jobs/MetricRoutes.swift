@@ -19,15 +19,6 @@ struct MetricRoutes {
 
     private struct History: Encodable { let series: [MetricSeries] }
 
-    private struct Loads: Encodable {
-        struct Node: Encodable {
-            let node: UInt32
-            let load: NodeLoad
-        }
-
-        let nodes: [Node]
-    }
-
     func add(to router: Router<some RequestContext>) {
         router.get("/v1/jobs/:id/program") { _, context in
             let job = try await self.job(try context.parameters.require("id"))
@@ -39,8 +30,7 @@ struct MetricRoutes {
             return try Response.json(History(series: await JobsClient(self.node).history(of: job)))
         }
         router.get("/v1/load") { _, _ in
-            let loads = await JobsClient(self.node).loads()
-            return try Response.json(Loads(nodes: loads.map { Loads.Node(node: $0.node, load: $0.load) }))
+            try Response.json(LoadDocument(await JobsClient(self.node).loads()))
         }
     }
 

@@ -175,12 +175,33 @@ export function nodesView() {
     h("section", { key: "nodes", class: "panel scroller" }, h("table", { class: "nodes" },
       headings("Node", "State", "Roles", "Slots", "Load", "Free memory", "Address", "HTTP", "Labels"),
       h("tbody", {}, cluster.nodes.map((node) => nodeRow(node, cluster))))),
+    memorySection(),
     h("section", { key: "groups", class: "panel scroller" },
       h("h2", {}, "Raft groups", h("small", {}, `with a replica on node ${cluster.node}`)),
       h("table", { class: "groups" },
         headings("Group", "Leader", "Voters", "Term", "Committed", "Applied"),
         h("tbody", {}, cluster.groups.map(groupRow)))),
   ];
+}
+
+/** Lists the processes and jobs that hold the memory of each node, the largest first. */
+function memorySection() {
+  const nodes = [...(known.loads ?? [])].filter(([, load]) => load.memory);
+  if (!nodes.length) return null;
+  const row = (node, name, used, limit) => h("tr", { key: `${node} ${name}` },
+    h("th", { scope: "row" }, String(node)),
+    h("td", {}, name.startsWith("job-") ? h("a", { href: `#/jobs/${encodeURIComponent(name)}` }, name) : name),
+    h("td", {}, bytes(used)),
+    h("td", {}, limit === undefined ? "–" : bytes(limit)));
+  return h("section", { key: "memory", class: "panel scroller" },
+    h("h2", {}, "Memory"),
+    h("table", { class: "memory" },
+      headings("Node", "Holder", "Used", "Limit"),
+      h("tbody", {}, nodes.flatMap(([node, { memory }]) => [
+        row(node, "total", memory.usedBytes, memory.budgetBytes),
+        ...[...memory.holders].sort((one, other) => other.usedBytes - one.usedBytes)
+          .map((holder) => row(node, holder.name, holder.usedBytes, holder.shareBytes)),
+      ]))));
 }
 
 const headings = (...names) => h("thead", {}, h("tr", {}, names.map((name) => h("th", { scope: "col" }, name))));

@@ -1,4 +1,5 @@
 package import Columns
+internal import MemoryShare
 internal import Synchronization
 
 /// The resources available to a subtask's operators.
@@ -31,8 +32,9 @@ package struct OperatorContext: Sendable {
 /// for its last operator. These allowances are always available, so a full pool never blocks progress.
 package final class MemoryBudget: Sendable {
     /// The size of the pool, which is half of the limit.
-    package let poolBytes: Int
-    package let operatorBytes: Int
+    package var poolBytes: Int { MemoryShare.scaled(self.planned.poolBytes) }
+    package var operatorBytes: Int { MemoryShare.scaled(self.planned.operatorBytes) }
+    private let planned: (poolBytes: Int, operatorBytes: Int)
     private let reserved = Atomic<Int>(0)
 
     /// Divides a memory limit among `threadCount` threads.
@@ -40,8 +42,8 @@ package final class MemoryBudget: Sendable {
     /// `tableBytes` caps the pool and each allowance, so that tests can force spilling. An operator always accepts one
     /// batch, however small its allowance is.
     package init(limitBytes: Int, threadCount: Int, tableBytes: Int? = nil) {
-        self.poolBytes = min(limitBytes / 2, tableBytes ?? .max)
-        self.operatorBytes = min(limitBytes / (6 * max(threadCount, 1)), tableBytes ?? .max)
+        let cap = tableBytes ?? .max
+        self.planned = (min(limitBytes / 2, cap), min(limitBytes / (6 * max(threadCount, 1)), cap))
     }
 
     /// Reserves memory from the pool, or returns false if too little is left.

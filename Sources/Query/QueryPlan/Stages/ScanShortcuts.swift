@@ -93,6 +93,7 @@ extension StagePlanner {
                 scan.filters.allSatisfy(\.isPure)
             {
                 scan.shortcuts.top = Self.top(keys, count: count, at: index, lineage)
+                if lineage.keepsRows { scan.request.firstRows = Self.firstRows(of: scan) }
             } else if case .partialAggregate(let aggregate) = step, self.options.uses(.statistics) {
                 scan.shortcuts.aggregate = Self.aggregate(aggregate, at: index, lineage)
             }
@@ -119,6 +120,19 @@ extension StagePlanner {
         guard !known.isEmpty, lineage.isPure else { return nil }
         let hasAllKeys = known.count == keys.count
         return .init(operatorIndex: index, count: count, keys: known, positions: positions, hasAllKeys: hasAllKeys)
+    }
+
+    /// Returns the rows that a scan's `top` operator can keep, if the bounds of the scan express all of its conditions.
+    private static func firstRows(of scan: ScanStep) -> FirstRows? {
+        guard let top = scan.shortcuts.top, scan.keyFilters.isEmpty, scan.request.bounds.count == scan.filters.count,
+            scan.filters.allSatisfy({ $0.columnComparison != nil })
+        else { return nil }
+        let isDescending = top.keys[0].isDescending
+        let keys = top.keys.prefix {
+            $0.expression.columnID != nil && $0.isDescending == isDescending && $0.areNullsFirst == isDescending
+        }
+        let fields = keys.compactMap(\.expression.columnID).map { scan.request.columns[$0] }
+        return fields.isEmpty ? nil : FirstRows(fields: fields, isDescending: isDescending, count: top.count)
     }
 
     private static func aggregate(

@@ -1,4 +1,5 @@
 internal import Columns
+internal import MemoryShare
 internal import QueryEngine
 
 /// A queue that buffers the output of a batch operator, which cannot be paused, and spills to disk if it exceeds its
@@ -31,7 +32,7 @@ final class BatchQueue: BatchConsumer {
 
     func consume(_ batch: ColumnBatch) throws(QueryError) {
         guard batch.count > 0 else { return }
-        if self.byteCount > self.limitBytes {
+        if self.byteCount > MemoryShare.scaled(self.limitBytes) {
             self.spilled.append(try HeldRows(self.storages, batches: self.batches).spilled(self.context))
             (self.batches, self.byteCount) = ([], 0)
         }

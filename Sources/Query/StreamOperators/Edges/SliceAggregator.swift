@@ -1,4 +1,5 @@
 internal import Columns
+internal import MemoryShare
 internal import QueryEngine
 
 /// The partial phase of a window aggregation, which pre-aggregates rows by time slice and key before they are shuffled.
@@ -71,7 +72,9 @@ final class SliceAggregator {
         for rows in try self.evaluator.evaluate(batch, slices: slices) {
             if isBypassed { self.singles.append(self.layout.widened(rows)) } else { try self.merge(rows) }
         }
-        if self.byteCount > self.limitBytes || self.tables.count >= Self.tableCountLimit { self.flush() }
+        if self.byteCount > MemoryShare.scaled(self.limitBytes) || self.tables.count >= Self.tableCountLimit {
+            self.flush()
+        }
     }
 
     func advance(to watermark: Int64) {

@@ -7,7 +7,7 @@ internal import StreamQuery
 ///
 /// Its methods take `Bytes` and throw `QueryError`. Returned bytes have the same lifetime as in the underlying store,
 /// and are not followed by padding.
-final class OperatorState {
+final class OperatorState: MemoryHolder {
     /// The number of keys whose memory is prefetched at once.
     static var prefetchCount: Int { 32 }
 
@@ -43,6 +43,11 @@ final class OperatorState {
             expiresKeys: timeToLive != nil,
             makeScratchFile: context.makeScratchFile
         )
+        context.holders.add(self)
+    }
+
+    func shrink() throws(QueryError) {
+        do { try self.store.shrink() } catch { throw .init(error) }
     }
 
     var metrics: OperatorMetrics {

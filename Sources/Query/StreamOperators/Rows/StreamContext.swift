@@ -1,4 +1,5 @@
 package import Columns
+internal import MemoryShare
 package import QueryEngine
 package import RowState
 
@@ -9,6 +10,12 @@ package struct StreamContext {
 
     /// The memory limit for the operator's state and buffers, above which it spills to disk.
     package var memoryBytes: Int
+
+    /// The part of the limit that the node grants now, which never applies to the size of a record or a partition.
+    var currentBytes: Int { MemoryShare.scaled(self.memoryBytes) }
+
+    /// The parts of the operator's state that can spill while it is idle.
+    package let holders = MemoryHolders()
 
     /// The context for any batch operators, such as a sort, that this operator uses internally.
     package var batch: OperatorContext
@@ -41,4 +48,23 @@ package struct StreamContext {
 
     /// Returns whether this subtask owns the keys with the given hash.
     func owns(_ hash: UInt64) -> Bool { KeyGroups.owner(of: hash, parallelism: self.parallelism) == self.subtask }
+}
+
+/// A part of an operator's state that can spill.
+package protocol MemoryHolder: AnyObject {
+    /// Frees the memory above a limit that has been lowered.
+    func shrink() throws(QueryError)
+}
+
+/// The holders of one operator.
+package final class MemoryHolders {
+    private struct Entry { weak var holder: (any MemoryHolder)? }
+
+    private var entries: [Entry] = []
+
+    package func add(_ holder: any MemoryHolder) {
+        self.entries = self.entries.filter { $0.holder != nil } + [Entry(holder: holder)]
+    }
+
+    package func shrink() throws(QueryError) { for entry in self.entries { try entry.holder?.shrink() } }
 }

@@ -96,7 +96,7 @@ final class NetChangeSink: StatelessOperator {
     }
 
     private func limitMemory() throws(QueryError) {
-        guard self.contentBytes > min(self.context.memoryBytes / 4, 1 << 30) else { return }
+        guard self.contentBytes > min(self.context.currentBytes / 4, 1 << 30) else { return }
         let live = self.sums.indices.filter { self.sums[$0].weight != 0 }
         guard 2 * live.count <= self.sums.count else { return try self.spill(live) }
         var table = KeyTable()
@@ -127,7 +127,8 @@ final class NetChangeSink: StatelessOperator {
     private func spill(_ live: [Int]) throws(QueryError) {
         let schema = SortSchema(storages: [.bytes, .int64, .int64], keys: [0], orders: [KeyOrder()])
         let sort =
-            self.sort ?? ExternalSort(schema, allowanceBytes: self.context.memoryBytes / 2, context: self.context.batch)
+            self.sort
+            ?? ExternalSort(schema, allowanceBytes: self.context.currentBytes / 2, context: self.context.batch)
         self.sort = sort
         for start in stride(from: 0, to: live.count, by: ColumnBatch.rowLimit) {
             let numbers = live[start..<min(start + ColumnBatch.rowLimit, live.count)]

@@ -78,13 +78,13 @@ struct StoredColumns {
 
 extension StreamContext {
     /// The buffer size in bytes at which an operator applies its buffered changes.
-    var bufferBytes: Int { min(self.memoryBytes / 8, 8 << 20) }
+    var bufferBytes: Int { min(self.currentBytes / 8, 8 << 20) }
 
     /// The buffer size for distinct values, which is larger so that each page receives several values at a time.
-    var distinctBufferBytes: Int { min(self.memoryBytes / 8, 32 << 20) }
+    var distinctBufferBytes: Int { min(self.currentBytes / 8, 32 << 20) }
 
     /// The buffer size of an aggregate with ``hasLargeBuffers``, which holds about two million groups.
-    var largeBufferBytes: Int { min(self.memoryBytes / 8, 256 << 20) }
+    var largeBufferBytes: Int { min(self.currentBytes / 8, 256 << 20) }
 
     /// The memory reserved for a buffer of ``bufferBytes``, including spare capacity.
     var reservedBytes: Int { 2 * self.bufferBytes }

@@ -63,7 +63,7 @@ package final class ReplicatedCatalog: CatalogStore {
         return self.cache.withLock { $0.state } ?? known
     }
 
-    package func latest() throws(QueryError) -> CatalogState { try self.load().state }
+    package func latest() throws(QueryError) -> CatalogState { try self.load(needsHead: false).state }
 
     @discardableResult
     package func update(_ change: (inout CatalogState) throws(QueryError) -> Void) throws(QueryError) -> CatalogState {
@@ -111,12 +111,12 @@ package final class ReplicatedCatalog: CatalogStore {
         }
     }
 
-    private func load() throws(QueryError) -> Loaded {
+    private func load(needsHead: Bool = true) throws(QueryError) -> Loaded {
         do {
             // This read is outside the lock, so that threads do not queue while there is no leader.
             let (now, head) = (self.log.now, try self.readHead())
             if let state = self.cache.withLock({ $0.state }), state.version == head?.version ?? 0 {
-                return (state, CatalogHead(head?.value))
+                return (state, CatalogHead(needsHead ? head?.value : nil))
             }
             return try self.loading.withLock { _ in
                 let loaded = try self.read(after: self.cache.withLock { $0.state })

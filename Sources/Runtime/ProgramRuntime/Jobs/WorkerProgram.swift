@@ -7,6 +7,7 @@ internal import EventualService
 package import FluentSyntax
 internal import JobPlan
 internal import JobExecution
+internal import MemoryShare
 internal import Platform
 internal import QueryExecution
 internal import Storage
@@ -47,6 +48,13 @@ package struct WorkerProgram: Sendable {
         guard let definition = try job?.definition(in: program, parameters: description.parameters) else {
             throw WorkerRefusal(reason: "no job was specified")
         }
+        let explicitBytes =
+            switch definition {
+            case .job(let job): job.memoryBytes
+            case .stream(let stream, _): stream.settings.memoryBytes
+            case .dataflow(let dataflow): dataflow.settings.memoryBytes
+            }
+        if explicitBytes != nil { MemoryShare.fix() }
         do {
             return switch definition {
             case .job(let job): .job(try self.prepare(job, description, source))

@@ -80,7 +80,7 @@ package final class SQLHost: Sendable {
         link: ProcessLink,
         log: @escaping @Sendable (String) -> Void
     ) throws {
-        let memoryBytes = setup.memoryBytes ?? (AvailableMemory.bytes() ?? 2 << 30) / 4
+        let memoryBytes = setup.memoryBytes ?? AvailableMemory.budgetBytes / 4
         let store = RelayedDataLog { link.send(.store, $0, receive: $1) }
         let catalog = ReplicatedCatalog(store)
         let views = try ViewReaders(

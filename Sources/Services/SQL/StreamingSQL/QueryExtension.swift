@@ -128,6 +128,7 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
             return QueryStageOperator(
                 stage,
                 try self.makeOperation(of: stage, context),
+                holders: context.holders,
                 ports: ports,
                 edges: try self.makeEdges(from: .stage(index), subtask, outputs.channels, withheld),
                 withheld: withheld,
@@ -144,7 +145,9 @@ struct QueryExtension: StreamExtension, JoiningExtension, SpillingExtension {
         of stage: StreamQuery.Stage,
         _ context: StreamContext
     ) throws(QueryError) -> any StreamOperator {
-        if let view, case .sink = stage.operation { return try ViewOperator(view, context) }
+        if let view, case .sink = stage.operation {
+            return try ViewOperator(view, context, spillDirectory: self.resources.spillDirectory)
+        }
         return try StreamOperators.make(stage, context)
     }
 

@@ -66,7 +66,10 @@ final class ViewManifests: Sendable {
         var problem =
             "the nodes that store it are down: \(checkpoint.holders.map(\.description).joined(separator: ", "))"
         for holder in present where checkpoint.holders.contains(holder) {
-            do { return try body(self.link.disk(of: holder)) } catch { problem = "\(error)" }
+            do { return try body(self.link.disk(of: holder)) } catch {
+                if let error = error as? QueryError, error.isSpillFailure { throw error }
+                problem = "\(error)"
+            }
         }
         throw QueryError("not-ready", "its checkpoint \(checkpoint.number) cannot be loaded: \(problem)")
     }
@@ -77,7 +80,7 @@ final class ViewManifests: Sendable {
         }
         return try self.withHolder(of: checkpoint, present) { disk in
             let store = DiskCheckpointStore(disk: disk, directory: JobsLink.directory(of: checkpoint))
-            let manifest = try store.manifest(checkpoint.number)
+            let manifest = try store.storedManifest(checkpoint.number, toResume: false)
             guard manifest.digest == checkpoint.digest, let found = ViewCheckpoint(manifest) else {
                 throw CheckpointError.state("the manifest is not the one that the view has committed")
             }

@@ -157,6 +157,15 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
     /// Retires each finished object but the newest, which holds back event time for its successors until it is idle.
     func isRetired(_ split: Int) -> Bool { self.splits[split].finishedAt != nil && split < self.splits.count - 1 }
 
+    func remove(_ splits: [Int]) {
+        let removed = Set(splits)
+        let kept = self.splits.indices.filter { !removed.contains($0) }
+        let places = Dictionary(uniqueKeysWithValues: zip(kept, 0...))
+        self.splits = kept.map { self.splits[$0] }
+        self.queue = self.queue.compactMap { places[$0] }[...]
+        if let index = self.current.flatMap({ places[$0.index] }) { self.current?.index = index }
+    }
+
     var expectsSplit: Bool { false }
 
     func endPosition(of split: Int) -> Int64? { self.splits[split].finishedAt.map { _ in self.splits[split].position } }

@@ -10,6 +10,7 @@ final class FollowedObjects: StreamSource, CapableSource {
         /// The name under which each object is known to the stream, by ``ObjectBookmark/identity``.
         var names: [String: String] = [:]
         var paths: Set<[UInt8]> = []
+        var expired = ExpiredObjects()
 
         /// The objects that an earlier run had not finished, until a listing shows whether they still exist.
         var unfinished: [ObjectBookmark] = []
@@ -46,7 +47,9 @@ final class FollowedObjects: StreamSource, CapableSource {
     }
 
     var summary: String { self.files.summary }
-    var sourceCapabilities: SourceCapabilities { .init { $0.logWarnings = self.logWarnings } }
+    var sourceCapabilities: SourceCapabilities {
+        .init { ($0.followsFiles, $0.logWarnings, $0.takeExpired) = (true, self.logWarnings, self.takeExpired) }
+    }
 
     /// The interval, which allows about one request a second, because a page has 1,000 objects.
     var discoveryMilliseconds: Int64 {
@@ -79,6 +82,9 @@ final class FollowedObjects: StreamSource, CapableSource {
         let isNew = self.state.withLock { !$0.isResumed }
         if isNew { self.state.withLock { ($0.names, $0.paths) = ([:], []) } }
         let splits = try self.discover(skips: self.startsAtEnd && isNew)
+        self.state.withLock { state in
+            for identity in state.expired.takeRestored(state.names) { state.names[identity] = nil }
+        }
         // This split waits like an empty partition, and records in checkpoints that the source has started.
         let empty = ObjectBookmark(state: .done, path: self.input.patterns[0].name, version: "")
         let isNeeded = splits.isEmpty || self.state.withLock { $0.names[empty.identity] != nil }
@@ -105,15 +111,35 @@ final class FollowedObjects: StreamSource, CapableSource {
         let identities = found.map(\.identity)
         return self.state.withLock { state in
             for (bookmark, identity) in zip(found, identities) where state.names[identity] == nil {
-                state.names[identity] = bookmark.name
-                guard !state.paths.insert(Array(bookmark.path.utf8)).inserted else { continue }
+                let wasRead = state.expired.wasRead(identity)
+                state.names[identity] = wasRead ? ObjectBookmark.name(.done, identity) : bookmark.name
+                guard !state.paths.insert(Array(bookmark.path.utf8)).inserted, !wasRead else { continue }
                 notes.append("'\(bookmark.path)' was replaced, so all records of its new version are read")
             }
             let present = Set(state.unfinished.isEmpty ? [] : identities)
             notes += state.unfinished.filter { !present.contains($0.identity) }.map(Self.loss)
             (state.unfinished, state.objectCount) = ([], found.count)
             state.confirm(start)
+            state.expired.noteListing(identities, known: state.names.keys)
             return identities.compactMap { state.names[$0] }.map { StreamSplit(name: $0, position: 0) }
+        }
+    }
+
+    private func takeExpired(_ checkpointed: () -> [String]) -> [(name: String, checkpointName: String)] {
+        guard self.state.withLock({ $0.expired.hasMissing }) else { return [] }
+        let finished = checkpointed()
+        return self.state.withLock { state in
+            let identities = state.expired.take(finishedIn: finished, known: state.names.keys)
+            let names = identities.compactMap { identity in
+                state.names.removeValue(forKey: identity).map { ($0, ObjectBookmark.name(.done, identity)) }
+            }
+            // A replaced object leaves its path to its new version.
+            if state.paths.count > 2 * state.names.count {
+                state.paths = Set(
+                    state.names.values.compactMap { ObjectBookmark(name: $0) }.map { Array($0.path.utf8) }
+                )
+            }
+            return names
         }
     }
 

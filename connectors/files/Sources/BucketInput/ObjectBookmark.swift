@@ -19,7 +19,9 @@ struct ObjectBookmark: Equatable, Sendable {
     /// The size and tag, or an empty text for the split that stands for a prefix without objects.
     let version: String
 
-    var name: String { "object:\(self.state.rawValue):\(self.identity)" }
+    var name: String { Self.name(self.state, self.identity) }
+
+    static func name(_ state: State, _ identity: String) -> String { "object:\(state.rawValue):\(identity)" }
 
     /// The part of the name that does not change while the object is read.
     var identity: String { "\(Self.escaped(self.version)):\(Self.escaped(self.path))" }

@@ -33,6 +33,10 @@ struct FollowedSplit {
     /// Whether the file no longer exists and any resulting data loss has been reported.
     private(set) var isRetired: Bool
 
+    /// Whether the file has a version that has not been read, which is stored because every tick asks for it.
+    private(set) var hasMoreToRead = false
+    private var isReadable = false
+
     /// The cached split name that encodes the current progress for a checkpoint.
     ///
     /// Caching helps because most files do not change between checkpoints.
@@ -52,11 +56,6 @@ struct FollowedSplit {
         }
     }
 
-    var hasMoreToRead: Bool {
-        guard let file = self.file, file.isReadable, !file.record.isSkipped else { return false }
-        return self.drainedVersion != file.version
-    }
-
     /// Whether the file is unchanged since an earlier run read all of it, so that it need not be opened.
     var isComplete: Bool {
         guard let file = self.file else { return false }
@@ -64,13 +63,20 @@ struct FollowedSplit {
         return self.completeStamp == file.record.stamp
     }
 
-    var isCaughtUp: Bool { self.isRetired || self.file?.isReadable == true && !self.hasMoreToRead }
+    var isCaughtUp: Bool { self.isRetired || self.isReadable && !self.hasMoreToRead }
+
+    private mutating func noteVersions() {
+        guard let file = self.file else { return }
+        self.isReadable = file.isReadable
+        self.hasMoreToRead = file.isReadable && !file.record.isSkipped && self.drainedVersion != file.version
+    }
 
     /// Applies the result of a scan.
     mutating func update(_ file: TrackedFile) {
         if file.record != self.file?.record || file.state != self.file?.state { self.checkpointName = nil }
         if file.isReadable { self.isRetired = false }
         self.file = file
+        self.noteVersions()
     }
 
     /// Records that the given version of the file was read to the end.
@@ -78,6 +84,7 @@ struct FollowedSplit {
     /// Returns a warning if that version is missing bytes that the file previously contained.
     mutating func drain(_ file: TrackedFile, hasRest: Bool) -> String? {
         self.drainedVersion = file.version
+        self.noteVersions()
         self.completeStamp = hasRest ? nil : file.record.stamp
         self.checkpointName = nil
         guard file.isFinal, !hasRest, let warning = self.unreadBytesWarning(file.record) else { return nil }

@@ -310,6 +310,8 @@ final class FollowingReader: FileStreamReader {
 
     func isRetired(_ split: Int) -> Bool { self.splits[split].isRetired }
 
+    func remove(_ splits: [Int]) { preconditionFailure("a followed file never expires, because it may reappear") }
+
     var expectsSplit: Bool {
         self.snapshot.emptyScan.map { self.snapshot.number <= $0 + Self.assignmentScans } ?? (self.snapshot.number == 0)
     }

@@ -33,7 +33,9 @@ struct FollowingSource: StreamSource, CapableSource {
     var summary: String { self.patterns.joined(separator: ", ") }
 
     var sourceCapabilities: SourceCapabilities {
-        .init { ($0.logWarnings, $0.reportReplacements) = (self.logWarnings, self.reportReplacements) }
+        .init {
+            ($0.followsFiles, $0.logWarnings, $0.reportReplacements) = (true, self.logWarnings, self.reportReplacements)
+        }
     }
 
     var discoveryMilliseconds: Int64 { 500 }

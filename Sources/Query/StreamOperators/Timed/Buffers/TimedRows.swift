@@ -1,4 +1,5 @@
 internal import Columns
+internal import MemoryShare
 internal import QueryEngine
 
 /// A buffer for rows that are waiting for the watermark, stored as column batches in buckets of consecutive time
@@ -7,7 +8,7 @@ internal import QueryEngine
 /// Any `int64` column can serve as the time. Each bucket is either small or covers a single timestamp, so range reads
 /// examine few extra rows even though nothing is kept sorted. The largest buckets are spilled if the memory limit is
 /// exceeded.
-final class TimedRows {
+final class TimedRows: MemoryHolder {
     /// A function that combines rows with the same timestamp into fewer, equivalent rows.
     typealias Combiner = (_ time: Int64, [ColumnBatch]) throws(QueryError) -> [ColumnBatch]
 
@@ -49,7 +50,8 @@ final class TimedRows {
     let storages: [Storage]
     let time: Int
     let context: StreamContext
-    private let budgetBytes: Int
+    private let plannedBytes: Int
+    private var budgetBytes: Int { MemoryShare.scaled(self.plannedBytes) }
     private let combiner: Combiner?
     private var starts = [Int64.min]
     private(set) var buckets: [Bucket]
@@ -65,9 +67,10 @@ final class TimedRows {
         self.storages = types.map(\.storage)
         self.time = time
         self.context = context
-        self.budgetBytes = budgetBytes
+        self.plannedBytes = budgetBytes
         self.combiner = combiner
         self.buckets = [Bucket(self.storages)]
+        context.holders.add(self)
     }
 
     /// The earliest and latest time in the first non-empty bucket.
@@ -85,7 +88,7 @@ final class TimedRows {
                 try self.combine(bucket)
             }
         }
-        if self.memoryBytes > self.budgetBytes { try self.spill() }
+        try self.shrink()
     }
 
     /// Returns the rows in a range of time.
@@ -273,8 +276,9 @@ final class TimedRows {
         self.account(bucket, sign: 1)
     }
 
-    /// Spills the largest buckets until half of the memory budget is free.
-    private func spill() throws(QueryError) {
+    /// Spills the largest buckets until half of the memory budget is free, if it is exceeded.
+    func shrink() throws(QueryError) {
+        guard self.memoryBytes > self.budgetBytes else { return }
         for bucket in self.buckets.filter({ $0.memoryBytes > 0 }).sorted(by: { $0.memoryBytes > $1.memoryBytes }) {
             guard self.memoryBytes > self.budgetBytes / 2 else { return }
             self.account(bucket, sign: -1)

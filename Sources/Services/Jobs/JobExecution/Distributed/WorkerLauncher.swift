@@ -39,8 +39,15 @@ package protocol LaunchedWorker: Sendable {
     /// A human-readable description of where the process runs, such as a process ID or a node.
     var summary: String { get }
 
+    /// The ID of the process, if it is a child of this one.
+    var identifier: Int32? { get }
+
     /// Kills the process and returns immediately.
     func end()
+}
+
+extension LaunchedWorker {
+    package var identifier: Int32? { nil }
 }
 
 /// The address of a job's manager, and the token with which its workers authenticate.
@@ -85,6 +92,12 @@ package struct ChildWorkerLauncher: WorkerLauncher {
     /// error.
     private let log: (@Sendable ([UInt8]) -> Void)?
 
+    /// The worker's seat on the board through which its node divides its memory.
+    package var memorySeat: Int?
+
+    /// Whether the worker must write checkpoints that the previous release reads.
+    package var isClusterMixed = false
+
     package init(
         host: String = "127.0.0.1",
         credentials: String? = nil,
@@ -111,6 +124,8 @@ package struct ChildWorkerLauncher: WorkerLauncher {
             "--place", String(worker.place), "--life", String(worker.incarnation),
         ]
         if let credentials { arguments += ["--credentials", credentials] }
+        if self.isClusterMixed { arguments.append("--mixed-cluster") }
+        if let memorySeat { arguments += ["--memory-seat", String(memorySeat)] }
         if let stateDirectory { arguments += ["--state", stateDirectory] }
         if let outputDirectory { arguments += ["--outputs", outputDirectory] }
         let process = try ChildProcess(
@@ -152,6 +167,8 @@ private final class ChildWorker: LaunchedWorker {
             throw error
         }
     }
+
+    var identifier: Int32? { self.process.identifier }
 
     var summary: String { "process \(self.process.identifier)" }
 

@@ -38,8 +38,9 @@ final class CheckpointVerification: Sendable {
         if let damage = self.state.withLock({ $0.damage }) { throw damage }
     }
 
+    /// Continues after an error, because a store in a cluster replaces each blob that is found to be damaged.
     private func readAll() {
-        while let blob = self.state.withLock({ $0.damage == nil ? $0.blobs.popFirst() : nil }) {
+        while let blob = self.state.withLock({ $0.blobs.popFirst() }) {
             do throws(CheckpointError) {
                 try self.store.check(blob, in: self.manifest)
             } catch {

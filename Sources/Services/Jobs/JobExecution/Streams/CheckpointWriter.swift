@@ -9,7 +9,7 @@ internal import Synchronization
 struct CheckpointDraft: Sendable {
     /// The checkpoint's manifest, without the references to state blobs and their pieces.
     var manifest: CheckpointManifest
-    let states: [(owner: StateOwner, snapshot: StageSnapshot)]
+    var states: [(owner: StateOwner, snapshot: StageSnapshot)]
 
     /// The read positions of each source, by source number.
     let positions: [Int: [StreamSplit]]
@@ -99,6 +99,7 @@ final class CheckpointWriter: Sendable {
             manifest.blobs += try named.sorted().map { number throws(CheckpointError) in
                 try Self.blob(number, in: blobs)
             }
+            guard owner != SettledSplits.owner || snapshot.pieces.contains(where: \.isNew) else { continue }
             manifest.blobs.append(try self.writeBlob(owner, snapshot, manifest, absorbingFrom: blobs))
         }
         Failpoint.stateWritten.reach()

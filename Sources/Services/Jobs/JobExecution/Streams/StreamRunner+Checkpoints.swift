@@ -52,6 +52,7 @@ extension StreamRunner {
         self.startedAt[number] = nil
         self.ledger.abandon(number)
         self.worker.settle(number, isStored: false)
+        self.settledSplits.settle(number, isStored: false)
         self.writer?.remove(number)
         self.job.state.withLock { state in
             state.metrics.abandonedCheckpoints += 1
@@ -85,7 +86,44 @@ extension StreamRunner {
         }
         var draft = self.draft(parts, outputs, number)
         self.addViewInput(to: &draft.manifest)
+        self.forgetExpiredSplits(of: draft.manifest)
+        self.moveSettledSplits(of: &draft)
         self.writer?.add(draft)
+    }
+
+    /// Removes the splits that no longer exist, and that a manifest names as finished, from all later checkpoints.
+    private mutating func forgetExpiredSplits(of manifest: CheckpointManifest) {
+        for part in self.job.endpoints.sources.parts {
+            let prefix = part.name.isEmpty ? "" : part.name + ":"
+            var positions: [String: Int64] = [:]
+            let expired = part.source.capabilities.takeExpired? {
+                for split in manifest.splits where split.name.utf8.starts(with: prefix.utf8) {
+                    positions[String(decoding: split.name.utf8.dropFirst(prefix.utf8.count), as: UTF8.self)] =
+                        split.position
+                }
+                return Array(positions.keys)
+            }
+            guard let expired, !expired.isEmpty else { continue }
+            for split in expired { self.knownSplits[prefix + split.name] = nil }
+            self.view?.input.noteForgotten(expired.count { positions[$0.checkpointName] ?? 0 > 0 }, of: part.name)
+            self.post(.forget(expired.map { prefix + $0.name }))
+        }
+    }
+
+    /// Moves the splits of files and objects to pieces, except in a savepoint, which every release must be able to read.
+    private mutating func moveSettledSplits(of draft: inout CheckpointDraft) {
+        guard !draft.manifest.isSavepoint, CheckpointFormats.hasSettledSplits else { return }
+        let (known, sources) = (self.knownSplits, self.job.endpoints.sources)
+        let hasFiles = sources.parts.map { !($0.source is any StreamSource) || $0.source.capabilities.followsFiles }
+        guard hasFiles.contains(true) else { return }
+        // Only a followed file or object has another name in a checkpoint than in its run.
+        let pieces = self.settledSplits.freeze(&draft.manifest) { split in
+            split.gap == 0 && (known[split.name].map { hasFiles[$0.part] } ?? true)
+        }
+        guard !pieces.isEmpty else { return }
+        draft.states.append(
+            (SettledSplits.owner, StageSnapshot(pieces: pieces, keyCount: 0, watermark: WatermarkTracker.none))
+        )
     }
 
     /// Handles the success or failure of writing a checkpoint.
@@ -225,10 +263,8 @@ extension StreamRunner {
         }
         self.job.addEntries(to: &manifest)
         // Splits that were fully read or deselected before a restart no longer belong to any subtask.
-        let named = Set(manifest.splits.map(\.name))
-        manifest.splits += self.recovery.splits.values
-            .filter { !named.contains($0.name) && ($0.isFinished || self.keepsPosition(of: $0)) }
-            .sorted { $0.name < $1.name }
+        let named = Set(self.unassignedSplits.isEmpty ? [] : manifest.splits.map(\.name))
+        manifest.splits += self.unassignedSplits.filter { !named.contains($0.name) }
         return CheckpointDraft(manifest: manifest, states: states, positions: self.positions(of: manifest.splits))
     }
 
@@ -320,6 +356,7 @@ extension StreamRunner {
             self.startedAt[number] = nil
         }
         self.worker.settle(number, isStored: true)
+        self.settledSplits.settle(number, isStored: true)
         self.view?.schedule.noteCommitted()
         let outputs = self.ledger.outputs(of: number)
         self.ledger.complete(number)

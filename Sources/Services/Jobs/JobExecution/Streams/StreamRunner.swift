@@ -27,7 +27,11 @@ struct StreamRunner {
     private(set) var lastBarrier: Int64 = 0
     private var splitCount = 0
     /// The source of each split, and the name that the source uses for the split.
-    private(set) var knownSplits: [String: SourceSplit] = [:]
+    var knownSplits: [String: SourceSplit] = [:]
+    var settledSplits = SettledSplits()
+
+    /// The restored splits that checkpoints keep even if no subtask reads them.
+    private(set) var unassignedSplits: [SplitProgress] = []
     private var hasAssigned = false
     private var silence: SilenceWatch?
     private var drain = UpstreamDrain()
@@ -105,6 +109,8 @@ struct StreamRunner {
             if let problem = self.recovery.problem ?? self.deliveries.problem { throw problem }
             // List the input first, so that existing output is replaced only if there is something to read.
             let splits = try self.findSplits()
+            self.unassignedSplits = self.recovery.splits.values.filter { $0.isFinished || self.keepsPosition(of: $0) }
+                .sorted { $0.name < $1.name }
             try self.refuseDiscardedState(splits)
             let tables = try self.readTables()
             try self.prepare()

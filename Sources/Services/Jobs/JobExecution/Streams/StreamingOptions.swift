@@ -224,8 +224,3 @@ extension StreamingOptions {
         return (DiskCheckpointStore(disk: LocalDisk(), directory: parent.isEmpty ? "." : String(parent)), number)
     }
 }
-
-extension CheckpointManifest {
-    /// A number that changes whenever the stream has advanced in its input.
-    fileprivate var positionSum: Int64 { self.splits.reduce(0) { $0 &+ $1.position &+ ($1.isFinished ? 1 : 0) } }
-}

@@ -58,7 +58,9 @@ struct JobRequestResponder: Sendable {
             case .log(let job): give(.bytes(self.workers.logs.text(of: job)))
             case .runs: give(.jobs(managed.runs.keys.sorted()))
             case .history(let job): give(Self.json(self.histories.series(of: job)))
-            case .load: give(Self.json(NodeLoad(workers: self.workers.runningCount, slots: self.slotCount)))
+            case .load:
+                let (count, memory) = (self.workers.runningCount, self.workers.memory.report)
+                give(Self.json(NodeLoad(workers: count, slots: self.slotCount, memory: memory)))
             case .slots: give(.size(Int64(self.slotCount)))
             case .trace(let id): give(.bytes(self.traces.store.spans(of: id).message))
             case .save(let job, let directory, let request):

@@ -29,11 +29,17 @@ package struct JobsLink: Sendable {
     /// The first byte of a request, which differs from those of the store's relay.
     private enum Tag: UInt8 {
         case query = 0x80
-        case command, ask, generations, supportsViews, makeGroup
+        case command, ask, generations, supportsViews, makeGroup, identity
     }
 
     private let send: Send
     private let isWanted: @Sendable () -> Bool
+    private var home = Home()
+
+    /// The number and the state of the node that serves the link, once they are known.
+    private final class Home: Sendable {
+        let known = Mutex<(id: ReplicaID, disk: StateDisk)?>(nil)
+    }
 
     /// The interval at which a call that has no response checks whether it is still wanted.
     private static let checkMilliseconds: Int64 = 100
@@ -50,7 +56,9 @@ package struct JobsLink: Sendable {
 
     /// Returns a link whose calls fail once `isWanted` returns false.
     package func waiting(while isWanted: @escaping @Sendable () -> Bool) -> JobsLink {
-        JobsLink(send: self.send, isWanted: isWanted)
+        var link = JobsLink(send: self.send, isWanted: isWanted)
+        link.home = self.home
+        return link
     }
 
     private func call(_ tag: Tag, _ body: [UInt8] = []) throws(ClusterError) -> [UInt8] {
@@ -127,7 +135,14 @@ package struct JobsLink: Sendable {
 
     /// Returns the disk of a node, on which ``directory(of:)`` has that node's copy of a checkpoint.
     package func disk(of node: ReplicaID) -> any Disk {
-        PeerDisk(peer: node, isWanted: self.isWanted) { requests, milliseconds in
+        if self.home.known.withLock({ $0 == nil }), let reply = try? self.call(.identity) {
+            var reader = ByteReader(reply[...])
+            let (id, directory) = (reader.readReplica(), String(decoding: reply.suffix(reader.count), as: UTF8.self))
+            self.home.known.withLock { $0 = id.map { ($0, StateDisk(nodeDirectory: directory)) } }
+        }
+        // A request for each file would cost more than the rest of a small checkpoint.
+        if let (id, disk) = self.home.known.withLock({ $0 }), id == node { return disk }
+        return PeerDisk(peer: node, isWanted: self.isWanted) { requests, milliseconds in
             requests.map { request in
                 Result { () throws(ClusterError) in try self.ask(request, of: node, milliseconds: milliseconds) }
             }
@@ -203,10 +218,14 @@ package struct JobsLink: Sendable {
     }
 
     private static func serve(_ tag: Tag, _ node: isolated ClusterNode) async throws(ClusterError) -> [UInt8] {
+        var writer = ByteWriter()
+        if tag == .identity {
+            writer.append(node.id)
+            return writer.bytes + node.configuration.directory.utf8
+        }
         if tag == .makeGroup { try await node.makeGroup(JobCatalog.group, of: .jobs) }
         let isSupported = try await JobsClient(node).supportsViews
         guard tag == .generations else { return [isSupported ? 1 : 0] }
-        var writer = ByteWriter()
         writer.append(UInt8(node.view(of: JobCatalog.group)?.allVoters.contains(node.id) == true ? 1 : 0))
         let own = node.id
         writer.append([own] + node.members.filter { $0.isPresent && $0.id != own }.map(\.id), limit: .max)

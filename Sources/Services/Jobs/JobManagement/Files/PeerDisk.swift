@@ -15,6 +15,9 @@ struct PeerDisk: ReadOnlyDisk {
     private static let timeout: Int64 = 5_000
     private static let tries = 3
 
+    /// The size below which a file is fetched with one request, as are most files of a small checkpoint.
+    private static let smallFileBytes = 32 << 10
+
     /// Sends a request, with retries, and returns its reply.
     func ask(_ request: NodeRequest, _ attempt: String) throws(EnvironmentError) -> NodeReply {
         try self.ask([request], attempt)[0]
@@ -57,6 +60,10 @@ struct PeerDisk: ReadOnlyDisk {
     }
 
     func openFile(_ path: String) throws(EnvironmentError) -> any DiskFile {
+        let head = try self.ask(.read(path, offset: 0, count: Self.smallFileBytes), "open '\(path)'")
+        if case .bytes(let bytes) = head, bytes.count < Self.smallFileBytes {
+            return SmallFile(path: path, bytes: bytes)
+        }
         guard case .size(let size) = try self.ask(.size(path), "open '\(path)'") else {
             throw self.failure("open '\(path)'", .other(code: 0), "the node sent an unexpected response")
         }
@@ -78,6 +85,22 @@ struct PeerDisk: ReadOnlyDisk {
 extension PeerDisk {
     init(node: ClusterNode, peer: ReplicaID, isWanted: @escaping @Sendable () -> Bool = { true }) {
         self.init(peer: peer, isWanted: isWanted) { node.askAndWait($0, of: peer, .jobs, milliseconds: $1) }
+    }
+}
+
+/// A copy of a small file on another node's disk.
+private final class SmallFile: ReadOnlyFile {
+    let path: String
+    private let bytes: [UInt8]
+
+    init(path: String, bytes: [UInt8]) { (self.path, self.bytes) = (path, bytes) }
+
+    var size: Int64 { Int64(self.bytes.count) }
+
+    func read(at offset: Int64, into buffer: UnsafeMutableRawBufferPointer) -> Int {
+        let part = self.bytes.dropFirst(Int(offset)).prefix(buffer.count)
+        unsafe part.withUnsafeBytes { unsafe buffer.copyMemory(from: $0) }
+        return part.count
     }
 }
 

@@ -1,6 +1,7 @@
 package import ClusterService
 package import CoreTypes
 internal import Environment
+internal import FoundationEssentials
 package import JobsCore
 internal import Platform
 internal import Synchronization
@@ -88,6 +89,7 @@ package final class JobManager: NodeService {
                 histories: self.histories,
                 slotCount: node.configuration.slotCount
             )
+            try DetachedThread.start(name: "weir-memory") { [memory = self.workers.memory] in memory.run() }
             try self.thread.withLock { thread throws(EnvironmentError) in
                 thread = try PinnedThreads(count: 1, name: "weir-jobs", isPinned: false) { [weak self] _ in
                     while self?.inspect() == true {}
@@ -112,6 +114,7 @@ package final class JobManager: NodeService {
         self.thread.withLock { $0 = nil }
         self.handOver(runs.compactMapValues(\.epoch))
         self.workers.endAll()
+        self.workers.memory.stop()
         self.requests.close()
     }
 
@@ -157,6 +160,9 @@ package final class JobManager: NodeService {
     /// The interval at which unacknowledged commands are resent.
     private static let repeatMilliseconds: Int64 = 500
 
+    /// The time for which a new job waits for the nodes to report their memory.
+    private static let memoryMilliseconds: Int64 = 200
+
     /// The interval between requests for the nodes' slot counts.
     private static let slotInterval = Duration.seconds(10)
 
@@ -176,6 +182,7 @@ package final class JobManager: NodeService {
             self.workers.resendCommands()
             self.requests.files.dropOldLists()
             self.askManagers()
+            if self.state.withLock({ $0.scheduler.awaitsMemory }) { self.askForMemory() }
             let runs = self.state.withLock { $0.runs }
             self.places.note(runs)
             self.histories.note(runs, at: self.clock.now)
@@ -216,6 +223,28 @@ package final class JobManager: NodeService {
         }
     }
 
+    /// Asks each node for how many more workers it has memory, and returns the count of the outstanding replies.
+    @discardableResult private func askForMemory() -> Countdown {
+        let targets = self.workers.nodes.map(\.id)
+        let left = Countdown(targets.count)
+        self.state.withLock { $0.scheduler.keepMemory(of: targets) }
+        for target in targets {
+            self.node.post { node in
+                node.ask(NodeRequest.load.bytes, of: target, .jobs, milliseconds: Self.repeatMilliseconds) { result in
+                    defer { left.countDown() }
+                    guard let reply = try? result.get(), case .bytes(let text) = try? NodeReply(reply) else { return }
+                    let spare = (try? JSONDecoder().decode(NodeLoad.self, from: Data(text)))?.memory?.spareWorkers
+                    let isAwaited = self.state.withLock { state in
+                        state.scheduler.note(spareWorkers: spare, of: target)
+                        return state.scheduler.awaitsMemory && spare != 0
+                    }
+                    if isAwaited { self.wakeup.signal() }
+                }
+            }
+        }
+        return left
+    }
+
     /// Refreshes the nodes' slot counts and analyses the programs of new jobs.
     private func countSlots() {
         let now = self.clock.now
@@ -226,6 +255,12 @@ package final class JobManager: NodeService {
             return (isDue, state.scheduler.unreadJobs)
         }
         if isDue { self.workers.askForSlots { self.wakeup.signal() } }
+        // Only the leader admits new jobs.
+        if self.ledCatalog != nil {
+            let needsNewReports = !unknown.isEmpty && self.state.withLock { $0.scheduler.isMemoryScarce }
+            if needsNewReports { self.askForMemory().wait(milliseconds: Self.memoryMilliseconds) }
+            if isDue, !needsNewReports { self.askForMemory() }
+        }
         for job in unknown {
             let content = self.runner.content(of: job.program)
             self.state.withLock { $0.scheduler.note(content, of: job.id) }
@@ -313,8 +348,12 @@ package final class JobManager: NodeService {
     package func received(_ message: [UInt8], from node: ReplicaID) {
         switch WorkerMessage(message) {
         case .order(let order):
-            self.workers.add(order, from: node)
-            self.wakeup.signal()
+            self.node.post { own in
+                var order = order
+                order.isClusterMixed = own.version(of: .jobs) < JobCatalog.settledSplitsVersion
+                self.workers.add(order, from: node)
+                self.wakeup.signal()
+            }
         case .event(let worker, let end): self.workers.heard(of: worker, end: end)
         case nil: break
         }
@@ -338,6 +377,7 @@ package final class JobManager: NodeService {
         }
         metrics.add(health: health)
         metrics.add("workers", "Worker processes running on this node.", .gauge, [("", self.workers.runningCount)])
+        if let memory = self.workers.memory.report { metrics.add(memory) }
         metrics.add(
             "log_lines_dropped_total",
             "Lines that were dropped because the log was not being read.",

@@ -205,3 +205,22 @@ extension NodeMetrics {
         return now - watermark
     }
 }
+
+extension NodeMetrics {
+    mutating func add(_ memory: NodeMemory) {
+        let holders = memory.holders.map { (labels: Self.labels([("holder", $0.name)]), holder: $0) }
+        self.add("memory_budget_bytes", "The memory budget of this node.", .gauge, [("", memory.budgetBytes)])
+        self.add(
+            "memory_used_bytes",
+            "The memory of the node's own process, its SQL process, and the workers of each job.",
+            .gauge,
+            holders.map { ($0.labels, $0.holder.usedBytes) }
+        )
+        self.add(
+            "memory_share_bytes",
+            "The memory that this node grants to the workers of a job.",
+            .gauge,
+            holders.compactMap { labels, holder in holder.shareBytes.map { (labels, $0) } }
+        )
+    }
+}

@@ -28,7 +28,7 @@ final class StateKeeper: Sendable {
 
     private let node: ClusterNode
     private let id: ReplicaID
-    let directory: String
+    private let files: StateDisk
     private let disk = PrivateDisk()
     private let state = Mutex(State())
 
@@ -44,13 +44,15 @@ final class StateKeeper: Sendable {
     init(node: ClusterNode, id: ReplicaID) throws(EnvironmentError) {
         self.node = node
         self.id = id
-        self.directory = "\(node.configuration.directory)/streams"
+        self.files = StateDisk(nodeDirectory: node.configuration.directory)
         self.reader = try WorkThread(name: "weir-files")
         self.copiers = try (0..<Self.copierCount).map { _ throws(EnvironmentError) in
             try WorkThread(name: "weir-copies")
         }
         try self.disk.createDirectory(self.directory)
     }
+
+    var directory: String { self.files.directory }
 
     func close() {
         self.reader.close()
@@ -72,10 +74,10 @@ final class StateKeeper: Sendable {
     private func read(_ request: NodeRequest) -> NodeReply {
         do throws(EnvironmentError) {
             switch request {
-            case .list(let path): return .names(try self.disk.list(try self.path(path)))
-            case .size(let path): return .size(try self.disk.openFile(try self.path(path)).size)
+            case .list(let path): return .names(try self.files.list(path))
+            case .size(let path): return .size(try self.files.openFile(path).size)
             case .read(let path, let offset, let count):
-                return .bytes(try self.disk.openFile(try self.path(path)).read(at: offset, count: count))
+                return .bytes(try self.files.openFile(path).read(at: offset, count: count))
             case .copy, .keepOnly, .progress, .save, .log, .trace, .slots, .runs, .files, .check, .results,
                 .find, .hasDirectory, .history, .load, .startups, .health, .inspect:
                 return .problem("the request is not a file request")
@@ -83,21 +85,6 @@ final class StateKeeper: Sendable {
         } catch {
             return error.reason == .notFound ? .missing : .problem("\(error)")
         }
-    }
-
-    /// Resolves a relative path, and throws if it is outside the state directory.
-    private func path(_ relative: String) throws(EnvironmentError) -> String {
-        let parts = relative.split(separator: "/", omittingEmptySubsequences: false)
-        guard parts.first?.hasPrefix("job-") == true, parts.allSatisfy({ !$0.isEmpty && $0 != "." && $0 != ".." }),
-            !relative.utf8.contains(0)
-        else {
-            throw EnvironmentError(
-                "read '\(relative)'",
-                reason: .notPermitted,
-                detail: "the path is not part of a stream's state"
-            )
-        }
-        return "\(self.directory)/\(relative)"
     }
 
     // MARK: Copying
@@ -137,7 +124,7 @@ final class StateKeeper: Sendable {
     private func repair(_ order: StreamSupervisor.CopyCommand, job: UInt64) -> NodeReply {
         do {
             for checkpoint in order.checkpoints {
-                let directory = try self.path("\(Self.folder(of: job))/\(checkpoint.stream)")
+                let directory = try self.files.path("\(Self.folder(of: job))/\(checkpoint.stream)")
                 try self.fetch(checkpoint, into: DiskCheckpointStore(disk: self.disk, directory: directory), of: job)
             }
             return .done
@@ -195,7 +182,8 @@ final class StateKeeper: Sendable {
         into store: DiskCheckpointStore,
         of job: UInt64
     ) throws(CheckpointError) {
-        guard !store.holds(checkpoint.number, digest: checkpoint.digest) else { return }
+        let isHeld = store.holds(checkpoint.number, digest: checkpoint.digest)
+        guard !isHeld || !store.hasBlobs(of: checkpoint.number) else { return }
         var problem = CheckpointError.state(
             "no node has checkpoint \(checkpoint.number) of \(checkpoint.stream) any more"
         )
@@ -215,7 +203,8 @@ final class StateKeeper: Sendable {
                 problem = error
             }
         }
-        throw problem
+        // If no node has the missing blob, the worker reports it.
+        guard isHeld else { throw problem }
     }
 
     // MARK: Removing

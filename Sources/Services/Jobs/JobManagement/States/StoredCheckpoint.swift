@@ -22,9 +22,9 @@ extension JobsClient {
         let directory = "\(StateKeeper.folder(of: checkpoint.job))/\(checkpoint.stream)"
         for holder in checkpoint.holders {
             let store = DiskCheckpointStore(disk: PeerDisk(node: self.node, peer: holder), directory: directory)
-            guard let manifest = try? store.manifest(checkpoint.number), manifest.digest == checkpoint.digest else {
-                continue
-            }
+            guard let stored = try? store.storedManifest(checkpoint.number), stored.digest == checkpoint.digest,
+                let manifest = try? store.expanded(stored)
+            else { continue }
             text = manifest.text
             // Only the node that ran the stream has recorded the latest deliveries.
             for sink in Set(manifest.deliveries.map(\.sink)) {

@@ -78,6 +78,7 @@ final class ClusterWorkers: Sendable {
     let host: String
     let logs: WorkerLogs
     let placements = StreamPlacements()
+    let memory: WorkerMemory
     private let state: Mutex<State>
 
     /// A signal that a worker has exited.
@@ -85,6 +86,7 @@ final class ClusterWorkers: Sendable {
 
     init(node: ClusterNode, id: ReplicaID, host: String, stateDirectory: String, logs: WorkerLogs) {
         self.logs = logs
+        self.memory = WorkerMemory(directory: node.configuration.directory) { node.note($0) }
         self.stateDirectory = stateDirectory
         self.node = node
         self.id = id
@@ -380,13 +382,16 @@ final class ClusterWorkers: Sendable {
         let id = WorkerID(place: order.place, incarnation: order.incarnation)
         let folder = "\(self.stateDirectory)/\(StateKeeper.folder(of: order.job))"
         let name = Self.name(of: order)
-        let launcher = ChildWorkerLauncher(
+        var launcher = ChildWorkerLauncher(
             host: self.host,
             credentials: self.node.configuration.directory,
             stateDirectory: order.isProgram ? folder : nil,
             outputDirectory: order.isProgram ? nil : "\(folder)/shuffle",
             log: { self.logs.append($0, of: order.job) }
         )
+        let seat = self.memory.add(workerOf: order.job)
+        (launcher.memorySeat, launcher.isClusterMixed) = (seat?.seat, order.isClusterMixed)
+        let release: @Sendable () -> Void = { if let seat { self.memory.remove(seat.number) } }
         do {
             // Hold the lock until the process is registered, so that an immediate exit is handled after the
             // registration.
@@ -394,15 +399,18 @@ final class ClusterWorkers: Sendable {
                 let process = try launcher.launch(id, manager: address) { end in
                     let end = self.state.withLock { $0.isStopping } ? .stoppedWithNode : end
                     self.logs.note("\(name), \(end.text)", of: order.job)
+                    release()
                     self.noteEnd(of: worker, end)
                     notify(end)
                 }
+                if let seat { self.memory.note(process: process.identifier, of: seat.number) }
                 self.logs.note("\(name), started as \(process.summary)", of: order.job)
                 state.running[worker] = (process, order)
             }
             notify(nil)
         } catch {
             let end = ProcessEnd.other("could not be started: \(error)")
+            release()
             self.noteEnd(of: worker, end)
             notify(end)
         }

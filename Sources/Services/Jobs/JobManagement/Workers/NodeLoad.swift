@@ -1,3 +1,4 @@
+package import JobsCore
 internal import Platform
 
 /// The current load and capacity of a node.
@@ -15,8 +16,12 @@ package struct NodeLoad: Hashable, Sendable, Codable {
     /// The memory that is still available to the machine or to the node's control group.
     package let availableBytes: Int64?
 
+    /// The node's budget and its holders, or nil for a node of an earlier release.
+    package let memory: NodeMemory?
+
     /// Measures the current load of this machine.
-    init(workers: Int, slots: Int) {
+    init(workers: Int, slots: Int, memory: NodeMemory?) {
+        self.memory = memory
         self.workers = workers
         self.slots = slots
         self.load = MachineLoad.average()

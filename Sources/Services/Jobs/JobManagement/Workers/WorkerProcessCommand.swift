@@ -31,6 +31,9 @@ struct WorkerProcessCommand: Hashable, Sendable {
     /// Whether the worker runs the job's entire program instead of subtasks.
     var isProgram = false
 
+    /// Whether some node runs an earlier release, as the node that receives the command knows; it is not sent.
+    var isClusterMixed = false
+
     init(number: UInt64) {
         self.number = number
     }

@@ -30,7 +30,7 @@ extension JobSubmission {
 extension ServiceKind {
     package static let jobs = ServiceKind(
         name: "jobs",
-        version: JobCatalog.viewsVersion,
+        version: JobCatalog.settledSplitsVersion,
         machine: JobCatalog.self,
         ownGroup: JobCatalog.group
     )

@@ -42,6 +42,9 @@ package struct JobScheduler: Sendable {
     /// log.
     private static let runInterval = Duration.seconds(1)
 
+    /// The number of spare workers above which a new job does not wait for new reports of the nodes' memory.
+    private static let ampleWorkers = 64
+
     /// The catalog and the ownership rules, or nil while this node has no leader or does not replicate the log.
     private var known: KnownJobs?
     private var isStopped = false
@@ -57,6 +60,12 @@ package struct JobScheduler: Sendable {
 
     /// A human-readable reason why each waiting job has not started.
     package private(set) var waiting: [UInt64: String] = [:]
+
+    /// The number of further workers for which each node had memory, less those of the jobs that have started since.
+    private var spareWorkers: [ReplicaID: Int] = [:]
+
+    /// Whether a job is waiting until the nodes report more memory.
+    package private(set) var awaitsMemory = false
 
     package init() {}
 
@@ -82,7 +91,18 @@ package struct JobScheduler: Sendable {
     /// Records another node's confirmation that it manages the given jobs.
     package mutating func heard(of jobs: [UInt64], at now: Duration) { self.watch.heard(of: jobs, at: now) }
 
+    /// Records the number of further workers for which a node has memory, or nil if the node does not report it.
+    package mutating func note(spareWorkers: Int?, of node: ReplicaID) { self.spareWorkers[node] = spareWorkers }
+
+    /// Forgets the memory of all nodes but the given ones.
+    package mutating func keepMemory(of nodes: [ReplicaID]) {
+        self.spareWorkers = self.spareWorkers.filter { nodes.contains($0.key) }
+    }
+
     // MARK: Queries
+
+    /// Whether the nodes had so little spare memory that it may have been used since they reported it.
+    package var isMemoryScarce: Bool { self.spareWorkers.values.reduce(0, +) < Self.ampleWorkers }
 
     package var hasJobs: Bool { self.known != nil }
 
@@ -130,9 +150,34 @@ package struct JobScheduler: Sendable {
             nodes: nodes
         )
         self.waiting = verdict.waiting.merging(held) { $1 }
-        decision.beginning = verdict.beginning.filter { self.startedAt[$0.id] == nil }
+        decision.beginning = self.fittingInMemory(
+            verdict.beginning.filter { self.startedAt[$0.id] == nil },
+            nodes.count
+        )
         for job in decision.beginning { self.startedAt[job.id] = now }
         self.contents = self.contents.filter { self.known?.catalog[$0.key]?.state.isTerminal == false }
         return decision
+    }
+
+    /// Returns the jobs that may start, and gives the others the reason that the nodes' memory is in use.
+    private mutating func fittingInMemory(_ jobs: [JobCatalog.Job], _ nodeCount: Int) -> [JobCatalog.Job] {
+        self.awaitsMemory = false
+        guard nodeCount > 0, self.spareWorkers.count >= nodeCount else { return jobs }
+        return jobs.filter { job in
+            let demand = SlotQueue.Demand(of: job, self.contents[job.id] ?? .batchJobs, nodeCount: nodeCount)
+            guard !demand.waits || self.spareWorkers.values.contains(where: { $0 > 0 }) else {
+                self.waiting[job.id] =
+                    "is waiting for other jobs to end: they hold the memory of the nodes, as 'weir nodes --memory' shows"
+                self.awaitsMemory = true
+                return false
+            }
+            for _ in 0..<demand.slots {
+                guard let node = self.spareWorkers.max(by: { ($0.value, $0.key) < ($1.value, $1.key) })?.key else {
+                    break
+                }
+                self.spareWorkers[node]? -= 1
+            }
+            return true
+        }
     }
 }

@@ -5,6 +5,7 @@ package struct ViewInput: Hashable, Sendable {
     private static let doubtPrefix = "(view)doubt:"
     private static let doubtLengthLimit = 400
     private static let countPrefix = "(view)splits:"
+    private static let forgottenPrefix = "(view)forgotten:"
 
     /// The number of earlier split counts that are kept for each source.
     private static let historyLimit = 16
@@ -56,8 +57,14 @@ package struct ViewInput: Hashable, Sendable {
         if position > 0 { self.history[Self.startPrefix + title] = position }
     }
 
-    /// Records how many splits of a source have had records by the given time.
-    package mutating func noteSplitCount(_ count: Int, of source: String, at time: Int64) {
+    /// Records that later checkpoints omit some splits that have had records.
+    package mutating func noteForgotten(_ count: Int, of source: String) {
+        if count > 0 { self.history[Self.forgottenPrefix + source, default: 0] += Int64(count) }
+    }
+
+    /// Records how many of a checkpoint's splits of a source have had records by the given time.
+    package mutating func noteSplitCount(_ listedCount: Int, of source: String, at time: Int64) {
+        let count = listedCount + Int(self.history[Self.forgottenPrefix + source] ?? 0)
         let known = self.splitCounts.filter { $0.source == source }
         guard count > known.last?.count ?? -1 else { return }
         self.history["\(Self.countPrefix)\(count):\(source)"] = time

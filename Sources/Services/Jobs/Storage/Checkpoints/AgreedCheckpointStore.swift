@@ -1,3 +1,5 @@
+internal import Environment
+
 /// An on-disk checkpoint store whose checkpoints take effect only after an external commit.
 ///
 /// In a cluster, a checkpoint is committed once it has been replicated to other nodes and recorded in the log.
@@ -39,6 +41,16 @@ package struct AgreedCheckpointStore: CheckpointStore {
         of blob: CheckpointManifest.Blob,
         in manifest: CheckpointManifest
     ) throws(CheckpointError) -> StateBlobReader { try self.base.reader(of: blob, in: manifest) }
+
+    /// Sets a corrupt blob aside, so that the node fetches another copy before it restarts the stream.
+    package func check(_ blob: CheckpointManifest.Blob, in manifest: CheckpointManifest) throws(CheckpointError) {
+        do { try self.base.check(blob, in: manifest) } catch {
+            if case .damaged(let path, _) = error {
+                try? self.base.disk.rename(path, to: "\(self.directory)/damaged-blob")
+            }
+            throw error
+        }
+    }
 
     package func recordDelivery(of number: Int64, to sink: String) throws(CheckpointError) {
         try self.base.recordDelivery(of: number, to: sink)

@@ -106,6 +106,11 @@ package struct CheckpointManifest: Hashable, Sendable {
     /// Names that start with `(layout)` belong to `SinkLayouts`, and those with `(batch)` to `BatchLedger`.
     package var stageWatermarks: [String: Int64] = [:]
     package var splits: [SplitProgress] = []
+
+    /// The splits that are stored in pieces instead of ``splits``, or nil if there are none.
+    ///
+    /// Earlier releases reject its entry, and so cannot mistake those splits for new ones.
+    package var settled: Settled?
     package var blobs: [Blob] = []
 
     /// The pieces of state.
@@ -165,13 +170,10 @@ extension CheckpointManifest {
             lines.append("stage \(Self.escaped(stage)) \(watermark)")
         }
         for split in self.splits {
-            let isFinished = split.isFinished ? 1 : 0
-            let recordTime = split.recordTime.map { " \($0)" } ?? ""
-            lines.append(
-                "split \(Self.escaped(split.name)) \(split.position) \(split.latest) \(isFinished)\(recordTime)"
-            )
+            lines.append(Self.line(of: split))
             if split.gap > 0 { lines.append("split \(Self.escaped(split.name + Self.gapSuffix)) \(split.gap) 0 0") }
         }
+        if let settled { lines.append("settled \(settled.count) \(settled.positionSum)") }
         for blob in self.blobs {
             lines.append(
                 "blob \(Self.escaped(blob.owner.operatorID)) \(blob.owner.subtask) \(blob.checkpoint)"
@@ -191,41 +193,56 @@ extension CheckpointManifest {
         return body + "end \(String(Self.hash(body.utf8), radix: 16))\n"
     }
 
-    /// Parses a manifest, optionally without its splits and pieces, which take most of the time.
+    /// Returns the entry of a split, without its gap.
+    static func line(of split: SplitProgress) -> String {
+        let recordTime = split.recordTime.map { " \($0)" } ?? ""
+        return
+            "split \(Self.escaped(split.name)) \(split.position) \(split.latest) \(split.isFinished ? 1 : 0)\(recordTime)"
+    }
+
+    /// Parses a manifest, optionally without its splits, pieces, stages and operators, which take most of the time.
     package init(parsing bytes: [UInt8], onlyBlobs: Bool = false) throws(ManifestError) {
-        guard let text = String(validating: bytes, as: UTF8.self) else {
+        guard String(validating: bytes, as: UTF8.self) != nil else {
             throw ManifestError(line: 1, reason: "it is not valid UTF-8")
         }
-        var lines = text.utf8.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).map {
-            Substring($0)
-        }
-        guard lines.popLast() == "", let last = lines.popLast(), last.hasPrefix("end ") else {
+        var lines = Self.parts(of: bytes[...], separator: "\n")
+        guard lines.popLast()?.isEmpty == true, let last = lines.popLast(), last.starts(with: "end ".utf8) else {
             throw ManifestError(line: lines.count + 1, reason: "it is truncated")
         }
-        let body = text.utf8.prefix(text.utf8.count - last.utf8.count - 1)
-        guard last.dropFirst(4) == String(Self.hash(body), radix: 16) else {
+        guard last.dropFirst(4).elementsEqual(String(Self.hash(bytes[..<last.startIndex]), radix: 16).utf8) else {
             throw ManifestError(
                 line: lines.count + 1,
                 reason: "the hash does not match: the file was modified or is corrupt"
             )
         }
-        guard let version = (2...3).first(where: { lines.first == "\(Self.header) \($0)" }) else {
+        let first = String(decoding: lines.first ?? [], as: UTF8.self)
+        guard let version = (2...3).first(where: { first == "\(Self.header) \($0)" }) else {
             throw ManifestError(line: 1, reason: "it was written by another version of Weir")
         }
         self.init(number: 0, job: "", parallelism: 0, createdAt: 0, watermark: 0)
         self.version = version
         for (index, line) in lines.enumerated().dropFirst() {
-            if onlyBlobs, line.utf8.starts(with: "split ".utf8) || line.utf8.starts(with: "piece ".utf8) { continue }
-            let fields = line.utf8.split(separator: UInt8(ascii: " "), omittingEmptySubsequences: false).map {
-                String(Substring($0))
-            }
-            guard self.take(fields) else {
-                throw ManifestError(line: index + 1, reason: "'\(line)' is not a valid entry")
+            if onlyBlobs, Self.detailPrefixes.contains(where: line.starts) { continue }
+            guard self.take(Self.parts(of: line, separator: " ").map { String(decoding: $0, as: UTF8.self) }) else {
+                let text = String(decoding: line, as: UTF8.self)
+                throw ManifestError(line: index + 1, reason: "'\(text)' is not a valid entry")
             }
         }
         guard self.number > 0, self.parallelism > 0 else {
             throw ManifestError(line: lines.count, reason: "the checkpoint number or the parallelism is missing")
         }
+    }
+
+    private static let detailPrefixes = ["split ", "piece ", "stage ", "operator "].map { Array($0.utf8) }
+
+    private static func parts(of bytes: ArraySlice<UInt8>, separator: Unicode.Scalar) -> [ArraySlice<UInt8>] {
+        var (parts, start) = ([ArraySlice<UInt8>](), bytes.startIndex)
+        while let end = bytes[start...].firstIndex(of: UInt8(ascii: separator)) {
+            parts.append(bytes[start..<end])
+            start = end + 1
+        }
+        parts.append(bytes[start...])
+        return parts
     }
 
     /// Parses the fields of one manifest line into this value, and returns false if they are not a valid entry.
@@ -247,7 +264,10 @@ extension CheckpointManifest {
         case ("stage", 3):
             guard let stage = Self.unescaped(fields[1]), let watermark = numbers[2] else { return false }
             self.stageWatermarks[stage] = watermark
-        case ("split", 5), ("split", 6): return self.takeSplit(fields, numbers)
+        case ("split", _): return self.takeSplit(fields)
+        case ("settled", 3):
+            guard let count = numbers[1], count > 0, let sum = numbers[2] else { return false }
+            self.settled = Settled(count: Int(count), positionSum: sum)
         case ("blob", 7): return self.takeBlob(fields, numbers)
         case ("piece", 7): return self.takePiece(fields, numbers)
         case ("delivery", 4):
@@ -262,23 +282,27 @@ extension CheckpointManifest {
     /// Parses a split entry.
     ///
     /// It includes the time of the last record only if the source provides one.
-    private mutating func takeSplit(_ fields: [String], _ numbers: [Int64?]) -> Bool {
-        guard let name = Self.unescaped(fields[1]), let position = numbers[2], let latest = numbers[3],
-            fields.count == 5 || numbers[5] != nil
-        else { return false }
-        if let last = self.splits.last, name == last.name + Self.gapSuffix {
-            self.splits[self.splits.count - 1].gap = position
-            return position > 0 && last.position <= .max - position
-        }
-        self.splits.append(
-            SplitProgress(
-                name: name,
-                position: position,
-                latest: latest,
-                isFinished: fields[4] == "1",
-                recordTime: fields.count == 5 ? nil : numbers[5]
-            )
+    static func split(_ fields: [String]) -> SplitProgress? {
+        guard (5...6).contains(fields.count), let name = Self.unescaped(fields[1]), let position = Int64(fields[2]),
+            let latest = Int64(fields[3]), fields.count == 5 || Int64(fields[5]) != nil
+        else { return nil }
+        let recordTime = fields.count == 5 ? nil : Int64(fields[5])
+        return SplitProgress(
+            name: name,
+            position: position,
+            latest: latest,
+            isFinished: fields[4] == "1",
+            recordTime: recordTime
         )
+    }
+
+    private mutating func takeSplit(_ fields: [String]) -> Bool {
+        guard let split = Self.split(fields) else { return false }
+        if let last = self.splits.last, split.name == last.name + Self.gapSuffix {
+            self.splits[self.splits.count - 1].gap = split.position
+            return split.position > 0 && last.position <= .max - split.position
+        }
+        self.splits.append(split)
         return true
     }
 

@@ -15,7 +15,16 @@ extension DiskCheckpointStore {
     }
 
     /// Returns whether this store has the checkpoint with exactly this number and digest.
-    package func holds(_ number: Int64, digest: UInt64) -> Bool { (try? self.manifest(number))?.digest == digest }
+    package func holds(_ number: Int64, digest: UInt64) -> Bool {
+        (try? self.manifest(number, onlyBlobs: false))?.digest == digest
+    }
+
+    /// Returns whether all blobs of a checkpoint exist, without reading them.
+    package func hasBlobs(of number: Int64) -> Bool {
+        guard let manifest = try? self.manifest(number, onlyBlobs: true) else { return false }
+        let files = try? self.disk.list(self.blobDirectory(number, isSavepoint: manifest.isSavepoint))
+        return Set(manifest.blobs.map(\.file)).isSubset(of: files ?? [])
+    }
 
     /// Removes all complete and incomplete checkpoints, except those that `kept` lists by number and digest.
     package func removeAll(but kept: [Int64: UInt64]) throws(CheckpointError) {
@@ -24,7 +33,7 @@ extension DiskCheckpointStore {
             self.remove(number)
             // The removal must succeed, because a run that resumes on this node uses the newest checkpoint that it
             // finds.
-            guard (try? self.manifest(number)) == nil else {
+            guard (try? self.storedManifest(number)) == nil else {
                 throw .state(
                     "cannot remove the obsolete checkpoint \(number) from '\(self.directory)'"
                 )
@@ -38,10 +47,9 @@ extension DiskCheckpointStore {
     /// are already present are not read again. If reading or writing fails, the method throws and the checkpoint does
     /// not exist in this store.
     package func adopt(_ number: Int64, from source: DiskCheckpointStore) throws(CheckpointError) {
-        let manifest = try source.manifest(number)
+        let manifest = try source.storedManifest(number)
+        try self.adoptBlobs(manifest, from: source)
         do {
-            try self.disk.createDirectory(self.path(number))
-            try self.adoptBlobs(manifest, from: source)
             for name in try source.disk.list(source.directory) {
                 if Self.isRecord(name) {
                     try self.take("\(source.directory)/\(name)", as: "\(self.directory)/\(name)", from: source.disk)
@@ -60,12 +68,15 @@ extension DiskCheckpointStore {
     ///
     /// Replicas need this, because delivery removes output only on the node that runs the stream.
     private func removeDeliveredOutput() {
-        guard let numbers = try? self.list().numbers, let names = try? self.disk.list(self.directory) else { return }
-        let manifests = numbers.compactMap { try? self.manifest($0) }
+        guard let names = try? self.disk.list(self.directory).filter({ $0.hasPrefix(Self.outboxPrefix) }),
+            !names.isEmpty,
+            let numbers = try? self.list().numbers
+        else { return }
+        let manifests = numbers.compactMap { try? self.manifest($0, onlyBlobs: true) }
         // An unreadable manifest might refer to any output.
         guard manifests.count == numbers.count else { return }
         let tokens = Set(manifests.flatMap(\.deliveries).map(\.token))
-        for name in names where name.hasPrefix(Self.outboxPrefix) {
+        for name in names {
             let directory = "\(self.directory)/\(name)"
             for file in (try? self.disk.list(directory)) ?? [] where !tokens.contains(file) {
                 try? self.disk.remove("\(directory)/\(file)")  // retried by the next copy
@@ -76,15 +87,29 @@ extension DiskCheckpointStore {
     private func adoptBlobs(
         _ manifest: CheckpointManifest,
         from source: DiskCheckpointStore
-    ) throws(EnvironmentError) {
+    ) throws(CheckpointError) {
         let directory = self.blobDirectory(manifest.number, isSavepoint: manifest.isSavepoint)
         let origin = source.blobDirectory(manifest.number, isSavepoint: manifest.isSavepoint)
-        try self.disk.createDirectory(directory)
-        let known = Set(try self.disk.list(directory))
-        for file in Set(manifest.blobs.map(\.file)).sorted() where !known.contains(file) {
-            try self.take("\(origin)/\(file)", as: "\(directory)/\(file)", from: source.disk)
+        do {
+            try self.disk.createDirectory(self.path(manifest.number))
+            try self.disk.createDirectory(directory)
+            var known = Set(try self.disk.list(directory))
+            for blob in manifest.blobs.sorted(by: { $0.file < $1.file }) where known.insert(blob.file).inserted {
+                let (path, target) = ("\(origin)/\(blob.file)", "\(directory)/\(blob.file)")
+                let draft = try self.draft(of: path, for: target, from: source.disk)
+                // A damaged copy must not spread, because another node may have an intact one.
+                do throws(CheckpointError) {
+                    try StateBlobReader(draft, byteCount: blob.byteCount, on: self.disk).check()
+                } catch {
+                    guard case .damaged(_, let reason) = error else { throw error }
+                    throw CheckpointError.damaged(path, reason)
+                }
+                try self.disk.rename(draft, to: target)
+            }
+            try self.disk.synchronizeDirectory(directory)
+        } catch {
+            throw error as? CheckpointError ?? (error as? EnvironmentError).map { .disk($0) } ?? .state("\(error)")
         }
-        try self.disk.synchronizeDirectory(directory)
     }
 
     /// Copies the undelivered output of a sink.
@@ -110,6 +135,11 @@ extension DiskCheckpointStore {
 
     /// Copies a file atomically.
     private func take(_ path: String, as target: String, from disk: any Disk) throws(EnvironmentError) {
+        try self.disk.rename(self.draft(of: path, for: target, from: disk), to: target)
+    }
+
+    /// Copies a file to a temporary name beside its target, and returns that name.
+    private func draft(of path: String, for target: String, from disk: any Disk) throws(EnvironmentError) -> String {
         let draft = "\(target).new"
         do throws(EnvironmentError) {
             try self.disk.remove(draft)
@@ -117,6 +147,6 @@ extension DiskCheckpointStore {
             guard error.reason == .notFound else { throw error }
         }
         try DiskCheckpointStore(disk: disk, directory: "").copy(path, to: draft, of: self.disk)
-        try self.disk.rename(draft, to: target)
+        return draft
     }
 }

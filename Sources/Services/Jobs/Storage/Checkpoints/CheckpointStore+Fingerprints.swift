@@ -29,7 +29,7 @@ extension DiskCheckpointStore {
             }
         }
         let body = lines.sorted().joined()
-        let bytes = Array((body + Self.lastLine(after: body) + "\n").utf8)
+        let bytes = Array((body + Self.lastLine(after: body.utf8) + "\n").utf8)
         let path = "\(self.path(number))/\(name)"
         try self.checkIsReadable(bytes, at: path)
         // Remove any file left by a failed earlier attempt.
@@ -47,13 +47,14 @@ extension DiskCheckpointStore {
         guard unsafe bytes.withUnsafeMutableBytes({ try? unsafe file.read(at: 0, into: $0) }) == Int(size) else {
             return nil
         }
-        var lines = String(decoding: bytes, as: UTF8.self).split(separator: "\n")
-        guard let last = lines.popLast(), last == Self.lastLine(after: lines.map { $0 + "\n" }.joined()) else {
+        var lines = bytes.split(separator: UInt8(ascii: "\n"))
+        guard let last = lines.popLast(), last.elementsEqual(Self.lastLine(after: bytes[..<last.startIndex]).utf8)
+        else {
             return nil
         }
         var table: [String: [String: UInt64]] = [:]
         for line in lines {
-            let fields = line.split(separator: " ").map(String.init)
+            let fields = line.split(separator: UInt8(ascii: " ")).map { String(decoding: $0, as: UTF8.self) }
             guard fields.count == 3, let id = CheckpointManifest.unescaped(fields[0]),
                 let name = CheckpointManifest.unescaped(fields[1]), let value = UInt64(fields[2], radix: 16)
             else { return nil }
@@ -62,8 +63,8 @@ extension DiskCheckpointStore {
         return table
     }
 
-    private static func lastLine(after body: String) -> String {
-        "end \(String(CheckpointManifest.hash(body.utf8), radix: 16))"
+    private static func lastLine(after body: some Sequence<UInt8>) -> String {
+        "end \(String(CheckpointManifest.hash(body), radix: 16))"
     }
 }
 

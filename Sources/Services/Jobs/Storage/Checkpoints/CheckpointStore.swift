@@ -46,12 +46,16 @@ package protocol CheckpointStore: Sendable {
     /// Returns the numbers of the complete checkpoints, oldest first, and the highest number that any attempt has used.
     func list() throws(CheckpointError) -> (numbers: [Int64], lastNumber: Int64)
 
+    /// Returns a manifest with all of its splits.
     func manifest(_ number: Int64) throws(CheckpointError) -> CheckpointManifest
 
     func reader(
         of blob: CheckpointManifest.Blob,
         in manifest: CheckpointManifest
     ) throws(CheckpointError) -> StateBlobReader
+
+    /// Verifies the checksums of a blob, and throws if it is corrupt or missing.
+    func check(_ blob: CheckpointManifest.Blob, in manifest: CheckpointManifest) throws(CheckpointError)
 
     /// Durably records that a checkpoint's output for a sink has been delivered.
     func recordDelivery(of number: Int64, to sink: String) throws(CheckpointError)
@@ -108,7 +112,6 @@ extension CheckpointStore {
         guard isFound else { throw .damaged(blob.file, "a section listed in the manifest is missing") }
     }
 
-    /// Verifies the checksums of a blob, and throws if it is corrupt or missing.
     package func check(_ blob: CheckpointManifest.Blob, in manifest: CheckpointManifest) throws(CheckpointError) {
         try self.reader(of: blob, in: manifest).check()
     }
@@ -199,11 +202,12 @@ package struct DiskCheckpointStore: CheckpointStore {
         let file = try self.disk.createFile("\(path).new")
         try file.append(bytes)
         try file.synchronize()
-        // The blobs' directory entries and the checkpoint directory itself must be durable before the manifest's entry
-        // is.
+        // The entries of the directory's other files must be durable before that of the manifest.
         try self.disk.synchronizeDirectory(directory)
         try self.disk.rename("\(path).new", to: path)
         try self.disk.synchronizeDirectory(directory)
+        // Creating a directory syncs its entry, but a user may have made the store's own before its first checkpoint.
+        guard manifest.blobs.allSatisfy({ $0.checkpoint == manifest.number }) else { return }
         try self.disk.synchronizeDirectory(self.directory)
         try self.disk.synchronizeDirectory(self.parent)
     }
@@ -290,13 +294,18 @@ package struct DiskCheckpointStore: CheckpointStore {
     }
 
     package func manifest(_ number: Int64) throws(CheckpointError) -> CheckpointManifest {
+        try self.expanded(self.storedManifest(number))
+    }
+
+    /// Returns a manifest as it was committed, which has the checkpoint's digest but may lack ``SettledSplits``.
+    package func storedManifest(_ number: Int64, toResume: Bool = true) throws(CheckpointError) -> CheckpointManifest {
         var manifest = try self.manifest(number, onlyBlobs: false)
-        manifest.fingerprints = self.table(Self.fingerprintsName, of: number)
+        if toResume { manifest.fingerprints = self.table(Self.fingerprintsName, of: number) }
         manifest.counts = self.table(Self.countsName, of: number)
         return manifest
     }
 
-    private func manifest(_ number: Int64, onlyBlobs: Bool) throws(CheckpointError) -> CheckpointManifest {
+    func manifest(_ number: Int64, onlyBlobs: Bool) throws(CheckpointError) -> CheckpointManifest {
         let path = "\(self.path(number))/\(Self.manifestName)"
         do {
             let file = try self.disk.openFile(path)
@@ -410,11 +419,14 @@ package struct DiskCheckpointStore: CheckpointStore {
     /// It removes nothing if a manifest is unreadable, since that manifest might refer to any blob.
     private func removeUnnamedBlobs() {
         let directory = "\(self.directory)/\(Self.blobsName)"
-        guard let files = try? self.disk.list(directory), let numbers = try? self.list().numbers else { return }
+        guard let files = try? self.disk.list(directory), let numbers = try? self.attempts() else { return }
         var named: Set<String> = []
         for number in numbers {
-            guard let manifest = try? self.manifest(number, onlyBlobs: true) else { return }
-            if !manifest.isSavepoint { named.formUnion(manifest.blobs.map(\.file)) }
+            switch Result(catching: { () throws(CheckpointError) in try self.manifest(number, onlyBlobs: true) }) {
+            case .success(let manifest): if !manifest.isSavepoint { named.formUnion(manifest.blobs.map(\.file)) }
+            case .failure(.disk(let error)) where error.reason == .notFound: continue
+            case .failure: return
+            }
         }
         // Keep files that this store did not write.
         for file in files where !named.contains(file) && Self.isOwn(file) {

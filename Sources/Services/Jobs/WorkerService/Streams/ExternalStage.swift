@@ -150,6 +150,8 @@ struct ExternalStage: StageOperator {
 
     func tidy() -> Bool { false }
 
+    func shrink() throws(EngineError) { try self.operation.shrink() }
+
     mutating func stepToBoundary() throws(EngineError) -> Bool { try !self.step() }
 
     var metrics: StageMetrics {

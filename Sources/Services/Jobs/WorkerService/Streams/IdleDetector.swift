@@ -24,6 +24,8 @@ struct IdleDetector {
 
     mutating func addSplit() { self.silentSince.append(nil) }
 
+    mutating func keepSplits(_ indices: [Int]) { self.silentSince = indices.map { self.silentSince[$0] } }
+
     mutating func notePoll() { self.polledAt = self.now }
 
     mutating func noteRecord(in split: Int) { (self.silentSince[split], self.recordAt) = (nil, nil) }

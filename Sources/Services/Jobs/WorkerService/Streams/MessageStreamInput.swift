@@ -13,6 +13,10 @@ final class MessageStreamInput: StreamInput {
         var recordTime: Int64?
         /// The number of positions, starting at `position`, that hold no record.
         var gap: Int64
+
+        /// The last name that a file reader gave the split, without and with the name of its source.
+        var checkpointName = (local: "", whole: "")
+        var isForgotten = false
     }
 
     private let reader: any StreamReader
@@ -27,6 +31,11 @@ final class MessageStreamInput: StreamInput {
 
     /// The number that the stage assigned to each split.
     private var numbers: [Int] = []
+
+    /// The numbers of removed splits, which stay idle in the stage until new splits take them.
+    private var vacantNumbers: [Int] = []
+    private var forgottenCount = 0
+    private var removedCount = 0
     private var bytes: Int64 = 0
     private var aligner: SplitAligner?
     private var coveredAt: Int64?
@@ -79,7 +88,14 @@ final class MessageStreamInput: StreamInput {
             let origin = SplitOrigin(sourceName: item.sourceName, message: message, place: place)
             let title = self.title(item.localName)
             let name = item.sourceName.isEmpty ? title : "\(item.sourceName):\(title)"
-            self.numbers.append(stage.addSplit(named: name, latest: item.latest, origin: origin, isOfMessages: true))
+            if let number = self.vacantNumbers.popLast() {
+                stage.replaceSplit(number, named: name, latest: item.latest, origin: origin)
+                self.numbers.append(number)
+            } else {
+                self.numbers.append(
+                    stage.addSplit(named: name, latest: item.latest, origin: origin, isOfMessages: true)
+                )
+            }
             self.unreadSplits.append(self.splits.count)
             self.splits.append(
                 MessageSplit(
@@ -92,6 +108,31 @@ final class MessageStreamInput: StreamInput {
             )
             self.idleness.addSplit()
         }
+    }
+
+    func forget(_ names: Set<String>) {
+        for index in self.splits.indices
+        where names.contains(self.splits[index].name) && !self.splits[index].isForgotten {
+            self.splits[index].isForgotten = true
+            self.forgottenCount += 1
+        }
+    }
+
+    var vacantCount: Int { self.vacantNumbers.count }
+
+    private func removeForgotten(_ clock: WatermarkTracker) {
+        guard self.forgottenCount > 0, self.block.count == 0, let reader = self.fileReader else { return }
+        let removed = self.splits.indices.filter {
+            self.splits[$0].isForgotten && reader.isRetired($0) && clock.isIdle(self.numbers[$0])
+        }
+        guard !removed.isEmpty else { return }
+        reader.remove(removed)
+        self.vacantNumbers += removed.map { self.numbers[$0] }
+        let kept = Set(self.splits.indices).subtracting(removed).sorted()
+        (self.splits, self.numbers, self.target) = (kept.map { self.splits[$0] }, kept.map { self.numbers[$0] }, nil)
+        self.idleness.keepSplits(kept)
+        self.forgottenCount -= removed.count
+        self.removedCount += removed.count
     }
 
     func latest(_ clock: WatermarkTracker) -> Int64? {
@@ -153,6 +194,7 @@ final class MessageStreamInput: StreamInput {
         self.idleness.tick(now)
         if let last = self.lastScanAt, now - last < Int64(self.splits.count / Self.splitsPerMillisecond) { return }
         self.lastScanAt = now
+        self.removeForgotten(stage.clock)
         self.awaitsPartition = self.remoteReader?.checkForNewSplits() ?? false
         let age: Int64? = self.remoteReader.map { $0.confirmEnds() } ?? 0
         self.idleness.confirm(age: age)
@@ -160,7 +202,7 @@ final class MessageStreamInput: StreamInput {
         self.updateGaps()
         var lag: Int64 = 0
         var silent = SilentSplits()
-        var advances = SplitAdvances()
+        var advances = SplitAdvances(replyCount: self.removedCount, caughtUpCount: self.removedCount)
         defer { (self.lagRecords, self.silent, self.advances) = (lag, silent, advances) }
         for index in self.splits.indices {
             advances.add(self.reader.advance(of: index))
@@ -250,10 +292,10 @@ final class MessageStreamInput: StreamInput {
             splits[message.split].recordTime = message.timestamp
             splits[message.split].gap = 0
         }
-        return splits.enumerated().map { index, split in
-            let localName = self.fileReader?.checkpointName(of: index, at: split.position)
+        return splits.enumerated().compactMap { index, split in
+            guard !split.isForgotten else { return nil }
             return SplitProgress(
-                name: localName.map { split.name.dropLast(split.localName.count) + $0 } ?? split.name,
+                name: self.checkpointName(of: index, at: split.position),
                 position: split.position,
                 latest: stage.clock.latest(of: self.numbers[index]),
                 isFinished: false,
@@ -263,7 +305,21 @@ final class MessageStreamInput: StreamInput {
         }
     }
 
+    private func checkpointName(of index: Int, at position: Int64) -> String {
+        guard let local = self.fileReader?.checkpointName(of: index, at: position) else {
+            return self.splits[index].name
+        }
+        if local != self.splits[index].checkpointName.local {
+            let prefix = self.splits[index].name.utf8.dropLast(self.splits[index].localName.utf8.count)
+            self.splits[index].checkpointName = (
+                local, prefix.isEmpty ? local : String(decoding: prefix, as: UTF8.self) + local
+            )
+        }
+        return self.splits[index].checkpointName.whole
+    }
+
     func publish(_ progress: [SplitProgress]) {
+        guard self.fileReader == nil else { return }
         // In a union, `progress` covers all sources, so select the splits of this input.
         let positions = Dictionary(uniqueKeysWithValues: progress.map { ($0.name, $0.position + $0.gap) })
         self.reader.publish(

@@ -218,8 +218,8 @@ final class SourceFeed {
                 metrics.slowest = "an empty or missing file"
             }
         }
-        metrics.splitCount += self.stage.clock.splitCount
-        metrics.idleCount += self.stage.clock.idleCount
+        metrics.splitCount += self.stage.clock.splitCount - self.input.vacantCount
+        metrics.idleCount += self.stage.clock.idleCount - self.input.vacantCount
         metrics.heldCount += self.input.heldCount
         if let lag = self.input.lagRecords { metrics.lagRecords = (metrics.lagRecords ?? 0) + lag }
         metrics.advances = metrics.advances + self.input.advances

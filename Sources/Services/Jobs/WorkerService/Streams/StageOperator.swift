@@ -33,6 +33,9 @@ protocol StageOperator: ~Copyable {
     /// Performs some low-priority work, and returns false if there is none.
     mutating func tidy() throws(EngineError) -> Bool
 
+    /// Frees the memory above a limit that has been lowered, after `step` has returned false.
+    mutating func shrink() throws(EngineError)
+
     /// Makes progress towards a safe point at which an unaligned checkpoint can be taken.
     ///
     /// Returns true once that point has been reached.
@@ -175,6 +178,8 @@ struct KeyedOperator: StageOperator, ~Copyable {
     }
 
     func tidy() -> Bool { false }
+
+    mutating func shrink() throws(EngineError) { try self.stage.shrink() }
 
     /// Advances to the next boundary between records, and returns true once it has been reached.
     ///

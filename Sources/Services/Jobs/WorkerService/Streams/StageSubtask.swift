@@ -1,4 +1,6 @@
 internal import Engine
+internal import MemoryShare
+internal import Platform
 internal import Synchronization
 
 /// A subtask of a stage downstream of the source.
@@ -36,6 +38,9 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
     /// Publishing is batched because it may have to sum over hundreds of window slices.
     private var unpublishedSteps = 0
     private static var stepsPerPublication: Int { 64 }
+
+    /// The part of the planned memory to which the stage has last adapted.
+    private var memoryPart = MemoryShare.part
 
     /// Creates a subtask whose state metrics are published in `slot`.
     init(
@@ -97,6 +102,7 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
     }
 
     private func receive() throws(EngineError) -> SubtaskStep {
+        if exchange(&self.memoryPart, with: MemoryShare.part) > self.memoryPart { try self.shrink() }
         let hasTidied = try self.stage.tidy()
         if self.input.passFences() {
             self.next?.fence()
@@ -114,6 +120,13 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
         _ = try self.write()
         if self.unpublishedSteps > 0 { self.publish() }
         return hasTidied ? .progressed : .waiting
+    }
+
+    /// Gives up memory without waiting for input, which may never arrive.
+    private func shrink() throws(EngineError) {
+        try self.stage.shrink()
+        HeapMemory.returnFree()
+        self.publish()
     }
 
     private func progressed() -> SubtaskStep {

@@ -82,6 +82,12 @@ protocol StreamInput: AnyObject {
     /// Reports the positions of the oldest retained checkpoint, by split name.
     func release(before positions: [String: Int64])
 
+    /// Omits finished splits from later checkpoints, and removes them once they no longer hold back event time.
+    func forget(_ names: Set<String>)
+
+    /// The number of the stage's splits that have been removed and not used again.
+    var vacantCount: Int { get }
+
     /// A human-readable description of a current read problem, or nil if there is none.
     var warning: String? { get }
 
@@ -100,6 +106,8 @@ extension StreamInput {
     var isInTransaction: Bool { false }
     var isInSnapshot: Bool { false }
     func release(before positions: [String: Int64]) {}
+    func forget(_ names: Set<String>) {}
+    var vacantCount: Int { 0 }
 }
 
 enum InputPoll {

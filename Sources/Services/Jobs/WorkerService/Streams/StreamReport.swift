@@ -199,6 +199,8 @@ package enum StreamMessageToSource: Hashable, Sendable {
     case stop(fires: Bool)
     /// Reports the positions of transactional sources in the oldest retained checkpoint, by split name.
     case release([String: Int64])
+    /// Removes the finished splits with the given names, if the subtask has them.
+    case forget([String])
 }
 
 /// A split and the position at which to start reading it.

@@ -182,6 +182,7 @@ final class StreamSourceSubtask: StreamSubtask {
                 if let progress = self.snapshots[number] { for feed in self.feeds { feed.input.publish(progress) } }
                 self.snapshots = self.snapshots.filter { $0.key > number }
             case .release(let positions): for feed in self.feeds { feed.input.release(before: positions) }
+            case .forget(let names): for feed in self.feeds { feed.input.forget(Set(names)) }
             case .stop(let fires): self.stop = (true, fires)
             }
         }

@@ -1,6 +1,7 @@
 internal import ConnectorKit
 internal import Engine
 internal import JobPlan
+internal import MemoryShare
 internal import ObjectStorage
 internal import Platform
 
@@ -95,7 +96,8 @@ extension StreamWorker {
         var inputs: [any StreamInput] = []
         for part in source.parts {
             let readerCount = self.stream.parallelism * self.endpoints.sources.parts.count
-            let readAhead = ReadAhead(memoryBytes: 4 * self.stream.tableBytesLimit, readerCount: readerCount)
+            let memoryBytes = MemoryShare.scaled(Int(4 * self.stream.tableBytesLimit))
+            let readAhead = ReadAhead(memoryBytes: Int64(memoryBytes), readerCount: readerCount)
             try readAhead.run { () throws(ConnectorError) in
                 inputs.append(try self.makeInput(parts[part].source, of: number, readers[part], self.wakeup(index)))
             }

@@ -131,6 +131,12 @@ final class UnionStreamInput: StreamInput {
         for input in self.inputs { input.release(before: positions) }
     }
 
+    func forget(_ names: Set<String>) {
+        for input in self.inputs { input.forget(names) }
+    }
+
+    var vacantCount: Int { self.inputs.reduce(0) { $0 + $1.vacantCount } }
+
     var warning: String? { self.inputs.lazy.compactMap(\.warning).first }
 
     func close() {

@@ -60,6 +60,8 @@ struct WindowOperator: StageOperator, ~Copyable {
 
     mutating func tidy() throws(EngineError) -> Bool { try self.stage.tidy() }
 
+    mutating func shrink() throws(EngineError) { try self.stage.shrink() }
+
     mutating func stepToBoundary() throws(EngineError) -> Bool { try !self.step() }
 
     mutating func freeze(_ checkpoint: Int64) throws(EngineError) -> StageSnapshot { try self.stage.freeze(checkpoint) }

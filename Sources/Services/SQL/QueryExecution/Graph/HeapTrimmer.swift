@@ -1,4 +1,5 @@
 internal import Platform
+internal import QueryEngine
 internal import Synchronization
 
 /// Returns freed memory to the kernel while a query that spills is above its memory limit.
@@ -9,8 +10,8 @@ final class HeapTrimmer: Sendable {
     private struct State {
         var uncheckedBytes = 0
 
-        /// The anonymous memory above which the heap is trimmed.
-        var thresholdBytes: Int
+        /// The anonymous memory above which the heap is trimmed, if it also exceeds the limit.
+        var thresholdBytes = 0
     }
 
     /// The amount of spilled data that is read or written between two checks of the memory usage.
@@ -19,12 +20,12 @@ final class HeapTrimmer: Sendable {
     /// The minimum growth between two trims, which keeps memory that is in use from causing a trim at every check.
     private static let minimumGrowthBytes = 8 << 20
 
-    private let limitBytes: Int
+    private let budget: MemoryBudget
     private let state: Mutex<State>
 
-    init(limitBytes: Int) {
-        self.limitBytes = limitBytes
-        self.state = Mutex(State(thresholdBytes: limitBytes))
+    init(_ budget: MemoryBudget) {
+        self.budget = budget
+        self.state = Mutex(State())
     }
 
     /// Records that a block of spilled data was read or written.
@@ -33,10 +34,11 @@ final class HeapTrimmer: Sendable {
             state.uncheckedBytes += byteCount
             guard state.uncheckedBytes >= Self.checkIntervalBytes else { return }
             state.uncheckedBytes = 0
-            guard ProcessUsage.anonymousBytesNow() > state.thresholdBytes else { return }
+            let limitBytes = 2 * self.budget.poolBytes
+            guard ProcessUsage.anonymousBytesNow() > max(state.thresholdBytes, limitBytes) else { return }
             HeapMemory.returnFree()
-            let growth = max(self.limitBytes / 8, Self.minimumGrowthBytes)
-            state.thresholdBytes = max(self.limitBytes, Int(ProcessUsage.anonymousBytesNow()) + growth)
+            let growth = max(limitBytes / 8, Self.minimumGrowthBytes)
+            state.thresholdBytes = Int(ProcessUsage.anonymousBytesNow()) + growth
         }
     }
 }

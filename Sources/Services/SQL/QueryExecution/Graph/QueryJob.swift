@@ -100,7 +100,7 @@ package final class QueryJob: GraphJob {
         self.destinations = destinations
         self.memory = memory
         self.spill = spill
-        self.trimmer = HeapTrimmer(limitBytes: 2 * memory.poolBytes)
+        self.trimmer = HeapTrimmer(memory)
         self.edges = EdgeStore(readers: inputs.flatMap(\.self))
         self.isDistributed = isDistributed
         self.warnings = warnings

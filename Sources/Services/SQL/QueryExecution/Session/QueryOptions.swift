@@ -42,9 +42,6 @@ package struct QueryOptions: Sendable {
 
     package init() {}
 
-    /// The default memory limit per machine.
-    static let memoryStandardBytes = max((AvailableMemory.bytes() ?? 2 << 30) / 2, 64 << 20)
-
     private var machineCount: Int { (self.cluster?.options ?? self.streamCluster)?.machineCount ?? 1 }
 
     /// The total number of threads across all processes, with at least one per process.
@@ -54,7 +51,7 @@ package struct QueryOptions: Sendable {
 
     /// Returns the settings for a job that runs in the given number of processes.
     func plannerOptions(processCount: Int) -> PlannerOptions {
-        let total = self.memoryBytes ?? Self.memoryStandardBytes * Int64(self.machineCount)
+        let total = self.memoryBytes ?? AvailableMemory.jobBytes * Int64(self.machineCount)
         return PlannerOptions(parallelism: self.threadCount, memoryBytes: Int(total) / processCount)
     }
 }

@@ -2,6 +2,7 @@ internal import Columns
 internal import CoreTypes
 internal import FluentSyntax
 internal import JobExecution
+internal import Platform
 internal import QueryPlan
 internal import SQLBinder
 internal import SQLSyntax
@@ -242,7 +243,7 @@ final class StatementRun: StatementComponent {
     /// The memory that is left for in-memory tables, which cannot spill.
     private var freeTableBytes: Int {
         let options = self.session.options
-        let local = Int(max(options.memoryBytes ?? 0, QueryOptions.memoryStandardBytes))
+        let local = Int(max(options.memoryBytes ?? 0, AvailableMemory.jobBytes))
         let own = options.cluster == nil ? local : Self.nodeTableBytesLimit
         let limit = self.session.server == nil ? own : ServerCatalog.tableBytesLimit
         return self.session.tables.values.reduce(limit) { $0 - $1.byteCount }

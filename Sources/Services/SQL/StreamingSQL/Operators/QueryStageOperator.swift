@@ -33,6 +33,7 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
     private let readsClock: Bool
     let followsClock: Bool
     private let operation: any StreamOperator
+    private let holders: MemoryHolders
     private let ports: [Port]
     private let edges: [OutgoingEdge]
     private let withheld: WithheldRows
@@ -60,6 +61,7 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
     init(
         _ stage: StreamQuery.Stage,
         _ operation: any StreamOperator,
+        holders: MemoryHolders,
         ports: [Port],
         edges: [OutgoingEdge],
         withheld: WithheldRows,
@@ -72,7 +74,7 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
         self.name = stage.name
         self.readsClock = if case .clock = stage.operation { true } else { false }
         self.followsClock = if case .clock(_, setsWatermark: true) = stage.operation { true } else { false }
-        self.operation = operation
+        (self.operation, self.holders) = (operation, holders)
         self.ports = ports
         self.edges = edges
         self.withheld = withheld
@@ -172,6 +174,10 @@ final class QueryStageOperator: ExternalOperator, ClockedOperator {
     }
 
     // MARK: State
+
+    func shrink() throws(EngineError) {
+        try self.errors.catching { () throws(QueryError) in try self.holders.shrink() }
+    }
 
     func freeze(_ checkpoint: Int64) throws(EngineError) -> [StatePiece] {
         try self.errors.catching { () throws(QueryError) in try self.operation.freeze(checkpoint) }.map {

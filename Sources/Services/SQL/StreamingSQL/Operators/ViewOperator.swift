@@ -33,20 +33,29 @@ struct ViewStage: Sendable {
 }
 
 /// The operator whose state is the rows of a materialized view.
-final class ViewOperator: StreamOperator {
+final class ViewOperator: StreamOperator, MemoryHolder {
     private let stage: ViewStage
 
     /// The rows, or nil in the subtasks that receive none.
     private var writer: ViewWriter?
     private(set) var watermark = Int64.min
 
-    init(_ stage: ViewStage, _ context: StreamContext) throws(QueryError) {
+    init(_ stage: ViewStage, _ context: StreamContext, spillDirectory: String) throws(QueryError) {
         self.stage = stage
         let hashes = RowHashes(of: [], count: 1)
         defer { extendLifetime(hashes) }
         guard KeyGroups.owner(of: hashes.values[0], parallelism: context.parallelism) == context.subtask else { return }
-        self.writer = try ViewWriter(stage.layout, limitBytes: stage.job.maxBytes, error: stage.job.sizeError)
+        let space = RunSpace(memoryBytes: context.memoryBytes, spillDirectory: spillDirectory)
+        self.writer = try ViewWriter(
+            stage.layout,
+            in: space,
+            limitBytes: stage.job.maxBytes,
+            error: stage.job.sizeError
+        )
+        context.holders.add(self)
     }
+
+    func shrink() throws(QueryError) { try self.writer?.shrink() }
 
     func take(_ batch: ChangeBatch, input: Int) throws(QueryError) {
         precondition(self.writer != nil, "all rows of a view must be sent to one subtask")
@@ -89,6 +98,7 @@ final class ViewOperator: StreamOperator {
     var metrics: OperatorMetrics {
         var metrics = OperatorMetrics()
         metrics.memoryBytes = self.writer?.memoryBytes ?? 0
+        metrics.diskBytes = .init(self.writer?.diskBytes ?? 0)
         return metrics
     }
 }

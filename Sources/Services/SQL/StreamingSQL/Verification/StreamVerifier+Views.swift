@@ -11,14 +11,19 @@ extension StreamVerifier: ViewVerifier {
     /// The number of attempts to load a checkpoint before a newer one replaces it.
     private static let loadAttemptLimit = 20
 
+    /// The memory for the rows of a view, above which they spill.
+    private static let memoryBytes = 64 << 20
+
     fileprivate func load(_ stream: String, _ fields: [Field]) throws(QueryError) -> (VerifiedCheckpoint, ViewSnapshot)
     {
-        let blobs = FetchedBlobs()
+        let (blobs, space) = (
+            FetchedBlobs(), RunSpace(memoryBytes: Self.memoryBytes, spillDirectory: self.options.spillDirectory)
+        )
         var problem = "the view must be verified on its cluster"
         for _ in 0..<Self.loadAttemptLimit {
             let checkpoint = try self.newestCheckpoint(stream)
             guard let fetch = self.fetchBlob, let view = ViewCheckpoint(checkpoint.manifest) else { break }
-            do { return (checkpoint, try blobs.load(view, fields, after: nil, fetch: fetch)) } catch {
+            do { return (checkpoint, try blobs.load(view, fields, after: nil, in: space, fetch: fetch)) } catch {
                 problem = "\(error)"
             }
         }
@@ -67,7 +72,7 @@ extension QueryOptions {
 extension NetRows {
     fileprivate init(_ snapshot: ViewSnapshot, _ budget: RowBudget) throws(QueryError) {
         self.init(budget)
-        let rows = snapshot.changes(since: nil)
+        let rows = try snapshot.changes(since: nil)
         while let changes = rows.next() { try self.apply(changes) }
     }
 }

@@ -58,7 +58,7 @@ package final class StreamVerifier: StreamBackend {
 
     /// A function that returns the newest checkpoint of the named stream.
     let newestCheckpoint: @Sendable (String) throws(QueryError) -> VerifiedCheckpoint
-    let fetchBlob: (@Sendable (_ file: String, _ byteCount: Int) throws -> [UInt8])?
+    let fetchBlob: (@Sendable (_ file: String, _ range: Range<Int>) throws -> [UInt8])?
     let options: QueryOptions
     let results = Mutex<[Report]>([])
 
@@ -72,7 +72,7 @@ package final class StreamVerifier: StreamBackend {
     /// Creates a verifier for a job on a cluster, using `fetch` to retrieve a stream's newest checkpoint.
     package init(
         options: QueryOptions,
-        fetchBlob: (@Sendable (_ file: String, _ byteCount: Int) throws -> [UInt8])? = nil,
+        fetchBlob: (@Sendable (_ file: String, _ range: Range<Int>) throws -> [UInt8])? = nil,
         fetch: @escaping @Sendable (String) throws -> (manifest: String, delivered: [String: Int64])
     ) {
         self.fetchBlob = fetchBlob

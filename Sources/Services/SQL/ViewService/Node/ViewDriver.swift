@@ -41,6 +41,9 @@ final class ViewDriver {
     private var restartCount = 0
     private(set) var samples: [ViewSample] = []
 
+    /// Whether no view waits for a job, so that a change of the jobs can wait for the next regular round.
+    private(set) var isSettled = false
+
     private static let idleMilliseconds: Int64 = 1_000
     private static let retryMilliseconds: Int64 = 100
     private static let sampleInterval = Duration.seconds(5)
@@ -74,6 +77,7 @@ final class ViewDriver {
     /// Performs the steps that are due, and returns the milliseconds until the next round, or nil to wait for a change.
     func round(catalogVersion version: UInt64, members: [ClusterMember]) -> Int64? {
         let ledger = self.manager.ledCatalog
+        self.isSettled = false
         guard version != 0 || ledger?.generationJobs.isEmpty == false else { return nil }
         do {
             // A cluster that has never run a job has no leader that could reconcile.
@@ -143,6 +147,7 @@ final class ViewDriver {
         }
         guard !views.isEmpty || !reconciler.jobs.isEmpty else { return nil }
         guard reconciler.slotCount != nil else { return Self.retryMilliseconds }
+        self.isSettled = steps.isEmpty && views.allSatisfy { $0.pending == nil }
         let waits = views.compactMap { $0.current?.refreshDueAt }.map { $0 - now }.filter { $0 > 0 }
         return (waits + [Self.idleMilliseconds]).min()
     }

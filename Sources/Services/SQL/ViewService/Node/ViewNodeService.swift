@@ -28,13 +28,14 @@ package final class ViewNodeService: NodeService, DataFollower {
         var members: [ClusterMember] = []
         var samples: [ViewSample] = []
         var readerValues: [Int64] = []
+        var isSettled = false
         var isStopped = false
     }
 
     private static let readerMetrics: [(name: String, help: String, kind: NodeMetrics.Kind)] = [
         ("view_snapshot_bytes", "The memory of the snapshots of views on this node.", .gauge),
         ("view_subscriptions", "The open subscriptions on this node.", .gauge),
-        ("view_evictions_total", "The snapshots that this node has dropped for lack of memory.", .counter),
+        ("view_evictions_total", "The snapshots that this node has dropped to make room.", .counter),
     ]
 
     private static let headKey = DataKey(CatalogRows.space, CatalogRows.headKey.utf8)
@@ -65,7 +66,7 @@ package final class ViewNodeService: NodeService, DataFollower {
                 self.run(ViewDriver(link, store: catalog, manager: jobs, connectors: connectors, log: node.note))
             }
         }
-        jobs.observe { [weak self] in self?.noteChange() }
+        jobs.observe { [weak self] in self?.noteChange(isOfJobs: true) }
         data.add(self)
         node.post { $0.attach(self, observing: nil, receiving: nil) }
     }
@@ -73,9 +74,10 @@ package final class ViewNodeService: NodeService, DataFollower {
     private func run(_ driver: ViewDriver) {
         let spacing = Wakeup()
         while let (version, members) = self.state.withLock({ $0.isStopped ? nil : ($0.catalogVersion, $0.members) }) {
+            self.state.withLock { $0.isSettled = false }
             let pause = driver.round(catalogVersion: version, members: members)
-            let samples = driver.samples
-            self.state.withLock { $0.samples = samples }
+            let (samples, isSettled) = (driver.samples, driver.isSettled)
+            self.state.withLock { ($0.samples, $0.isSettled) = (samples, isSettled) }
             spacing.wait(milliseconds: Self.spacingMilliseconds + Int64(samples.count) / 2)
             if let pause { self.wakeup.wait(milliseconds: pause) } else { self.wakeup.wait() }
         }
@@ -107,13 +109,13 @@ package final class ViewNodeService: NodeService, DataFollower {
 
     // MARK: Changes
 
-    private func noteChange() {
-        let (watcher, count) = self.state.withLock { state in
+    private func noteChange(isOfJobs: Bool = false) {
+        let (watcher, count, isSettled) = self.state.withLock { state in
             state.changeCount += 1
-            return (state.watcher.take(), state.changeCount)
+            return (state.watcher.take(), state.changeCount, state.isSettled)
         }
         watcher?(Array("\(count)".utf8))
-        self.wakeup.signal()
+        if !isOfJobs || !isSettled { self.wakeup.signal() }
     }
 
     package func changed(_ store: DataStore, _ places: DataPlaces) {

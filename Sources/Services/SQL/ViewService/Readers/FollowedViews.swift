@@ -66,12 +66,15 @@ struct FollowedView {
     }
 }
 
-/// The views that a process follows, with the memory of their snapshots.
+/// The views that a process follows, and the holders of their snapshots.
 struct FollowedViews {
     private struct Held { weak var holder: (any SnapshotHolder)? }
 
     /// The time for which a node serves its snapshots without knowing that they are the newest.
     static let silenceLimit = Duration.seconds(10)
+
+    /// The time after which an unused view is evicted, if the views do not all fit in memory.
+    private static let unusedLimit = Duration.seconds(600)
 
     /// The views by OID.
     var views: [Int: FollowedView] = [:]
@@ -86,8 +89,6 @@ struct FollowedViews {
     /// The time since which there have been views, and therefore regular rounds.
     var followsSince = Duration.zero
 
-    /// The memory that loads in progress will need, by OID.
-    var reserved: [Int: Int] = [:]
     private var held: [Held] = []
     private(set) var evictionCount = 0
 
@@ -126,7 +127,7 @@ struct FollowedViews {
 
     mutating func remove(_ oid: Int) { self.views.removeValue(forKey: oid)?.gate.state.withLock { $0.open = nil } }
 
-    // MARK: Memory
+    // MARK: Space
 
     mutating func register(_ holder: any SnapshotHolder) {
         self.held.removeAll { $0.holder == nil }
@@ -135,41 +136,39 @@ struct FollowedViews {
 
     var subscriptionCount: Int { self.held.count { $0.holder is ViewSubscription.Position } }
 
-    /// Returns the memory of all runs that are not part of the given snapshots.
-    func usedBytes(besides snapshots: [ViewSnapshot] = []) -> Int {
-        var seen = Set(snapshots.flatMap(\.runs).map { ObjectIdentifier($0) })
-        let runs = self.held.flatMap { $0.holder?.snapshots ?? [] }.flatMap(\.runs)
-        return runs.reduce(0) { seen.insert(ObjectIdentifier($1)).inserted ? $0 + $1.memoryBytes : $0 }
+    /// Returns the size of the distinct runs of some snapshots, in memory and on disk.
+    private static func byteCount(of snapshots: [ViewSnapshot]) -> Int {
+        var seen: Set<ObjectIdentifier> = []
+        return snapshots.flatMap(\.runs).reduce(0) {
+            seen.insert(ObjectIdentifier($1)).inserted ? $0 + $1.byteCount : $0
+        }
     }
 
-    /// Reserves memory for a view's next snapshot, which takes the place of its current one.
+    /// Evicts unused views, and ends the readers of the oldest outdated snapshots.
     ///
-    /// It evicts views that were used less recently, and then ends the readers of the oldest outdated snapshots.
-    mutating func reserve(_ byteCount: Int, for oid: Int, limit: Int) -> Bool {
-        guard byteCount <= limit, let own = self.views[oid] else { return false }
-        let usedAt = { (view: FollowedView) in view.gate.state.withLock { $0.usedAt } }
-        while true {
-            // Each reservation covers the snapshot that it replaces.
-            let replaced = ([oid] + self.reserved.keys).flatMap { self.views[$0]?.served?.snapshots ?? [] }
-            if self.usedBytes(besides: replaced) + self.reserved.values.reduce(byteCount, +) <= limit { break }
-            let unused = self.views.filter { id, view in
-                id != oid && view.userCount == 0 && (own.userCount > 0 || usedAt(view) < usedAt(own))
-            }.min { usedAt($0.value) < usedAt($1.value) }?.key
-            if let unused {
-                self.remove(unused)
-                self.reserved[unused] = nil
-            } else {
-                let current = self.views.values.flatMap { $0.served?.snapshots ?? [] }
-                let outdated = self.held.compactMap(\.holder).filter { holder in
-                    holder.snapshots.contains { snapshot in !current.contains { $0 === snapshot } }
-                }
-                guard let oldest = outdated.min(by: { $0.loadedAt < $1.loadedAt }) else { return false }
-                oldest.revoke()
+    /// Outdated snapshots may be as large as the current ones or the memory, unless the disk is full.
+    mutating func trim(memoryBytes: Int, isDiskFull: Bool, now: Duration) {
+        var current = self.views.values.flatMap { $0.served?.snapshots ?? [] }
+        if Self.byteCount(of: current) > memoryBytes {
+            let usedBefore = now - (isDiskFull ? Self.silenceLimit : Self.unusedLimit)
+            for (oid, view) in self.views
+            where view.userCount == 0 && view.gate.state.withLock({ $0.usedAt }) < usedBefore {
+                self.remove(oid)
+                self.evictionCount += 1
             }
+            current = self.views.values.flatMap { $0.served?.snapshots ?? [] }
+        }
+        let currentBytes = Self.byteCount(of: current)
+        let allowance = isDiskFull ? 0 : max(currentBytes, memoryBytes)
+        let known = Set(current.map { ObjectIdentifier($0) })
+        var outdated = self.held.compactMap(\.holder).filter { holder in
+            holder.snapshots.contains { !known.contains(ObjectIdentifier($0)) }
+        }.sorted { $0.loadedAt > $1.loadedAt }
+        while !outdated.isEmpty, Self.byteCount(of: current + outdated.flatMap(\.snapshots)) - currentBytes > allowance
+        {
+            outdated.removeLast().revoke()
             self.evictionCount += 1
         }
-        self.reserved[oid] = byteCount
-        return true
     }
 }
 

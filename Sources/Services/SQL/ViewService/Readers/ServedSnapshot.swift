@@ -3,7 +3,7 @@ internal import QueryPlan
 internal import Synchronization
 internal import ViewSnapshots
 
-/// An object that keeps snapshots in memory, until it ends or the memory is needed.
+/// An object that keeps snapshots, until it ends or their space is needed.
 protocol SnapshotHolder: AnyObject, Sendable {
     var snapshots: [ViewSnapshot] { get }
 
@@ -16,7 +16,7 @@ extension QueryError {
     static func revoked(_ name: String) -> QueryError {
         QueryError(
             "out-of-memory",
-            "the snapshot of '\(name)' that this statement was reading was dropped for lack of memory",
+            "the snapshot of '\(name)' that this statement was reading was outdated, and was dropped to make room",
             help: "run the statement again, or start the node with more --sql-memory"
         )
     }

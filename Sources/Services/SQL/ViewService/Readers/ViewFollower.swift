@@ -24,7 +24,7 @@ final class ViewFollower: Sendable {
     let clock = SystemMonotonicClock()
 
     private let store: any CatalogStore
-    private let memoryBytes: Int
+    private let space: RunSpace
 
     /// The channel for notifications and metrics, or nil in a worker, which reads each view once.
     private let toNode: JobsLink.Send?
@@ -45,7 +45,8 @@ final class ViewFollower: Sendable {
     private static let rereadLimit = 8
 
     init(store: any CatalogStore, toNode: @escaping JobsLink.Send, isNotified: Bool, memoryBytes: Int) throws {
-        (self.store, self.memoryBytes, self.toNode) = (store, memoryBytes, isNotified ? toNode : nil)
+        (self.store, self.toNode) = (store, isNotified ? toNode : nil)
+        self.space = RunSpace(memoryBytes: memoryBytes, spillDirectory: LocalScratchSpace.standardDirectory)
         self.link = JobsLink(send: toNode)
         self.manifests = ViewManifests(self.link)
         try DetachedThread.start(name: "weir-views") { self.follow() }
@@ -106,7 +107,10 @@ final class ViewFollower: Sendable {
             self.notifyWaiters()
             if isIdle || self.clock.now - reportedAt >= .milliseconds(Self.heartbeatMilliseconds) {
                 reportedAt = self.clock.now
-                let values = self.state.withLock { "\($0.usedBytes()) \($0.subscriptionCount) \($0.evictionCount)" }
+                self.trim(isDiskFull: false)
+                let values = self.state.withLock {
+                    "\(self.space.usedBytes) \($0.subscriptionCount) \($0.evictionCount)"
+                }
                 self.toNode?([ViewNodeService.Request.report.rawValue] + values.utf8) { _ in }
                 self.manifests.keepOnly(self.state.withLock { $0.generations.jobs }.values)
             }
@@ -160,9 +164,10 @@ final class ViewFollower: Sendable {
             return (oid, view, state.generations.present)
         }
         guard let (oid, before, present) = next else { return false }
+        let startedAt = self.clock.now
         let result = Result { () throws(QueryError) in try self.load(before, oid, present) }
+        var isDiskFull = false
         self.state.withLock { state in
-            state.reserved[oid] = nil
             guard var view = state.views[oid], view.gate === before.gate else { return }
             let now = self.clock.now
             view.isLoading = false
@@ -177,16 +182,20 @@ final class ViewFollower: Sendable {
                 view.problem = nil
                 if view.wantedRound == before.wantedRound { view.retryAt = now + .milliseconds(Self.pollMilliseconds) }
             case .failure(let error):
-                let isFinal = error.code == "out-of-memory"
-                if isFinal, view.userCount == 0 { return state.remove(oid) }
-                if isFinal { view.served = nil }
-                view.note(error, from: isFinal ? now : now + FollowedViews.silenceLimit)
-                if view.wantedRound == before.wantedRound { view.retryAt = now + .milliseconds(Self.pollMilliseconds) }
+                isDiskFull = error.isSpillFailure
+                view.note(error, from: isDiskFull && view.served == nil ? now : now + FollowedViews.silenceLimit)
+                let pause = Duration.milliseconds(Self.pollMilliseconds) + (isDiskFull ? now - startedAt : .zero)
+                if view.wantedRound == before.wantedRound || isDiskFull { view.retryAt = now + pause }
             }
             state.store(view, oid)
         }
+        if isDiskFull { self.trim(isDiskFull: true) }
         self.notifyWaiters()
         return true
+    }
+
+    private func trim(isDiskFull: Bool) {
+        self.state.withLock { $0.trim(memoryBytes: self.space.limitBytes, isDiskFull: isDiskFull, now: self.clock.now) }
     }
 
     /// Returns whether a checkpoint includes all input of the snapshot that is being served.
@@ -216,18 +225,12 @@ final class ViewFollower: Sendable {
             case let checkpoint = try self.manifests.read(committed, present), checkpoint.isReady
         else { return nil }
         if generation.isStreaming, !self.hasOvertaken(checkpoint, view, oid) { throw .catchingUp }
-        guard self.state.withLock({ $0.reserve(Int(checkpoint.memoryBytes), for: oid, limit: self.memoryBytes) }) else {
-            throw QueryError(
-                "out-of-memory",
-                "it needs \(Quantity.memory(checkpoint.memoryBytes)), and all views in use on this node must fit in "
-                    + Quantity.memory(Int64(self.memoryBytes)),
-                help: "start the node with more --sql-memory, half of which holds views"
-            )
-        }
         let fields = generation.definition.fields
         let snapshot = try self.manifests.withHolder(of: committed, present) { disk in
-            try view.blobs.load(checkpoint, fields, after: view.served?.snapshots.first) { file, byteCount in
-                try JobsLink.readBlob(file, of: committed, 0..<byteCount, on: disk)
+            try view.blobs.load(checkpoint, fields, after: view.served?.snapshots.first, in: self.space) {
+                file,
+                range in
+                try JobsLink.readBlob(file, of: committed, range, on: disk)
             }
         }
         let table = ViewTable(object.name, fields, snapshot) { [gate = view.gate, id = generation.id] in
@@ -250,6 +253,9 @@ final class ViewFollower: Sendable {
 }
 
 extension QueryError {
+    /// Whether this node's own disk is the cause, so that another copy of a checkpoint would not help.
+    var isSpillFailure: Bool { self.code == "disk-full" || self.code == "spill-failed" }
+
     static let noLeader = QueryError(
         "no-leader",
         "cannot read materialized views: this node has not reached the cluster's leader for 10 s",

@@ -93,7 +93,9 @@ final class ViewSubscription: RowCursor {
             throw QueryError("unsupported", message, help: "subscribe again")
         }
         self.position.held.withLock { $0?.append((new, served.loadedAt)) }
-        self.position.difference.withLock { $0 = new.changes(since: old) }
+        try self.position.difference.withLock { difference throws(QueryError) in
+            difference = try new.changes(since: old)
+        }
         self.isSending = true
     }
 }

@@ -137,7 +137,7 @@ extension StreamOpening {
 extension StreamMessageToSource {
     private enum Tag: UInt8 {
         case tick = 1
-        case add, noMoreSplits, checkpoint, completed, stop, release
+        case add, noMoreSplits, checkpoint, completed, stop, release, forget
     }
 
     fileprivate func write(to writer: inout MessageWriter) {
@@ -165,6 +165,9 @@ extension StreamMessageToSource {
                 writer.write(entry.key)
                 writer.write(entry.value)
             }
+        case .forget(let names):
+            writer.write(Tag.forget.rawValue)
+            writer.write(names) { name, writer in writer.write(name) }
         }
     }
 
@@ -181,6 +184,7 @@ extension StreamMessageToSource {
                 (try reader.readText(), try reader.read(Int64.self))
             }
             self = .release(Dictionary(positions) { $1 })
+        case .forget: self = .forget(try reader.readArray { reader throws(MessageError) in try reader.readText() })
         case nil: throw .invalid("the kind of message to a source", offset: reader.position)
         }
     }

@@ -32,9 +32,6 @@ package struct ViewCheckpoint: Sendable {
     /// The size that `max_size` limits.
     package var byteCount: Int64 { self.summary.byteCount }
 
-    /// An estimate of the memory that the loaded snapshot needs.
-    package var memoryBytes: Int64 { self.missingBlobs(after: nil).reduce(0) { $0 &+ $1.byteCount } }
-
     /// Whether the job has caught up with its input at least once.
     package var isReady: Bool { self.coveredAt != nil }
 
@@ -50,7 +47,7 @@ package struct ViewCheckpoint: Sendable {
     /// Describes the input of an older generation that this ready generation could not read, if there is any.
     package func lostInput(since old: ViewCheckpoint) -> String? { self.input.loss(since: old.input) }
 
-    /// Returns the blobs that ``load(_:after:open:)`` reads.
+    /// Returns the blobs that ``load(_:after:in:open:)`` reads.
     package func missingBlobs(after previous: ViewSnapshot?) -> [CheckpointManifest.Blob] {
         let known = self.runs(of: previous)
         var seen: Set<String> = []
@@ -66,6 +63,7 @@ package struct ViewCheckpoint: Sendable {
     package func load(
         _ fields: [Field],
         after previous: ViewSnapshot?,
+        in space: RunSpace,
         open: (CheckpointManifest.Blob) throws(CheckpointError) -> StateBlobReader
     ) throws(QueryError) -> ViewSnapshot {
         let layout = try ViewLayout(fields.map(\.type.storage), key: self.order)
@@ -73,7 +71,7 @@ package struct ViewCheckpoint: Sendable {
         var known = self.runs(of: previous)
         for blob in self.missingBlobs(after: previous) {
             let wanted = self.runs.filter { $0.blob.file == blob.file && known[$0.id] == nil }
-            var decoders = Dictionary(wanted.map { ($0.index, RunDecoder(layout)) }) { $1 }
+            var decoders = Dictionary(wanted.map { ($0.index, RunDecoder(layout, in: space)) }) { $1 }
             do {
                 var reader = try open(blob)
                 while let (piece, chunk) = try reader.next() { try decoders[piece]?.append(chunk) }
@@ -83,7 +81,8 @@ package struct ViewCheckpoint: Sendable {
             for run in wanted { known[run.id] = try decoders[run.index]?.finish() }
         }
         let ids = self.runs.map(\.id)
-        let snapshot = try ViewSnapshot(layout, runs: ids.compactMap { known[$0] }, ids: ids, after: previous)
+        let runs = ids.compactMap { known[$0] }
+        let snapshot = try ViewSnapshot(layout, runs: runs, ids: ids, in: space, after: previous)
         guard ViewSummary(snapshot) == self.summary else { throw .damagedView("its size differs from its manifest") }
         return snapshot
     }

@@ -19,7 +19,7 @@ package struct ViewJob: Hashable, Sendable {
 
     /// The checkpoint interval in milliseconds.
     package var freshness: Int64 = 500
-    package var maxBytes: Int64 = 1 << 30
+    package var maxBytes = ViewSnapshot.byteLimit
 
     /// The distance from the watermark in milliseconds at which rows are removed.
     package var retain: Int64?

@@ -79,7 +79,9 @@ struct ViewQueryRunner: StatementComponent {
         let store = try options.streaming.options(of: name, options.settings).store
         let key = view.orderBy.isEmpty ? query.plan.groupingKey : view.orderBy
         let layout = try ViewLayout(query.fields.map(\.type.storage), key: key)
-        let writer = Mutex(try ViewWriter(layout, limitBytes: view.maxBytes, error: view.sizeError))
+        let memoryBytes = options.plannerOptions(processCount: 1).memoryBytes / 4
+        let space = RunSpace(memoryBytes: memoryBytes, spillDirectory: options.spillDirectory)
+        let writer = Mutex(try ViewWriter(layout, in: space, limitBytes: view.maxBytes, error: view.sizeError))
         // The previous worker may have been lost after its commit.
         let existing = try store?.list()
         guard existing?.numbers.isEmpty != false else { return }

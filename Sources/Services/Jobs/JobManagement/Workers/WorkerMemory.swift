@@ -1,0 +1,131 @@
+internal import Environment
+internal import JobsCore
+internal import MemoryShare
+internal import Platform
+internal import Synchronization
+
+/// The file through which a node passes its workers their parts of its memory, so that they need no thread to poll it.
+package enum MemoryBoard {
+    /// The name of the file in the node's data directory.
+    package static let fileName = "memory-shares"
+
+    /// The number of workers that can follow the node.
+    fileprivate static let seatCount = 4_096
+
+    fileprivate static func open(in directory: String) throws(EnvironmentError) -> MappedWords {
+        try MappedWords("\(directory)/\(self.fileName)", count: self.seatCount * MemoryShare.Word.allCases.count)
+    }
+
+    fileprivate static func place(of word: MemoryShare.Word, seat: Int) -> Int {
+        seat * MemoryShare.Word.allCases.count + word.rawValue
+    }
+
+    /// Makes this worker process follow its seat on the board of the node with the given data directory.
+    package static func follow(seat: Int, in directory: String) {
+        guard (0..<self.seatCount).contains(seat), let words = try? self.open(in: directory) else { return }
+        MemoryShare.follow(wordsAt: words.permanentAddress(of: self.place(of: .part, seat: seat)))
+    }
+}
+
+/// The shell of ``MemoryDivision``, which measures the processes of a node and publishes their shares.
+///
+/// Isolation: any thread.
+final class WorkerMemory: Sendable {
+    private struct State {
+        var division = MemoryDivision(budgetBytes: AvailableMemory.budgetBytes, plannedBytes: AvailableMemory.jobBytes)
+
+        /// The workers by a number that is never reused.
+        var workers: [Int: (job: UInt64, seat: Int, process: Int32?)] = [:]
+        var lastNumber = 0
+        var report: NodeMemory?
+        var isStopped = false
+    }
+
+    /// The board, or nil if it could not be created, in which case the workers keep their planned memory.
+    private let words: MappedWords?
+    private let state = Mutex(State())
+    private let wakeup = Wakeup()
+
+    init(directory: String, warn: (String) -> Void) {
+        // The workers of an earlier run of the node may still have the old file.
+        try? LocalDisk().remove("\(directory)/\(MemoryBoard.fileName)")
+        do { self.words = try MemoryBoard.open(in: directory) } catch {
+            warn("warning: the workers of this node will not share its memory: \(error)")
+            self.words = nil
+        }
+    }
+
+    /// Measures until ``stop()`` is called.
+    func run() {
+        while let pause = self.state.withLock({ $0.isStopped ? nil : self.measure(&$0) }) {
+            self.wakeup.wait(milliseconds: Int64(pause / .milliseconds(1)))
+        }
+    }
+
+    func stop() {
+        self.state.withLock { $0.isStopped = true }
+        self.wakeup.signal()
+    }
+
+    var report: NodeMemory? { self.state.withLock { $0.report } }
+
+    /// Makes room for a worker that is about to start, and returns its number and its seat on the board.
+    func add(workerOf job: UInt64) -> (number: Int, seat: Int)? {
+        defer { self.wakeup.signal() }
+        return self.state.withLock { state in
+            let taken = Set(state.workers.values.map(\.seat))
+            guard let words, let seat = (0..<MemoryBoard.seatCount).first(where: { !taken.contains($0) }) else {
+                return nil
+            }
+            words[MemoryBoard.place(of: .isFixed, seat: seat)] = 0
+            state.lastNumber += 1
+            state.workers[state.lastNumber] = (job, seat, nil)
+            _ = self.measure(&state)
+            return (state.lastNumber, seat)
+        }
+    }
+
+    func note(process: Int32?, of number: Int) { self.state.withLock { $0.workers[number]?.process = process } }
+
+    func remove(_ number: Int) {
+        self.state.withLock { $0.workers[number] = nil }
+        self.wakeup.signal()
+    }
+
+    /// Publishes new shares, and returns the time until the next measurement.
+    private func measure(_ state: inout State) -> Duration {
+        let workers = state.workers.sorted { $0.key < $1.key }.map { number, worker in
+            let usedBytes = worker.process.map { ProcessUsage.anonymousBytesNow(of: $0) } ?? 0
+            let isFixed = self.words?[MemoryBoard.place(of: .isFixed, seat: worker.seat)] == 1
+            return (number: number, job: worker.job, seat: worker.seat, usedBytes: usedBytes, isFixed: isFixed)
+        }
+        // The only other child that lasts is the SQL process.
+        let children = ChildProcess.identifiers.subtracting(state.workers.values.compactMap(\.process))
+        var holders = [
+            NodeMemory.Holder(name: "node", usedBytes: ProcessUsage.anonymousBytesNow()),
+            NodeMemory.Holder(
+                name: "sql",
+                usedBytes: children.reduce(0) { $0 + ProcessUsage.anonymousBytesNow(of: $1) }
+            ),
+        ]
+        let decision = state.division.step(
+            workers.map { MemoryDivision.Sample(id: $0.number, usedBytes: $0.usedBytes, isFixed: $0.isFixed) },
+            otherBytes: holders[0].usedBytes + holders[1].usedBytes,
+            now: SystemMonotonicClock().now
+        )
+        for worker in workers {
+            let part = UInt64(max((decision.parts[worker.number] ?? 1) * Double(MemoryShare.whole), 1))
+            let place = MemoryBoard.place(of: .part, seat: worker.seat)
+            // Every write makes the kernel write the page to the disk.
+            if self.words?[place] != part { self.words?[place] = part }
+        }
+        for (job, own) in Dictionary(grouping: workers, by: \.job).sorted(by: { $0.key < $1.key }) {
+            let shareBytes = own.contains(where: \.isFixed) ? nil : decision.shareBytes * Int64(own.count)
+            let usedBytes = own.reduce(0) { $0 + $1.usedBytes }
+            holders.append(NodeMemory.Holder(name: JobName.text(of: job), usedBytes: usedBytes, shareBytes: shareBytes))
+        }
+        let budgetBytes = AvailableMemory.budgetBytes
+        state.report = NodeMemory(budgetBytes: budgetBytes, spareWorkers: decision.spareWorkers, holders: holders)
+        return decision.pause
+    }
+}

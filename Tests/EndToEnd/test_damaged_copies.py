@@ -1,0 +1,35 @@
+"""Tests that a cluster replaces a damaged copy of a checkpoint with that of another node."""
+import os
+import signal
+
+import harness
+import nodes
+import pgwire
+from harness import WEIR
+from trickle import Trickle
+
+
+class DamagedCopies(harness.WithDirectory):
+    def test_a_view_is_read_and_resumes_although_the_blobs_on_its_node_are_damaged(self):
+        cluster, table = nodes.start_cluster(WEIR, self.directory / "cluster", 3, nodes.SQL), Trickle(WEIR, self.directory)
+        for node in cluster:
+            self.addCleanup(node.stop)
+        table.append("a", range(20_000))
+        with pgwire.Connection(cluster[0].sql_port) as sql:
+            sql.run(table.declaration("a") + "CREATE MATERIALIZED VIEW m AS SELECT k, count(*) AS n FROM a GROUP BY k")
+        (home,) = [node for node in cluster if nodes.workers_of([node])]
+        (worker,) = nodes.workers_of([home])
+        os.kill(worker, signal.SIGSTOP)
+        intact = {path: path.read_bytes() for path in home.directory.glob("streams/*/*/blobs/*.blob") if path.stat().st_size > 10_000}
+        self.assertTrue(intact)
+        for path, content in intact.items():
+            path.write_bytes(content[:5_000] + bytes([content[5_000] ^ 1]) + content[5_001:])
+
+        with pgwire.Connection(home.sql_port) as sql:
+            self.assertEqual(sql.value("SELECT sum(n) FROM m"), "20000")
+            os.kill(worker, signal.SIGKILL)
+            table.append("a", range(10))
+            sql.run("REFRESH MATERIALIZED VIEW m")
+            self.assertEqual(sql.value("SELECT sum(n) FROM m"), "20010")
+        nodes.wait_until(lambda: all(not path.exists() or path.read_bytes() == content for path, content in intact.items()),
+                         "the damaged blobs are replaced")
