@@ -29,7 +29,7 @@ struct WrapperCapabilityTests {
     /// The entries other than the variants, which a wrapper preserves by default.
     private static let ofSource: Set<String> = [
         "files", "log", "transactions", "inference", "decodesRecords", "findRecord", "isDocument", "logWarnings",
-        "reportReplacements", "pace", "acknowledge", "release",
+        "reportReplacements", "pace", "acknowledge", "release", "followsFiles", "takeExpired",
     ]
     private static let ofSink: Set<String> = [
         "constraints", "writesFiles", "probe", "checkpointInterval", "validate", "existingEntriesWarning",
@@ -116,7 +116,8 @@ private struct CompleteSource: FileSource, LogSource, TransactionalSource, TypeI
     var sourceCapabilities: SourceCapabilities {
         var all = SourceCapabilities()
         (all.files, all.log, all.transactions, all.inference) = (self, self, self, self)
-        all.decodesRecords = true
+        (all.decodesRecords, all.followsFiles) = (true, true)
+        all.takeExpired = { _ in [] }
         all.findRecord = { _, _ in nil }
         all.isDocument = { _ in false }
         all.logWarnings = { _ in }
