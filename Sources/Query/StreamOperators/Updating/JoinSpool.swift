@@ -15,7 +15,7 @@ struct JoinSpool {
 
     /// The limits for the rows and the age of one round, which delays the output and the next checkpoint.
     private static var rowLimit: Int { 2 << 20 }
-    private static var millisecondsLimit: Int64 { 1_000 }
+    private static var millisecondsLimit: Int64 { 10_000 }
 
     /// The number of rounds after which the state is probed again.
     private static var roundLimit: Int { 8 }
@@ -31,7 +31,9 @@ struct JoinSpool {
     private var probe: (rowCount: Int, writtenBytes: Int64)?
     private var remainingRounds = 0
     private var rowCount = 0
-    private var firstTick: Int64?
+
+    /// The time of the round's first tick, and the number of its rows at the last one.
+    private var ticks: (first: Int64, rowCount: Int)?
 
     init(_ types: [[SQLType]], keys: [[Int]], _ context: StreamContext) {
         (self.types, self.keys, self.context) = (types, keys, context)
@@ -72,13 +74,15 @@ struct JoinSpool {
         return true
     }
 
-    /// Notes a tick, and returns whether the rows have waited long enough.
+    /// Notes a tick, and returns whether the backlog has ended or its rows have waited long enough.
     mutating func isDue(now: Int64) -> Bool {
         self.probe = nil
         guard !self.isEmpty else { return false }
-        let first = self.firstTick ?? now
-        self.firstTick = first
-        return abs(now - first) >= Self.millisecondsLimit
+        let last = self.ticks
+        self.ticks = (last?.first ?? now, self.rowCount)
+        return last.map {
+            self.rowCount - $0.rowCount < ColumnBatch.rowLimit || abs(now - $0.first) >= Self.millisecondsLimit
+        } ?? false
     }
 
     /// Removes and returns the next changes, or ends the round and returns nil.
@@ -96,7 +100,7 @@ struct JoinSpool {
             self.reader = (input, try sort.finish().read(Array(0...self.types[input].count)))
         }
         self.remainingRounds = self.rowCount < Self.probeRowCount ? 0 : self.remainingRounds - 1
-        (self.reader, self.rowCount, self.firstTick) = (nil, 0, nil)
+        (self.reader, self.rowCount, self.ticks) = (nil, 0, nil)
         return nil
     }
 }
