@@ -20,4 +20,14 @@ struct ScanBudgetTests {
 
         #expect(budget.allowsScan(now: 3_000))
     }
+
+    @Test func `scans without input take a hundredth of the time, until input arrives`() {
+        var budget = ScanBudget()
+
+        for start in stride(from: Int64(0), to: 500, by: 100) { budget.noteScan(from: start, to: start + 10) }
+        #expect(!budget.allowsScan(now: 1_409))
+        budget.noteInput()
+
+        #expect(budget.allowsScan(now: 450))
+    }
 }

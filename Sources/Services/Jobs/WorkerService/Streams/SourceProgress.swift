@@ -19,7 +19,9 @@ struct SourceProgress {
                 self.counts.resumedSplits = Array(Set(names).sorted().prefix(SubtaskCounts.resumedSplitLimit))
                 self.idle = []
             }
-            if clock.idleCount > 0 { self.idle.formUnion((0..<clock.splitCount).lazy.filter(clock.isIdle)) }
+            if clock.idleCount > 0, clock.idleCount != self.idle.count || received > self.counts.records.received {
+                self.idle.formUnion((0..<clock.splitCount).lazy.filter(clock.isIdle))
+            }
         }
         self.counts.records = RecordCounts(received: received, rejected: metrics.rejected, metrics.steps)
         if let leap = clock.findings.leap, leap != self.leap {

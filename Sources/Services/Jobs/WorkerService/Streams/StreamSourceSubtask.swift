@@ -172,6 +172,7 @@ final class StreamSourceSubtask: StreamSubtask {
             case .add(let splits):
                 for feed in self.feeds { try feed.add(splits) }
                 self.isAssigned = true
+                self.scans.noteInput()
             case .noMoreSplits:
                 self.isComplete = true
                 for feed in self.feeds { feed.isComplete = true }
@@ -255,10 +256,12 @@ final class StreamSourceSubtask: StreamSubtask {
             case .block:
                 // A checkpoint can be due before the next tick has noticed a new backlog.
                 if feed.beginBlock() { self.shareProgress() }
+                self.scans.noteInput()
                 self.open = feed
                 self.openTicks = 0
                 return try self.stepBlock(of: feed)
             case .progressed:
+                self.scans.noteInput()
                 try feed.checkOrder()
                 self.coverage?.noteBlock()
                 try self.advance(feed)
