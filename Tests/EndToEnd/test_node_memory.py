@@ -79,7 +79,7 @@ class NodeMemory(WithCluster):
     def test_stalled_readers_cannot_keep_more_than_a_second_copy(self):
         self.start("--sql-memory", "32MiB")
         stalled = [self.connect() for _ in range(2)]
-        for letter, connection in zip("xy", stalled):
+        for letter, connection in zip("xy", stalled, strict=True):
             self.sql.run(WIDE.format("a", letter, 2000))
             connection.query("BEGIN; DECLARE c CURSOR FOR SUBSCRIBE a; FETCH 1 c")
         self.sql.run(WIDE.format("a", "z", 2000))
