@@ -28,9 +28,9 @@ private final class EchoBackend: ConnectionBackend {
         precondition(offset == bytes.count, "the output consists of whole messages")
     }
 
-    func prepare(_ text: [UInt8], types: [SQLType?]) throws(QueryError) -> EngineStatement {
+    func prepare(_ text: [UInt8], types: [PostgresType?]) throws(QueryError) -> EngineStatement {
         if let index = text.firstIndex(of: UInt8(ascii: "!")) { throw QueryError("syntax", "", at: index..<index + 1) }
-        let types = types.map { $0 ?? .text }
+        let types = types.map { $0?.sqlType ?? .text }
         let columns = types.map { ResultColumn("a", $0) }
         return EngineStatement(command: "SELECT", kind: .ordinary, parameters: [], columns: columns) {
             values throws(QueryError) in
