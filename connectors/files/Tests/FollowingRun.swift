@@ -11,11 +11,13 @@ final class FollowingEnvironment: Sendable {
     private let reported = Mutex<[String]>([])
     private let epoch: Int64
     let rotates: Bool?
+    private let watchedMinimum: Int
 
     /// Creates the environment.
     ///
     /// `epoch` is the initial wall time in seconds since 1970.
-    init(epoch: Int64 = 1_700_000_000, rotates: Bool? = nil) {
+    init(epoch: Int64 = 1_700_000_000, rotates: Bool? = nil, isWatched: Bool = false) {
+        self.watchedMinimum = isWatched ? 0 : .max
         self.rotates = rotates
         self.epoch = epoch
     }
@@ -35,6 +37,7 @@ final class FollowingEnvironment: Sendable {
             startsAtEnd: startsAtEnd,
             rotates: self.rotates,
             heldLimit: heldLimit,
+            watchedMinimum: self.watchedMinimum,
             clock: FollowedFiles.Clock(now: { self.now }, wallTime: { self.wallTime })
         )
         files.setLog { warning in self.logged.withLock { $0.append(warning) } }
@@ -117,6 +120,9 @@ final class FollowingRun {
             StreamSplit(name: self.reader.checkpointName(of: index, at: split.position), position: split.position)
         }
     }
+
+    /// The number of files that the last scan has examined.
+    var examinedCount: Int { self.files.changes(after: self.files.scanNumber - 1, including: []).files.count }
 
     var warning: String? { self.reader.warning }
 

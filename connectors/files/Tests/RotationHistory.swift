@@ -62,7 +62,7 @@ final class RotationHistory {
     private(set) var trace: [String] = []
 
     init(seed: UInt64, rotates: Bool?) {
-        self.environment = FollowingEnvironment(rotates: rotates)
+        self.environment = FollowingEnvironment(rotates: rotates, isWatched: seed.isMultiple(of: 2))
         var random = SplitMix64(seed: seed)
         self.naming = Naming.allCases[Int(random.next() % 4)]
         self.pattern = ["logs/app.log", "logs/app*", "logs", "links/*.log"][Int(random.next() % 4)]

@@ -7,13 +7,15 @@ internal import PathCalls
 final class DiskInspector: FileInspector {
     private let held: [FileID: SharedFile]
     private let encoding: TextEncoding?
+    private let tree: WatchedTree?
     private var listings: [String: [String]] = [:]
 
     /// The most recently used reader of a plain text file, cached because such a file is usually read several times in
     /// a row.
     private var lastPlain: (id: FileID, reader: ContentReader)?
 
-    init(held: [FileID: SharedFile], encoding: TextEncoding?) {
+    init(held: [FileID: SharedFile], encoding: TextEncoding?, tree: WatchedTree? = nil) {
+        self.tree = tree
         self.held = held
         self.encoding = encoding
     }
@@ -41,7 +43,9 @@ final class DiskInspector: FileInspector {
     func names(in directory: String) -> [String] {
         if let names = self.listings[directory] { return names }
         // If a directory cannot be listed, any content in it remains missing and is reported as such.
-        let names = (try? DirectoryListing(of: directory.isEmpty ? "." : directory))?.names ?? []
+        let names =
+            self.tree?.names(in: directory) ?? (try? DirectoryListing(of: directory.isEmpty ? "." : directory))?.names
+            ?? []
         self.listings[directory] = names
         return names
     }

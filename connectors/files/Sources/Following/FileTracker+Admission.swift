@@ -41,7 +41,9 @@ extension FileTracker {
         let (matchedPaths, matchedIDs) = (Set(scan.matched.map(\.path)), Set(scan.matched.map(\.id)))
         var old: [DiskFile] = []
         for (home, watch) in self.watches.sorted(by: { $0.key < $1.key }) {
-            let paths = self.rotatedPaths(ofLog: home, disk).filter { !matchedPaths.contains($0) }
+            let paths = self.rotatedPaths(ofLog: home, disk).filter {
+                !matchedPaths.contains($0) && self.dormant[$0] == nil
+            }
             guard !paths.isEmpty else { continue }
             let startTime = self.startTime(ofLog: home, scan)
             for file in Self.originalsFirst(paths.compactMap(disk.file(at:))) where !matchedIDs.contains(file.id) {
@@ -82,6 +84,7 @@ extension FileTracker {
             return self.append(TrackedFile(name: name, record: record, state: .gone))
         }
         self.files[0].record.baseline = baseline
+        self.examined.insert(0)
         guard first.firstScan == self.scanCount else { return }
         // The split name is the only way to pass the baseline to a reader in another process.
         self.indexByName[first.name] = nil
@@ -329,11 +332,6 @@ extension FileTracker {
     }
 
     private static func names(_ sorted: [String], withPrefix prefix: String, limit: Int = .max) -> ArraySlice<String> {
-        var (low, high) = (0, sorted.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if sorted[middle] < prefix { low = middle + 1 } else { high = middle }
-        }
-        return sorted[low...].prefix(limit).prefix { $0.hasPrefix(prefix) }
+        sorted.suffix(notBelow: prefix).prefix(limit).prefix { $0.hasPrefix(prefix) }
     }
 }

@@ -19,7 +19,7 @@ extension FileTracker {
     /// Reports the edits of files that have settled, and hashes their content.
     mutating func checkEdits(_ scan: Scan, _ disk: some FileInspector) {
         var budget = Self.hashedBytesLimit
-        for index in self.files.indices where self.files[index].isReadable {
+        for index in self.awake.sorted() where self.files[index].isReadable {
             let tracked = self.files[index]
             // An append sets the modification time before the size, and a rotation may use a temporary name.
             guard scan.now - (tracked.changedAt ?? scan.now) >= Self.settleMilliseconds else { continue }
@@ -28,15 +28,25 @@ extension FileTracker {
                 self.files[index].mayBeEdited = false
                 self.effects.append(.edited(tracked.record.path))
             }
-            guard tracked.digest == nil, tracked.record.kind == .plain, let file = tracked.file,
-                file.stamp.size > tracked.record.head.end, file.stamp.size <= budget, tracked.record.isAtHome
-            else { continue }
+            guard Self.needsDigest(tracked), let file = tracked.file, file.stamp.size <= budget else { continue }
             budget -= file.stamp.size
             guard let bytes = disk.bytes(of: file, at: 0, count: Int(file.stamp.size)),
                 disk.file(at: file.path)?.stamp == file.stamp
             else { continue }
             self.files[index].digest = ByteDigest(of: bytes, at: 0)
         }
+    }
+
+    private static func needsDigest(_ tracked: TrackedFile) -> Bool {
+        guard tracked.digest == nil, tracked.record.kind == .plain, let size = tracked.file?.stamp.size else {
+            return false
+        }
+        return size > tracked.record.head.end && size <= self.hashedBytesLimit && tracked.record.isAtHome
+    }
+
+    /// Returns whether ``checkEdits(_:_:)`` has work left for a file that has settled.
+    func awaitsEditCheck(_ file: TrackedFile) -> Bool {
+        Self.needsDigest(file) || file.isBackup && self.configuration.rotates == nil
     }
 
     /// Reports a new file whose path has been read before, if the source declares that its files do not rotate.

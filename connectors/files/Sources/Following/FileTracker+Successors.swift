@@ -37,9 +37,7 @@ extension FileTracker {
     static let distinctiveLength = 1_024
 
     mutating func findSuccessors(_ scan: Scan, _ disk: some FileInspector) {
-        let seeking = self.files.indices.filter {
-            self.files[$0].state == .missing || self.files[$0].state == .unlinked
-        }
+        let seeking = self.awake.filter { self.files[$0].isSought }.sorted()
         guard !seeking.isEmpty else { return }
         var heads = HeadIndex()
         for index in seeking { heads.insert(index, head: self.files[index].record.head) }

@@ -37,6 +37,12 @@ struct FileTracker: Sendable {
         /// Worker processes only track the splits that are assigned to them.
         let createsSplits: Bool
         var checksEdits = false
+
+        /// The paths that have changed since the last scan, if `matched` omits the other dormant files.
+        var changedPaths: Set<String>?
+
+        /// The matched files whose next change will be in `changedPaths`.
+        var watched: Set<DiskFile> = []
     }
 
     enum Effect {
@@ -106,6 +112,16 @@ struct FileTracker: Sendable {
     var indexByName: [String: Int] = [:]
     var heads = HeadIndex()
 
+    /// The indices of the files that scans examine, which are neither dormant nor gone.
+    var awake: Set<Int> = []
+
+    /// The indices of the dormant files by their paths.
+    var dormant: [String: Int] = [:]
+
+    /// The indices of the files that may have changed since the caller last emptied this set.
+    var examined: Set<Int> = []
+    private var held: [Int] = []
+
     /// The indices of the tracked files, grouped by ``FileRecord/home``.
     ///
     /// Each group contains the current and rotated files of one log.
@@ -136,14 +152,17 @@ struct FileTracker: Sendable {
             // Take the reader's anchor, because a scan does not read a compressed or converted file to its end.
             guard self.files[index].record.kind != .plain, let anchor else { break }
             self.files[index].record.anchor = anchor
+            self.examined.insert(index)
         case .scan(let scan):
             self.scanCount += 1
+            self.wakeFiles(scan)
             self.locateFiles(scan, disk)
             self.findSuccessors(scan, disk)
             self.admitFiles(scan, disk)
             if scan.checksEdits { self.checkEdits(scan, disk) }
             self.expire(scan)
-            self.effects.append(.hold(self.filesToHold()))
+            self.holdFiles()
+            self.restFiles(scan)
         }
         defer { self.effects = [] }
         return self.effects
@@ -177,6 +196,7 @@ struct FileTracker: Sendable {
         self.generations[file.record.home, default: []].append(index)
         if let id = file.file?.id { self.claimed.insert(id) }
         self.files.append(file)
+        self.awake.insert(index)
     }
 
     // MARK: Known files
@@ -184,7 +204,7 @@ struct FileTracker: Sendable {
     private mutating func locateFiles(_ scan: Scan, _ disk: some FileInspector) {
         let matched = Dictionary(scan.matched.map { ($0.id, $0) }) { first, _ in first }
         var recalled: [Int] = []
-        for index in self.files.indices {
+        for index in self.awake.sorted() {
             if self.scanCount == 1 { self.watch(index, scan) }
             if self.files[index].isReadable {
                 self.locate(index, among: matched, scan, disk)
@@ -349,6 +369,7 @@ struct FileTracker: Sendable {
             self.heads.insert(index, head: new.record.head)
         }
         self.files[index] = new
+        self.awake.insert(index)
         self.move(index, to: file, scan, disk)
         self.noteChange(of: index, from: old.record.stamp, disk)
     }
@@ -364,12 +385,10 @@ struct FileTracker: Sendable {
     // MARK: Timeouts
 
     private mutating func expire(_ scan: Scan) {
-        for index in self.files.indices {
+        for index in self.awake.sorted() {
             let quiet = scan.now - (self.files[index].changedAt ?? scan.now)
             switch self.files[index].state {
-            case .present where self.files[index].record.isActive && quiet >= Self.rotationMilliseconds:
-                let record = self.files[index].record
-                guard self.files[index].isWrittenAfterRotation || record.location != record.home else { continue }
+            case .present where quiet >= Self.rotationMilliseconds && self.files[index].isActiveAfterRotation:
                 (self.files[index].record.isActive, self.files[index].isWrittenAfterRotation) = (false, false)
             case .unlinked where quiet >= Self.unlinkedMilliseconds:
                 self.files[index].isAbandoned = true
@@ -397,13 +416,12 @@ struct FileTracker: Sendable {
         (self.files[index].record.isActive, self.files[index].record.length) = (false, 0)
     }
 
-    private func filesToHold() -> [DiskFile] {
-        var indices = self.files.indices.filter { self.files[$0].isReadable && !self.files[$0].record.isSkipped }
-        if indices.count > self.configuration.heldLimit {
-            // Deleted files have priority, because they cannot be reopened.
-            let priorities = self.files.map { $0.state == .unlinked ? Int64.max : $0.record.stamp.modified }
-            indices.sort { (priorities[$0], $0) > (priorities[$1], $1) }
-        }
-        return indices.prefix(self.configuration.heldLimit).compactMap { self.files[$0].file }
+    private mutating func holdFiles() {
+        // Deleted files have priority, because they cannot be reopened.
+        let ranks = (self.held.filter { !self.awake.contains($0) } + self.awake)
+            .filter { self.files[$0].isReadable && !self.files[$0].record.isSkipped }
+            .map { (self.files[$0].state == .unlinked ? Int64.max : self.files[$0].record.stamp.modified, $0) }
+        self.held = ranks.sorted { $0 > $1 }.prefix(self.configuration.heldLimit).map(\.1)
+        self.effects.append(.hold(self.held.compactMap { self.files[$0].file }))
     }
 }

@@ -8,8 +8,7 @@ private import Synchronization
 final class FollowedFiles: Sendable {
     /// The result of a scan.
     struct Snapshot: Sendable {
-        var files: [TrackedFile] = []
-        var indexByName: [String: Int] = [:]
+        var fileCount = 0
         var held: [FileID: SharedFile] = [:]
 
         /// A number that increases with every scan.
@@ -40,6 +39,13 @@ final class FollowedFiles: Sendable {
         var snapshot = Snapshot()
         var failure: ConnectorError?
 
+        /// A separate copy of the tracker's files, so that a scan copies only those that it has examined.
+        var files: [TrackedFile] = []
+        var indexByName: [String: Int] = [:]
+
+        /// The indices of the files that each of the last scans has examined.
+        var history: [[Int]] = []
+
         /// The queued inputs, which are applied by the next thread that acquires the tracker.
         var inputs: [FileTracker.Input] = []
         var isScanRequested = false
@@ -60,6 +66,7 @@ final class FollowedFiles: Sendable {
 
     private struct Scanner {
         var tracker: FileTracker
+        var search: FileSearch
         var dueAt = Int64.min
         var unsettled: [Int64] = []
         var settledAt: Int64?
@@ -77,13 +84,14 @@ final class FollowedFiles: Sendable {
 
     let encoding: TextEncoding?
     let clock: Clock
-    private let patterns: [String]
-    private let isRecursive: Bool?
     private let scanner: Mutex<Scanner>
     private let shared = Mutex(Shared())
 
     /// The number of scans whose times are kept while a file is neither admitted nor rejected.
     private static let unsettledLimit = 64
+
+    /// The number of scans that a reader can miss before it has to compare all files.
+    private static let historyLimit = 8
 
     /// The minimum time between two scans.
     private static let scanMilliseconds: Int64 = 500
@@ -104,10 +112,9 @@ final class FollowedFiles: Sendable {
         startsAtEnd: Bool = false,
         rotates: Bool? = nil,
         heldLimit: Int = FileTracker.heldLimit,
+        watchedMinimum: Int = FileSearch.watchedMinimum,
         clock: Clock = Clock()
     ) {
-        self.patterns = patterns
-        self.isRecursive = isRecursive
         self.encoding = encoding
         self.clock = clock
         var limit = rlimit()
@@ -118,12 +125,21 @@ final class FollowedFiles: Sendable {
             rotates: rotates,
             heldLimit: isKnown ? min(heldLimit, Int(clamping: limit.rlim_cur / Self.descriptorDivisor)) : heldLimit
         )
-        self.scanner = Mutex(Scanner(tracker: FileTracker(configuration)))
+        let search = FileSearch(patterns: patterns, isRecursive: isRecursive, watchedMinimum: watchedMinimum)
+        self.scanner = Mutex(Scanner(tracker: FileTracker(configuration), search: search))
     }
 
-    /// Returns the latest snapshot, or nil if there has been no scan since the snapshot with the given number.
-    func snapshot(after number: Int) -> Snapshot? {
-        self.shared.withLock { $0.snapshot.number == number ? nil : $0.snapshot }
+    var scanNumber: Int { self.shared.withLock { $0.snapshot.number } }
+
+    /// Returns the latest snapshot, the named files, and the files that may have changed since the given scan.
+    func changes(after number: Int, including names: [String]) -> (snapshot: Snapshot, files: [TrackedFile]) {
+        self.shared.withLock { shared in
+            let missedCount = shared.snapshot.number - number
+            guard missedCount <= shared.history.count else { return (shared.snapshot, shared.files) }
+            var indices = Set(shared.history.suffix(missedCount).joined())
+            indices.formUnion(names.compactMap { shared.indexByName[$0] })
+            return (shared.snapshot, indices.sorted().map { shared.files[$0] })
+        }
     }
 
     /// Runs a scan if one is due, and returns either all splits or only the newly discovered splits.
@@ -131,8 +147,8 @@ final class FollowedFiles: Sendable {
         self.shared.withLock { $0.createsSplits = true }
         try self.refresh()
         return self.shared.withLock { shared in
-            defer { shared.announcedCount = shared.snapshot.files.count }
-            return shared.snapshot.files.dropFirst(all ? 0 : shared.announcedCount).map { file in
+            defer { shared.announcedCount = shared.files.count }
+            return shared.files.dropFirst(all ? 0 : shared.announcedCount).map { file in
                 StreamSplit(name: file.name, position: file.startPosition)
             }
         }
@@ -143,7 +159,7 @@ final class FollowedFiles: Sendable {
         self.shared.withLock { shared in
             shared.inputs.append(.recall(splits, isRead: isRead))
             if isRead { shared.assignedCount += splits.count }
-            if splits.contains(where: { shared.snapshot.indexByName[$0.name] == nil }) { shared.isScanRequested = true }
+            if splits.contains(where: { shared.indexByName[$0.name] == nil }) { shared.isScanRequested = true }
         }
     }
 
@@ -152,7 +168,10 @@ final class FollowedFiles: Sendable {
     func send(_ input: FileTracker.Input) { self.shared.withLock { $0.inputs.append(input) } }
 
     /// Closes the open files when the stream ends, because the source may outlive the stream.
-    func releaseFiles() { self.shared.withLock { $0.snapshot.held = [:] } }
+    func releaseFiles() {
+        self.scanner.withLock { $0.search.close() }
+        self.shared.withLock { $0.snapshot.held = [:] }
+    }
 
     // MARK: Warnings
 
@@ -208,24 +227,24 @@ final class FollowedFiles: Sendable {
     }
 
     private func scan(_ scanner: inout Scanner, now: Int64) throws(ConnectorError) {
-        let wallTime = self.clock.wallTime()
-        let matched = try FileFinder.present(self.patterns, isRecursive: self.isRecursive).map { file in
-            let stamp = FileStamp(size: file.size, modified: file.modifiedNanoseconds)
-            return DiskFile(path: file.path, device: file.device, inode: file.inode, stamp: stamp)
-        }
-        let (listedAt, knownCount) = (self.clock.now(), scanner.tracker.files.count)
+        let knownCount = scanner.tracker.files.count
         let (inputs, createsSplits, previous) = self.shared.withLock { shared in
             defer { (shared.inputs, shared.isScanRequested) = ([], false) }
             return (shared.inputs, shared.createsSplits, shared.snapshot.held)
         }
-        var scan = FileTracker.Scan(matched: matched, now: now, wallTime: wallTime, createsSplits: createsSplits)
+        var disk = DiskInspector(held: previous, encoding: self.encoding)
+        let earlier = inputs.flatMap { scanner.tracker.step($0, disk: disk) }
+        if !scanner.tracker.acceptsPartialScan { scanner.search.polled = nil }
+        let isAudit = scanner.search.isAudit(now: now)
+        var scan = try scanner.search.scan(now: now, wallTime: self.clock.wallTime(), createsSplits: createsSplits)
+        let listedAt = self.clock.now()
         scan.checksEdits =
             self.shared.withLock { $0.report != nil } || createsSplits && scanner.tracker.configuration.rotates == false
-        let disk = DiskInspector(held: previous, encoding: self.encoding)
+        disk = DiskInspector(held: previous, encoding: self.encoding, tree: scanner.search.tree)
         var held: [FileID: SharedFile] = [:]
         var (warnings, edits): ([String], [String]) = ([], [])
         var failure: ConnectorError?
-        for effect in (inputs + [.scan(scan)]).flatMap({ scanner.tracker.step($0, disk: disk) }) {
+        for effect in earlier + scanner.tracker.step(.scan(scan), disk: disk) {
             switch effect {
             // A file that cannot be kept open is opened by path when it is read.
             case .hold(let files): for file in files { held[file.id] = previous[file.id] ?? (try? SharedFile(file)) }
@@ -238,19 +257,37 @@ final class FollowedFiles: Sendable {
         }
         self.warn(warnings)
         if scan.checksEdits { self.report(edits: edits) }
-        // New files are fingerprinted only once, so the time spent on that does not predict the duration of the next
-        // scan.
-        let end = scanner.tracker.files.count > knownCount ? listedAt : self.clock.now()
+        if !scanner.tracker.dormant.isEmpty {
+            scanner.search.polled = Set(scan.matched.filter { !scanner.tracker.isDormant($0) }.map(\.path))
+        }
+        // Neither an audit nor the fingerprinting of new files predicts the duration of the next scan.
+        let end = isAudit ? now : scanner.tracker.files.count > knownCount ? listedAt : self.clock.now()
         scanner.dueAt = now + max(Self.scanMilliseconds, Self.scanSpacing * (end - now))
-        let (files, indexByName) = (scanner.tracker.files, scanner.tracker.indexByName)
-        let settledAt = scanner.settle(now: now)
+        self.publish(scan, of: &scanner, held: held, failure: failure)
+    }
+
+    private func publish(
+        _ scan: FileTracker.Scan,
+        of scanner: inout Scanner,
+        held: [FileID: SharedFile],
+        failure: ConnectorError?
+    ) {
+        let (files, matched) = (scanner.tracker.files, scan.matched)
+        let examined = exchange(&scanner.tracker.examined, with: []).sorted()
+        let settledAt = scanner.settle(now: scan.now)
         // Only the placeholder split has no inode.
         let hasEmpty =
             matched.isEmpty ? files.allSatisfy { $0.record.inode == 0 } : matched.contains { $0.stamp.size == 0 }
         self.shared.withLock { shared in
+            for index in examined where index < shared.files.count { shared.files[index] = files[index] }
+            for index in shared.files.count..<files.count {
+                shared.indexByName[files[index].name] = index
+                shared.files.append(files[index])
+            }
+            shared.history = shared.history.suffix(Self.historyLimit - 1) + [examined]
             let number = shared.snapshot.number + 1
             let emptyScan = hasEmpty ? number : shared.snapshot.emptyScan
-            shared.snapshot = Snapshot(files: files, indexByName: indexByName, held: held, number: number)
+            shared.snapshot = Snapshot(fileCount: files.count, held: held, number: number)
             (shared.snapshot.emptyScan, shared.snapshot.settledAt) = (emptyScan, settledAt)
             shared.failure = failure
         }

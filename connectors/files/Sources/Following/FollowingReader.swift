@@ -27,6 +27,10 @@ final class FollowingReader: FileStreamReader {
     private let readsFolders: Bool
     private var snapshot = FollowedFiles.Snapshot()
     private var splits: [FollowedSplit] = []
+    private var indexByName: [String: Int] = [:]
+
+    /// The indices of the splits that were not caught up at the last update.
+    private var unfinished: [Int] = []
     private var current: OpenSplit?
     private var runs: [Run] = []
 
@@ -75,7 +79,11 @@ final class FollowingReader: FileStreamReader {
 
     func add(_ splits: [StreamSplit]) throws(ConnectorError) {
         self.files.recall(splits, isRead: true)
-        self.splits += splits.map(FollowedSplit.init)
+        for split in splits {
+            self.indexByName[split.name] = self.splits.count
+            self.unfinished.append(self.splits.count)
+            self.splits.append(FollowedSplit(split))
+        }
         self.needsUpdate = true
     }
 
@@ -111,8 +119,8 @@ final class FollowingReader: FileStreamReader {
 
     private func noteEndOfScan() {
         // A file that has not been assigned yet may be meant for this reader.
-        guard self.completedScanAt != self.snapshot.settledAt, self.files.assignedCount >= self.snapshot.files.count,
-            self.splits.allSatisfy(\.isCaughtUp)
+        guard self.completedScanAt != self.snapshot.settledAt, self.files.assignedCount >= self.snapshot.fileCount,
+            self.unfinished.allSatisfy({ self.splits[$0].isCaughtUp })
         else { return }
         self.completedScanAt = self.snapshot.settledAt
     }
@@ -126,13 +134,15 @@ final class FollowingReader: FileStreamReader {
 
     /// Applies the result of the last scan, and queues the files that have more to read.
     private func update() {
-        let snapshot = self.files.snapshot(after: self.snapshot.number)
-        guard snapshot != nil || self.needsUpdate else { return }
-        (self.snapshot, self.needsUpdate) = (snapshot ?? self.snapshot, false)
+        guard self.needsUpdate || self.files.scanNumber != self.snapshot.number else { return }
+        let names = self.unfinished.map { self.splits[$0].name }
+        let (snapshot, files) = self.files.changes(after: self.snapshot.number, including: names)
+        (self.snapshot, self.needsUpdate) = (snapshot, false)
         var ready: [(time: Int64, index: Int)] = []
-        for index in self.splits.indices {
-            guard let number = self.snapshot.indexByName[self.splits[index].name] else { continue }
-            let file = self.snapshot.files[number]
+        var examined = Set(self.unfinished)
+        for file in files {
+            guard let index = self.indexByName[file.name] else { continue }
+            examined.insert(index)
             if self.splits[index].file == nil { self.splits[index].activeScan = self.snapshot.number }
             self.splits[index].update(file)
             guard index != self.current?.index else { continue }
@@ -145,6 +155,7 @@ final class FollowingReader: FileStreamReader {
                 ready.append((file.contentTime, index))
             }
         }
+        self.unfinished = examined.filter { !self.splits[$0].isCaughtUp || $0 == self.current?.index }.sorted()
         self.queue = ready.sorted { $0 > $1 }.map(\.index)
     }
 

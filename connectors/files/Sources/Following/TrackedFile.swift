@@ -69,6 +69,12 @@ struct TrackedFile: Sendable {
 
     var isReadable: Bool { self.state == .present || self.state == .unlinked }
 
+    /// Whether scans search for another file that has the content.
+    var isSought: Bool { self.state == .missing || self.state == .unlinked }
+
+    /// Whether the file becomes inactive once its writes stop.
+    var isActiveAfterRotation: Bool { self.record.isActive && (self.isWrittenAfterRotation || !self.record.isAtHome) }
+
     /// Whether the content cannot grow, so that a last line without a newline is complete.
     var isFinal: Bool { self.record.kind == .compressed || self.record.isCopy || self.isAbandoned }
 

@@ -11,6 +11,9 @@ struct DirectoryListing {
     /// Invalid bytes are shown as the replacement character.
     let nonUTF8Names: Set<String>
 
+    /// The names of the symbolic links, and of the entries whose kind the file system does not report.
+    private(set) var possibleLinks: [String] = []
+
     /// Lists a directory, and throws if it cannot be read.
     init(of path: String) throws(SystemFailure) {
         guard let directory = unsafe PathCalls.openDirectory(path) else { throw SystemFailure.last }
@@ -30,7 +33,10 @@ struct DirectoryListing {
                 nonUTF8Names.insert(shown)
                 return shown
             }
-            if name != "." && name != ".." { names.append(name) }
+            guard name != "." && name != ".." else { continue }
+            names.append(name)
+            let kind = unsafe Int(entry.pointee.d_type)
+            if kind == DT_LNK || kind == DT_UNKNOWN { self.possibleLinks.append(name) }
         }
         self.names = names.sorted()
         self.nonUTF8Names = nonUTF8Names

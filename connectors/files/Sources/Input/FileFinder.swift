@@ -17,6 +17,7 @@ struct FileFinder {
         var inode: UInt64 = 0
         var modifiedNanoseconds: Int64 = 0
         var isPipe = false
+        var hasHardLinks = false
 
         /// The value of ``Split/version`` for a remote object.
         var version: String?
@@ -35,6 +36,10 @@ struct FileFinder {
 
     /// Whether files may appear and disappear during the search.
     private var isFollowing = false
+    private var tree: WatchedTree?
+
+    /// The number of components of the current pattern from its first wildcard on.
+    private var variableCount = 0
 
     /// Whether a pattern without wildcards may refer to a pipe.
     ///
@@ -115,9 +120,13 @@ struct FileFinder {
     /// Returns the matching files that currently exist.
     ///
     /// The result may be empty.
-    static func present(_ patterns: [String], isRecursive: Bool?) throws(ConnectorError) -> [File] {
+    static func present(
+        _ patterns: [String],
+        isRecursive: Bool?,
+        in tree: WatchedTree? = nil
+    ) throws(ConnectorError) -> [File] {
         var finder = FileFinder(isRecursive: isRecursive)
-        finder.isFollowing = true
+        (finder.isFollowing, finder.tree) = (true, tree)
         for pattern in patterns { _ = try finder.search(for: pattern) }
         return finder.files
     }
@@ -162,6 +171,7 @@ struct FileFinder {
             try self.add(Self.normalised(text), isNamed: true, depth: 0)
         } else {
             let pattern = GlobPattern(text)
+            self.variableCount = pattern.components.drop { if case .literal = $0 { true } else { false } }.count
             try self.expand(pattern.components[...], below: pattern.isAbsolute ? "/" : "", depth: 0)
         }
         return self.foundCount == 0 ? self.nothingFound(text) : nil
@@ -201,6 +211,8 @@ struct FileFinder {
         let rest = components.dropFirst()
         switch component {
         case .literal(let name):
+            // A partial search returns to a directory below a wildcard only after an event.
+            if components.count < self.variableCount { _ = self.tree?.visit(directory) }
             let path = Self.join(directory, name)
             if !rest.isEmpty {
                 try self.expand(rest, below: path, depth: depth + 1)
@@ -208,7 +220,7 @@ struct FileFinder {
                 try self.add(path, isNamed: true, depth: depth)
             }
         case .wildcard(let tokens):
-            for name in try Self.names(directory, where: { GlobPattern.matches($0, tokens) }) where !self.isDone {
+            for name in try self.names(directory, where: { GlobPattern.matches($0, tokens) }) where !self.isDone {
                 let path = Self.join(directory, name)
                 if rest.isEmpty {
                     try self.add(path, isNamed: false, depth: depth)
@@ -228,7 +240,7 @@ struct FileFinder {
     ) throws(ConnectorError) {
         let rest = components.dropFirst()
         if !rest.isEmpty { try self.expand(rest, below: directory, depth: depth + 1) }
-        for name in try Self.names(directory, where: { !GlobPattern.isHidden($0) }) where !self.isDone {
+        for name in try self.names(directory, where: { !GlobPattern.isHidden($0) }) where !self.isDone {
             let path = Self.join(directory, name)
             let status = try OutputDirectory.status(path, followsLinks: false)
             if status?.kind == .directory {
@@ -315,14 +327,15 @@ struct FileFinder {
                 device: status.identity?.device ?? 0,
                 inode: status.identity?.number ?? 0,
                 modifiedNanoseconds: status.modifiedNanoseconds,
-                isPipe: status.kind == .pipe
+                isPipe: status.kind == .pipe,
+                hasHardLinks: status.hasHardLinks
             )
         )
     }
 
     private mutating func addAll(in directory: String, depth: Int) throws(ConnectorError) {
         guard depth <= Self.depthLimit else { throw Self.tooDeep(directory) }
-        for name in try Self.names(directory, where: { !GlobPattern.isHidden($0) }) where !self.isDone {
+        for name in try self.names(directory, where: { !GlobPattern.isHidden($0) }) where !self.isDone {
             let path = Self.join(directory, name)
             let status = try OutputDirectory.status(path, followsLinks: false)
             switch status?.kind {
@@ -359,10 +372,11 @@ extension FileFinder {
     }
 
     /// Returns the names in a directory that satisfy `isWanted`.
-    private static func names(
+    private func names(
         _ directory: String,
         where isWanted: (String) -> Bool
     ) throws(ConnectorError) -> [String] {
+        if let names = self.tree?.visit(directory) { return names.filter(isWanted) }
         let listing: DirectoryListing?
         do {
             listing = try DirectoryListing.ifExists(directory.isEmpty ? "." : directory)

@@ -71,6 +71,9 @@ int weir_start_program(
     const char *path, char *const arguments[], const char *variable, int errors, int *identifier
 );
 
+/* Returns whether a path is on a file system whose every change passes through this kernel. */
+int weir_is_local_file_system(const char *path);
+
 /* Makes this process the preferred victim of the kernel's OOM killer. Returns 0 or an errno. */
 int weir_offer_to_out_of_memory(void);
 
