@@ -5,6 +5,11 @@ enum ConsumerProperties {
     /// Offsets are never committed to this group.
     static let unnamedGroup = "weir"
 
+    private static let queueBackoff = (name: "fetch.queue.backoff.ms", value: "10")
+
+    /// Whether the library can recheck a full queue sooner than after one second, which needs version 2.2.
+    static let hasQueueBackoff = NativeConfiguration.verdict(on: queueBackoff.name, queueBackoff.value) == .accepted
+
     /// The default properties, which users may override.
     static let preset: [String: String] = {
         var properties = [
@@ -14,11 +19,7 @@ enum ConsumerProperties {
             "queued.max.messages.kbytes": "65536",
             "queued.min.messages": "1000000",
         ]
-        // Library versions without this property wait one second before they recheck a full queue.
-        let pause = (name: "fetch.queue.backoff.ms", value: "10")
-        if NativeConfiguration.verdict(on: pause.name, pause.value) == .accepted {
-            properties[pause.name] = pause.value
-        }
+        if Self.hasQueueBackoff { properties[Self.queueBackoff.name] = Self.queueBackoff.value }
         return properties
     }()
 
@@ -26,7 +27,10 @@ enum ConsumerProperties {
     private static let prefetchBytesRange = (8 << 20)...(48 << 20)
 
     /// The memory that librdkafka needs for a prefetched message, besides its content.
-    private static let messageOverheadBytes = 320
+    static let messageOverheadBytes = 320
+
+    /// The memory of the messages after which a reader makes an older library recheck its queue.
+    static let refillBytes = prefetchBytesRange.lowerBound / 8
 
     /// Returns the defaults of a reader that may prefetch about `memoryBytes`.
     ///

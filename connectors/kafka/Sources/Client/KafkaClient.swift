@@ -95,6 +95,17 @@ struct KafkaClient: ~Copyable {
         unsafe rd_kafka_metadata_destroy(reply)
     }
 
+    /// Makes the threads of all brokers check whether the queue has room for another fetch.
+    ///
+    /// Setting the unchanged credentials is the only call that wakes them without a request or a discarded fetch.
+    func wakeBrokers(_ configuration: KafkaConfiguration) {
+        // The library removes the leading white space of every property.
+        let values = ["sasl.username", "sasl.password"].map { name -> String in
+            String((configuration.value(of: name) ?? "").drop { $0.isASCII && $0.isWhitespace })
+        }
+        _ = unsafe KafkaFailure(consuming: rd_kafka_sasl_set_credentials(self.handle, values[0], values[1]))
+    }
+
     // MARK: - Starting
 
     private static func configured(

@@ -58,6 +58,9 @@ final class KafkaReader: LogReader {
     private var messages: UnsafeMutableBufferPointer<UnsafeMutablePointer<rd_kafka_message_t>?>
     private var messageCount = 0
 
+    /// The memory of the messages that have left the queue since the brokers were last woken.
+    private var takenBytes = 0
+
     /// The received messages that wait for other partitions, which belong to the merge until it releases them.
     private var merge: PartitionMerge?
     private let wake: @Sendable () -> Void
@@ -206,6 +209,10 @@ final class KafkaReader: LogReader {
             try self.take(first..<self.messageCount, into: block)
             isEmptied = received < wanted
         }
+        if self.takenBytes >= ConsumerProperties.refillBytes {
+            self.takenBytes = 0
+            if !ConsumerProperties.hasQueueBackoff { self.client?.wakeBrokers(self.configuration) }
+        }
         if let failure = self.notices.failure {
             throw failure.error("read from \(self.configuration)", self.configuration)
         }
@@ -349,6 +356,7 @@ final class KafkaReader: LogReader {
         let now = merge == nil ? 0 : WallTime.now
         for index in received {
             guard let message = unsafe self.messages[index] else { continue }
+            self.takenBytes += unsafe message.pointee.len + ConsumerProperties.messageOverheadBytes
             let number = unsafe self.number(of: message)
             if !self.staleSplits.isEmpty, let number, self.staleSplits.contains(number) { continue }
             guard unsafe message.pointee.err == RD_KAFKA_RESP_ERR_NO_ERROR else {
