@@ -88,6 +88,17 @@ class IcebergCommits(lake.WithCatalog):
         versions = [int(path.name[1:].split(".")[0]) for path in (self.folder / "folder/metadata").glob("v*.metadata.json")]
         self.assertEqual(sorted(version for version in versions if version > max(versions) - 3), [max(versions) - 1, max(versions)])
 
+    def test_a_version_that_a_slow_writer_has_created_again_is_ignored(self):
+        options = ("'properties.write.metadata.delete-after-commit.enabled' = 'true', "
+                   "'properties.write.metadata.previous-versions-max' = '1'")
+        self.insert(0, options=options, name="./folder")
+        old = {path: path.read_bytes() for path in (self.folder / "folder/metadata").glob("v*")}
+        self.insert(1, 2, 3, 4, name="./folder")
+        for path, content in old.items():
+            path.write_bytes(content)
+        self.insert(5, name="./folder")
+        self.assertEqual(self.ids(name="./folder"), list(range(6)))
+
     def test_snapshots_expire_with_their_files_if_the_table_asks_for_it(self):
         options = "'properties.history.expire.max-snapshot-age-ms' = '1', 'properties.commit.manifest.min-count-to-merge' = '4'"
         self.insert(*range(30), options=options, name="./folder")
@@ -104,6 +115,10 @@ class IcebergCommits(lake.WithCatalog):
         self.assertEqual(self.snapshot_count(), 4)
         self.stream(9)
         self.assertEqual([self.ids(options="snapshot = 'first'"), self.ids()], [[0], list(range(10))])
+        untagged = self.metadata["refs"].pop("first")["snapshot-id"]
+        self.insert(*range(10, 16))
+        self.assertNotIn(untagged, [snapshot["snapshot-id"] for snapshot in self.metadata["snapshots"]])
+        self.assertEqual(self.ids(), list(range(16)))
 
     def test_a_growing_history_causes_a_warning(self):
         self.insert(0)

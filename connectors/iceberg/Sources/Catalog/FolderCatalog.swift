@@ -14,6 +14,9 @@ internal import WireFormat
 struct FolderCatalog: Catalog {
     /// The number of versions after the hint that are tried before the folder is listed.
     private static let probeLimit = 8
+
+    /// The number of times that a table is loaded again because other writers have removed the version that was found.
+    private static let reloadLimit = 32
     private static let suffixes = [".metadata.json", ".gz.metadata.json"]
 
     let path: String
@@ -35,9 +38,30 @@ struct FolderCatalog: Catalog {
     }
 
     func load() throws(QueryError) -> LoadedTable? {
-        guard let path = try Self.isFile(self.path) ? self.path : self.newest(),
-            let file = try self.files.get(path).value()
-        else { return nil }
+        guard !Self.isFile(self.path) else { return try self.load(self.path) }
+        guard var path = try self.newest() else { return nil }
+        guard try !self.files.url(of: self.path).isWeb else { return try self.load(path) }
+        var isListed = false
+        for _ in 0...Self.reloadLimit {
+            let table = try self.load(path)
+            if let table, isListed || !Self.deletesOldVersions(table.metadata.document) || Self.version(of: path) == nil
+            {
+                return table
+            }
+            // A slow writer may have moved the hint back to a version that another one has created again.
+            let listed = try self.lastListed() ?? path
+            if let table, listed == path { return table }
+            (path, isListed) = (listed, true)
+        }
+        throw QueryError(
+            "conflict",
+            "its metadata file '\(path)' was removed before it could be read",
+            cause: .transient
+        )
+    }
+
+    private func load(_ path: String) throws(QueryError) -> LoadedTable? {
+        guard let file = try self.files.get(path).value() else { return nil }
         let document: JSONValue
         do { document = try JSONValue(parsing: Self.decompressed(file.bytes)) } catch { throw .damaged(error.message) }
         let metadata = try TableMetadata(document)
@@ -91,16 +115,33 @@ struct FolderCatalog: Catalog {
         } else if !hint.isEmpty, let named = try self.file(hint.replacing(Self.suffixes[0], with: "")) {
             return named
         }
-        let (store, prefix) = try self.files.locate(self.folder)
-        let objects: [ObjectVersion]
-        do { objects = try store.listAll(prefix: prefix, isRecursive: false).objects } catch { throw QueryError(error) }
-        let paths = objects.compactMap { $0.key.split(separator: "/").last }.filter { $0.hasSuffix(Self.suffixes[0]) }
-            .map { self.folder + $0 }
+        let paths = try self.metadataPaths(startingWith: "")
         if let managed = paths.last(where: { Self.version(of: $0) == nil }) {
             let help = "set the option catalog, or name a metadata file such as '\(try self.files.url(of: managed))'"
             throw QueryError("missing-option", "only its catalog knows which metadata file is current", help: help)
         }
         return paths.max { Self.version(of: $0) ?? 0 < Self.version(of: $1) ?? 0 }
+    }
+
+    private func metadataPaths(startingWith start: String) throws(QueryError) -> [String] {
+        let (store, prefix) = try self.files.locate(self.folder)
+        let objects: [ObjectVersion]
+        do { objects = try store.listAll(prefix: prefix + start, isRecursive: false).objects } catch {
+            throw QueryError(error)
+        }
+        return objects.compactMap { $0.key.split(separator: "/").last }.filter { $0.hasSuffix(Self.suffixes[0]) }
+            .map { self.folder + $0 }
+    }
+
+    /// Returns the highest version, which no writer removes.
+    private func lastListed() throws(QueryError) -> String? {
+        try self.metadataPaths(startingWith: "v").max { Self.version(of: $0) ?? 0 < Self.version(of: $1) ?? 0 }
+    }
+
+    /// Consults the hint too, because a listing can miss the versions that are committed while it runs.
+    private func isNewest(_ version: Int) throws(QueryError) -> Bool {
+        let paths = [try self.lastListed(), try self.newest()]
+        return paths.compactMap { $0.flatMap(Self.version) }.max() == version
     }
 
     private func canonical(_ location: String) throws(QueryError) -> String {
@@ -205,7 +246,7 @@ struct FolderCatalog: Catalog {
             )
         else { return .conflict }
         // A slow writer can create a version again after others have written and removed it.
-        if Self.deletesOldVersions(document), (try? self.newest()).flatMap(Self.version) != version {
+        if version == 1 || Self.deletesOldVersions(document), (try? self.isNewest(version)) != true {
             let message = "another writer has committed at the same time"
             return .unknown(QueryError("conflict", message, cause: .transient))
         }

@@ -15,7 +15,7 @@ struct SnapshotExpiry {
     private static let countRange = 16...256
 
     /// The number of snapshots outside the main branch up to which their manifests are compared.
-    private static let otherLimit = 16
+    private static let otherLimit = 512
 
     /// The number of snapshots at which a history causes a warning, which is repeated whenever it has doubled.
     private static let warningCount = 1_024
@@ -39,7 +39,13 @@ struct SnapshotExpiry {
         let history = Self.ancestors(of: metadata.currentSnapshotID, in: metadata)
         let due = history.dropFirst(max(minimum, 1)).drop { now &- $0.time <= age }.filter { !pinned.contains($0.id) }
         guard !due.isEmpty, due.count >= min(Self.countRange.lowerBound, history.count - due.count) else { return nil }
-        self.ids = due.reversed().prefix(Self.countRange.upperBound).map(\.id)
+        // Removing a tag leaves its snapshot detached. A newer one could share manifests with any snapshot of the branch.
+        let known = pinned.union(history.map(\.id) + SnapshotMarker.snapshotIDs(in: metadata))
+        let start = history.map(\.time).min() ?? .min
+        let detached = (metadata.document["snapshots"]?.arrayElements ?? [])
+            .filter { $0["timestamp-ms"]?.integerValue ?? .max < start }
+            .compactMap { $0["snapshot-id"]?.integerValue }.filter { !known.contains($0) }
+        self.ids = Array((detached + due.reversed().map(\.id)).prefix(Self.countRange.upperBound))
     }
 
     private static func maximumAge(_ metadata: TableMetadata) -> Int? {
@@ -111,6 +117,11 @@ struct SnapshotExpiry {
         var paths: [String] = []
         if others.count <= Self.otherLimit {
             paths = try manifests(of: self.ids, in: old).subtracting(try manifests(of: others, in: new)).sorted()
+        } else {
+            ConnectorCaller.current?.warn?(
+                "the Iceberg table at '\(new.metadata.location)' has more than \(Self.otherLimit) snapshots outside "
+                    + "its main branch, so Weir keeps its unused manifests; remove orphan files with another tool"
+            )
         }
         paths += self.ids.compactMap { (try? old.metadata.snapshot($0))?["manifest-list"]?.stringValue }
         // The metadata must not be able to name a file outside the table's own folder.

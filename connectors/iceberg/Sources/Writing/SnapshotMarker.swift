@@ -18,9 +18,11 @@ struct SnapshotMarker {
     /// The ending that records a rollback, which the history no longer shows after its snapshots have expired.
     private static let lostSuffix = ":rolled-back"
 
+    private static let prefix = "weir.snapshot."
+
     let key: String
 
-    init(streamKey: String) { self.key = "weir.snapshot." + streamKey.dropFirst(CommitMarker.streamPrefix.count) }
+    init(streamKey: String) { self.key = Self.prefix + streamKey.dropFirst(CommitMarker.streamPrefix.count) }
 
     /// The property that records that rows disappeared while the history was expired.
     private var doubtKey: String { self.key + ".doubt" }
@@ -28,6 +30,13 @@ struct SnapshotMarker {
     static func value(of snapshot: JSONValue) -> String {
         let numbers = ["snapshot-id", "sequence-number", "timestamp-ms"].map { snapshot[$0]?.integerValue ?? 0 }
         return (numbers + [Self.count("total", in: snapshot) ?? 0]).map { String($0) }.joined(separator: ":")
+    }
+
+    /// Returns the last snapshot of each stream, which a user needs to undo a rollback.
+    static func snapshotIDs(in metadata: TableMetadata) -> [Int] {
+        metadata.properties.compactMap { key, value in
+            key.hasPrefix(self.prefix) ? Int(value.prefix { $0 != ":" }) : nil
+        }
     }
 
     private static func count(_ kind: String, in snapshot: JSONValue) -> Int? {

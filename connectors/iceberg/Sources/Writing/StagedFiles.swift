@@ -41,7 +41,13 @@ struct StagedFiles: Sendable {
                 guard attempt < Self.attemptLimit else { break }
                 guard ConnectorCaller.current?.isCancelled() != true else { throw .cancelled }
                 try self.checkSchema(of: table, canRewrite: marker.value != nil)
-                update.snapshot = try self.snapshot(of: table)
+                do throws(QueryError) { update.snapshot = try self.snapshot(of: table) } catch {
+                    // Other writers may have expired the parent, and removed its manifests.
+                    guard error.code == "missing-file",
+                        try catalog.table().metadata.currentSnapshotID != table.metadata.currentSnapshotID
+                    else { throw error }
+                    continue
+                }
                 if let history { update.properties[history.key] = update.snapshot.map(SnapshotMarker.value) }
                 let outcome = try catalog.commit(update, to: table)
                 if case .committed = outcome { return SnapshotExpiry.run(after: table.metadata, in: catalog) }
