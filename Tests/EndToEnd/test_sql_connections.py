@@ -171,6 +171,36 @@ class SQLConnections(WithConnections):
         admin.run(f"SELECT pg_terminate_backend({pid})")
         self.assert_ends(idle, "57P01")
 
+    def test_a_limit_selects_the_connections_that_end(self):
+        others, admin = [self.connect(application_name=f"client {number}") for number in range(4)], self.connect()
+        for connection in others:
+            connection.run("SELECT 1")
+        query = "SELECT application_name, pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name LIKE 'client %'"
+        self.assertEqual(admin.query(f"{query} ORDER BY 1 DESC LIMIT 1"), [("client 3", "t")])
+        self.assertEqual(admin.query(f"{query} ORDER BY upper(application_name) FETCH FIRST ROW WITH TIES"), [("client 0", "t")])
+        self.assertEqual([connection.value("SELECT 1") for connection in others[1:3]], ["1", "1"])
+
+    def test_a_call_that_could_end_other_connections_than_it_reports_is_refused(self):
+        other, admin = self.connect(application_name="chosen"), self.connect()
+        other.run("SELECT 1")
+        clients = "FROM pg_stat_activity WHERE application_name = 'chosen'"
+        self.fails("0A000", admin.run, f"SELECT count(*) FROM (SELECT pg_terminate_backend(pid) {clients}) c")
+        self.fails("0A000", admin.run, f"WITH c AS (SELECT pid, pg_terminate_backend(pid) {clients}) SELECT pid FROM c")
+        self.fails("0A000", admin.run, f"SELECT pid {clients} AND pg_terminate_backend(pid) LIMIT 1")
+        self.assertEqual(admin.value(f"SELECT count(pg_terminate_backend(pid)) FROM (SELECT pid {clients} LIMIT 1) c"), "1")
+        self.assert_ends(other, "57P01")
+
+    def test_the_list_of_queries_shows_an_open_transaction(self):
+        self.connect(application_name="forgetful").run("BEGIN")
+        admin, query = self.connect(), "SELECT state, query FROM pg_stat_activity WHERE application_name = 'forgetful'"
+        nodes.wait_until(lambda: admin.query(query) == [("idle in transaction", "BEGIN")], "the transaction is listed")
+
+    def test_a_long_query_of_the_catalogs_leaves_the_last_place_to_others(self):
+        self.occupy(3)
+        self.connect().start("SELECT max(a.proname || b.proname || c.proname || d.proname) FROM pg_proc a, pg_proc b, pg_proc c, pg_proc d")
+        self.await_metric("running_queries", 4)
+        self.assertEqual(self.connect().value("SELECT count(*) FROM generate_series(1, 3)"), "3")
+
     def test_the_list_of_queries_has_no_secrets(self):
         other = self.connect(application_name="loader")
         other.error("CREATE TEMPORARY TABLE t (a missing) WITH (connector = 'postgres', url = 'postgres://a:hunter22@127.0.0.1:1/b')")

@@ -39,7 +39,7 @@ private final class EchoBackend: ConnectionBackend {
     }
 
     func statementRanges(in text: [UInt8]) -> [Range<Int>] { text.split(separator: UInt8(ascii: ";")).map(\.indices) }
-    func startTimer(milliseconds: Int) {}
+    func startStatement(_ text: [UInt8], timeoutMilliseconds: Int) {}
     func set(_ name: String, to value: String) {}
     func publish(_ settings: [String: String]) {}
     func dropTemporaryObjects() {}

@@ -13,7 +13,9 @@ extension Binder {
             self.commonTables = visible
         }
         try self.define(syntax.commonTables, outer: outer)
+        let cancelCount = self.system.cancelCount
         var result = try self.orderedBody(syntax, outer: outer)
+        if self.system.cancelCount > cancelCount { try self.checkCancelling(result.plan, syntax) }
         if syntax.limit != nil || syntax.offset != nil {
             try self.addLimit(of: syntax, to: &result)
         }
@@ -22,6 +24,17 @@ extension Binder {
         if self.depth == 1, self.activeViews.isEmpty { result.plan = self.comparingByValue(in: result.plan) }
         if self.depth == 1, self.activeViews.isEmpty { try self.finishSystemQuery(&result) }
         return self.withNestedTypes(result)
+    }
+
+    /// Refuses a query that could cancel other clients than those of its rows, because calls are pruned and batched.
+    private func checkCancelling(_ plan: LogicalPlan, _ syntax: QuerySyntax) throws(QueryError) {
+        func cancels(_ plan: LogicalPlan) -> Bool {
+            plan.expressions.contains(where: \.cancelsClients) || plan.inputs.contains(where: cancels)
+        }
+        let isLimited = syntax.limit != nil || syntax.offset != nil
+        guard self.depth > 1 || isLimited && plan.inputs.contains(where: cancels) else { return }
+        let help = "select the clients in a subquery, and call the function in the outermost select list"
+        throw .unsupportedSyntax("cancelling clients in a subquery or before LIMIT", help, at: syntax.range)
     }
 
     private func addLimit(of syntax: QuerySyntax, to result: inout BoundQuery) throws(QueryError) {
@@ -50,7 +63,9 @@ extension Binder {
         let rank = WindowCall(AggregateCall("rank", [], type: .bigint))
         let (ranked, ranks) = self.windowed(sort.input, [rank], order: keys)
         let kept = ranked.filtered(try .makeComparison(.lessOrEqual, ranks[0], .bigint(count + offset), at: nil))
-        return kept.sorted(by: keys).limited(count: count == 0 ? 0 : nil, offset: offset).selecting(plan.columns)
+        let limited = kept.sorted(by: keys).limited(count: count == 0 ? 0 : nil, offset: offset)
+        guard case .project = plan.operation else { return limited.selecting(plan.columns) }
+        return LogicalPlan(plan.operation, [limited], columns: plan.columns)
     }
 
     private func orderedBody(_ syntax: QuerySyntax, outer: Scope?) throws(QueryError) -> BoundQuery {

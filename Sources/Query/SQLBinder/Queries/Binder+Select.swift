@@ -135,7 +135,15 @@ extension Binder {
         for (column, item) in zip(columns, scope.items) where item.syntax?.typeName?.word == "oid" {
             if column.type == .bigint { self.system.types[column.id] = .oid }
         }
-        var plan = LogicalPlan(.project(values), [scope.prepare(input, for: values)], columns: columns)
+        let rows = scope.prepare(input, for: values)
+        if !isDistinct, let sorted = try self.sortedBeforeCancelling(rows, late) {
+            let outputs = Array(columns.prefix(names.count))
+            return BoundQuery(
+                LogicalPlan(.project(Array(values.prefix(names.count))), [sorted], columns: outputs),
+                names: names
+            )
+        }
+        var plan = LogicalPlan(.project(values), [rows], columns: columns)
         if isDistinct { plan = self.distinct(plan) }
         let outputs = plan.columns
         var keys: [SortKey] = []
@@ -154,6 +162,20 @@ extension Binder {
         plan = plan.sorted(by: keys)
         if let first = late.order.first?.syntax.expression { plan.range = self.range(of: first) }
         return BoundQuery(plan.selecting(Array(outputs.prefix(names.count))), names: names)
+    }
+
+    /// Sorts the input of a select list that cancels clients, so that `LIMIT` also limits the calls, as in PostgreSQL.
+    private func sortedBeforeCancelling(_ rows: LogicalPlan, _ late: LateClauses) throws(QueryError) -> LogicalPlan? {
+        guard late.values.contains(where: \.cancelsClients),
+            !late.order.contains(where: { late.values[$0.position].cancelsClients })
+        else { return nil }
+        var keys: [SortKey] = []
+        for (position, syntax) in late.order {
+            let value = late.values[position]
+            if let written = syntax.expression { try self.checkOrderable(value, at: self.range(of: written)) }
+            keys.append(SortKey(value, isDescending: syntax.isDescending, areNullsFirst: syntax.areNullsFirst))
+        }
+        return late.distinctOn.isEmpty ? rows.sorted(by: keys) : nil
     }
 
     /// Rewrites a sort key of `SELECT DISTINCT` in terms of the selected values.

@@ -168,6 +168,8 @@ extension Binder {
             }
         case ("pg_cancel_backend", 1), ("pg_terminate_backend", 1):
             return try self.cancelClient(name, self.coerced(arguments, to: .bigint)[0])
+        case ("pg_terminate_backend", 2):
+            throw .unsupportedSyntax("a timeout for \(name)", "omit the second argument", at: arguments[1].range)
         case ("set_config", 3): return try self.changeSetting(self.coerced(arguments, to: .text, .text, .boolean))
         case (_, 2...4) where Self.privilegeFunctions.contains(name):
             let granted = ["select", "usage", "connect", "execute"] + (self.session.isSuperuser ? ["create"] : [])
@@ -188,6 +190,7 @@ extension Binder {
             let help = "use a token with the role admin, or send a cancel request from the client itself"
             throw QueryError("permission-denied", "only an administrator can call \(name)", help: help)
         }
+        self.system.cancelCount += 1
         let function = ExternalFunction(name, isVolatile: true) {
             { batch throws(QueryError) in
                 let results = (0..<batch.count).map { row -> Scalar in
@@ -295,6 +298,15 @@ extension Binder {
                 return .list(parts.map(Scalar.text), .text)
             }
         default: return nil
+        }
+    }
+}
+
+extension Expression {
+    var cancelsClients: Bool {
+        self.contains { part in
+            guard case .external(let function) = part.kind else { return false }
+            return function.name == "pg_cancel_backend" || function.name == "pg_terminate_backend"
         }
     }
 }

@@ -10,6 +10,9 @@ struct SystemBinding {
     /// Whether the columns of the session's views and inferred tables have been added to ``objects``.
     var hasAllColumns = false
     var readsTables = false
+
+    /// The number of calls that cancel clients.
+    var cancelCount = 0
     var functions: [String: ExternalFunction] = [:]
 
     /// The types such as `oid` that an ``SQLType`` does not express, by column ID.

@@ -36,6 +36,7 @@ package struct ClientActivity: Sendable {
     /// The current or last statement, without its secrets.
     package var query: String?
     package var isActive = true
+    package var isInTransaction = false
     /// Whether a query waits for admission.
     package var isQueued = false
 

@@ -37,7 +37,10 @@ struct AdmissionQueue {
         if !request.isAdmin, readers >= Self.limits.reader + spare {
             return "this user already runs \(readers) queries"
         }
-        return self.running.count >= Self.limits.node + spare ? "\(self.running.count) others are running" : nil
+        // A running administrative query has the spare place, and not the last one that a reader must leave to others.
+        let isSpareUsed = self.running.contains { $0.request.isAdministrative }
+        let limit = Self.limits.node + max(spare, isSpareUsed ? 1 : 0)
+        return self.running.count >= limit ? "\(self.running.count) others are running" : nil
     }
 
     /// Starts the oldest queries that may run, but first those whose users have the fewest running.

@@ -88,13 +88,13 @@ final class ClientConnection {
         defer { self.server.configuration.admission.remove(backend.client) }
         while true {
             self.control.becomeBusy()
-            backend.client.setActive(true)
+            backend.client.becomeActive()
             do {
                 defer { self.server.record(exchange(&core.counts, with: (0, 0, 0))) }
                 guard try core.process(&self.input) else { return }
             }
             backend.releaseSnapshots()
-            backend.client.setActive(false)
+            backend.client.becomeIdle(isInTransaction: core.isInTransaction)
             self.control.becomeIdle(limit: core.idleLimit)
             try self.receive()
         }

@@ -37,7 +37,12 @@ package final class QueryAdmission: ServerClients {
             self.state.withLock { ($0.text, $0.activity.queryStartedAt, $0.activity.isActive) = (text, now, true) }
         }
 
-        func setActive(_ isActive: Bool) { self.state.withLock { $0.activity.isActive = isActive } }
+        func becomeActive() { self.state.withLock { $0.activity.isActive = true } }
+
+        func becomeIdle(isInTransaction: Bool) {
+            self.state.withLock { ($0.activity.isActive, $0.activity.isInTransaction) = (false, isInTransaction) }
+        }
+
         func setApplication(_ name: String?) { self.state.withLock { $0.activity.application = name } }
     }
 

@@ -36,12 +36,16 @@ final class SessionBackend: ConnectionBackend {
 
     func send(_ bytes: Bytes) throws(QueryError) { try self.connection.send(bytes) }
     func statementRanges(in text: [UInt8]) -> [Range<Int>] { QuerySession.statementRanges(in: text) }
-    func startTimer(milliseconds: Int) { self.control.startTimer(milliseconds: milliseconds) }
     func set(_ name: String, to value: String) throws(QueryError) { try self.session.set(name, to: value) }
     func releaseSnapshots() { self.session.releaseSnapshots() }
     func dropTemporaryObjects() { self.session.dropTemporaryObjects() }
     func takeNotices() -> [(isWarning: Bool, message: String)] { self.control.takeNotices() }
     func sqlState(of error: QueryError) -> String { error.reportedState }
+
+    func startStatement(_ text: [UInt8], timeoutMilliseconds: Int) {
+        self.client.begin(text)
+        self.control.startTimer(milliseconds: timeoutMilliseconds)
+    }
 
     func publish(_ settings: [String: String]) {
         self.session.description.settings = settings
@@ -49,7 +53,6 @@ final class SessionBackend: ConnectionBackend {
     }
 
     func prepare(_ text: [UInt8], types: [PostgresType?]) throws(QueryError) -> EngineStatement {
-        self.client.begin(text)
         var modifiers: [Int: TypeModifier] = [:]
         for (index, type) in types.enumerated() {
             if type == .uuid || type == PostgresType.uuid.array { modifiers[index] = .providedUUID }
@@ -88,7 +91,6 @@ final class SessionBackend: ConnectionBackend {
         _ parameters: [ParameterValue],
         described: [ResultColumn]
     ) throws(QueryError) -> RunningStatement {
-        self.client.begin(statement.bytes)
         let cancellation = QueryCancellation()
         let result = try self.control.run(cancellation, outlivesClient: statement.changesCatalog) {
             () throws(QueryError) in

@@ -10,8 +10,8 @@ package protocol ConnectionBackend: AnyObject {
     func send(_ bytes: Bytes) throws(QueryError)
     func statementRanges(in text: [UInt8]) -> [Range<Int>]
 
-    /// Starts the time limit of the following calls, which have none if it is 0.
-    func startTimer(milliseconds: Int)
+    /// Records a statement, and starts the time limit of the following calls, which have none if it is 0.
+    func startStatement(_ text: [UInt8], timeoutMilliseconds: Int)
     func prepare(_ text: [UInt8], types: [PostgresType?]) throws(QueryError) -> EngineStatement
 
     /// Changes a setting of the query engine.

@@ -51,6 +51,8 @@ package final class ConnectionCore {
         return (limit, .fatal(isIdle ? .idleSession : .idleTransaction, "the connection was idle for \(limit) ms"))
     }
 
+    package var isInTransaction: Bool { self.transaction.status != .idle }
+
     /// Answers the complete messages in the input, and returns false if the client has ended the connection.
     ///
     /// - Throws: An error that ends the connection, which the caller reports.
@@ -94,7 +96,7 @@ package final class ConnectionCore {
             try body.finish()
             let portal = try self.portal(name)
             self.currentText = portal.statement.text
-            self.backend.startTimer(milliseconds: self.settings.timeouts.statement)
+            self.backend.startStatement(portal.statement.text, timeoutMilliseconds: self.settings.timeouts.statement)
             try self.execute(portal, limit: limit > 0 ? limit : .max, isSimple: false)
         case "H": try self.flush()
         case "S": try body.finish()
@@ -122,9 +124,10 @@ package final class ConnectionCore {
         if ranges.isEmpty { self.output.message("I") }
         for range in ranges {
             self.transaction.isImplicitBlock = ranges.count > 1
-            self.backend.startTimer(milliseconds: self.settings.timeouts.statement)
+            let source = Array(text[range])
+            self.backend.startStatement(source, timeoutMilliseconds: self.settings.timeouts.statement)
             do throws(QueryError) {
-                let statement = try self.prepare(Array(text[range]))
+                let statement = try self.prepare(source)
                 guard statement.parameters.isEmpty else {
                     throw QueryError(state: .unknownParameter, "there is no parameter $\(statement.parameters.count)")
                 }
@@ -175,7 +178,7 @@ package final class ConnectionCore {
             throw QueryError(state: .syntax, "a prepared statement cannot contain several statements")
         }
         self.currentText = text
-        self.backend.startTimer(milliseconds: self.settings.timeouts.statement)
+        self.backend.startStatement(text, timeoutMilliseconds: self.settings.timeouts.statement)
         try self.add(try self.prepare(text, name: name, types: types), as: name)
         self.output.message("1")
     }

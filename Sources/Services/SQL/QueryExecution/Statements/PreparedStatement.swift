@@ -53,9 +53,6 @@ package final class PreparedStatement {
 }
 
 extension PreparedStatement {
-    /// The text, which may contain secrets.
-    package var bytes: [UInt8] { self.text.source.bytes }
-
     /// Returns the start of a statement's text without its secrets, for showing it to other users.
     package static func excerpt(of bytes: [UInt8]) -> String {
         // A truncated text could hide that a string is a secret, and a large one takes too long to scan.
