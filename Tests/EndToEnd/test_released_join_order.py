@@ -2,6 +2,7 @@
 
 import json
 import pathlib
+import subprocess
 import sys
 import tarfile
 import tempfile
@@ -41,6 +42,19 @@ class JoinOrder(harness.WithDirectory):
 
     def test_a_stream_with_reordered_joins_resumes(self):
         self.check("connected", 4)
+
+    def explain_flow(self, query):
+        path = self.directory / "flow.fl"
+        path.write_text(f"""(define-dataflow orders (source lines (distributed-files "input.jsonl" :format 'json :follow true))
+          (flow t lines (columns :id 'bigint :customer 'bigint :product 'bigint))
+          (flow joined (sql "{query}")) (sink joined (stdout)))""")
+        append(self.directory, 1)
+        return subprocess.check_output([harness.WEIR, "explain", path], cwd=self.directory, text=True, stderr=subprocess.STDOUT)
+
+    def test_a_dataflow_avoids_a_cross_product_or_reports_it(self):
+        product = "SELECT s.id FROM t c, t p, t s WHERE s.customer = c.id"
+        self.assertIn("cost grows with the state", self.explain_flow(product))
+        self.assertNotIn("cost grows with the state", self.explain_flow(product + " AND s.product = p.id"))
 
 
 if __name__ == "__main__":

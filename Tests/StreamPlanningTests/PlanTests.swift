@@ -296,6 +296,7 @@ struct PlanTests {
         "SELECT a.v FROM a, plain p, log WHERE a.k = log.k AND p.k = log.v",
         "SELECT a.v FROM a CROSS JOIN cdc JOIN log ON a.k = log.k AND cdc.k = log.v",
         "SELECT a.v FROM a, plain p, cdc, log WHERE a.k = log.k AND p.k = cdc.v AND cdc.k = log.v AND p.v > a.v",
+        "SELECT a.v FROM a, a later, log WHERE a.k = log.k AND later.k = log.v AND a.ts <= later.ts",
     ])
     func `only the newest generation reorders joins to avoid a cross product`(text: String) throws {
         let written = try StreamScript.plan(text, generation: 3)
@@ -309,6 +310,7 @@ struct PlanTests {
         ("SELECT a.v FROM a, log", "it has no equality"),
         ("SELECT v FROM log WHERE v > (SELECT avg(v) FROM log)", "it has no equality"),
         ("SELECT k, percentile_cont(0.9) WITHIN GROUP (ORDER BY v) FROM a GROUP BY k", "it reads all values"),
+        ("SELECT median(v) OVER (ORDER BY ts) FROM a", "it reads all values"),
     ])
     func `a plan shows a cost that grows with its history`(text: String, reason: String) throws {
         let query = try StreamScript.plan(text)

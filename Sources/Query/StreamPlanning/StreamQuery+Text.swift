@@ -42,12 +42,14 @@ extension StreamQuery {
     package var warnings: [QueryError] { self.stateWarnings + self.costWarnings }
 
     /// One warning for each operator whose cost for a change grows with a state that never expires.
-    private var costWarnings: [QueryError] {
+    package var costWarnings: [QueryError] {
         self.stages.compactMap { stage in
             guard let cost = stage.historyCost, stage.timeToLive == nil else { return nil }
             let help =
                 switch stage.operation {
-                case .join: "add an equality to the join, or do this step in a query that reads the result"
+                case .join:
+                    "add an equality to the join, replace NOT IN with NOT EXISTS if no value is NULL, or do this step "
+                        + "in a query that reads the result"
                 default: "add a time period to the key, or do this step in a query that reads the result"
                 }
             let message = "each checkpoint of \(stage.name) costs more as its state grows: \(cost)"

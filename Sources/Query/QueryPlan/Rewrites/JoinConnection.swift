@@ -3,7 +3,7 @@ internal import Expressions
 
 /// The pass that removes the avoidable cross products of a stream, which would be stored in the state of a later join.
 ///
-/// It needs no statistics: the tables keep their written order, but each waits until an equality or a time bound
+/// It needs no statistics: the tables keep their written order, but each waits until an equality or a time range
 /// connects it.
 enum JoinConnection {
     /// Returns the rewritten plan, and sets `isChanged` if it has fewer cross products.
@@ -27,20 +27,22 @@ enum JoinConnection {
         return rebuild(plan)
     }
 
-    /// Returns whether a condition is an equality between two sides, or may be the time bound of an interval join.
-    private static func connects(_ condition: Expression, _ left: Set<Int>, _ right: Set<Int>) -> Bool {
-        condition.keyPair(left: left, right: right) != nil
-            || [left, right].allSatisfy { side in
+    /// Returns whether conditions include an equality between two sides, or may be the two bounds of an interval join.
+    private static func connects(_ conditions: [Expression], _ left: Set<Int>, _ right: Set<Int>) -> Bool {
+        let boundCount = conditions.count { condition in
+            [left, right].allSatisfy { side in
                 condition.contains { part in
                     part.columnID.map(side.contains) == true && [.timestamp, .timestamptz].contains(part.type)
                 }
             }
+        }
+        return boundCount >= 2 || conditions.contains { $0.keyPair(left: left, right: right) != nil }
     }
 
     private static func productCount(_ plan: LogicalPlan) -> Int {
         guard JoinRegion.isMember(plan) else { return 0 }
         let (left, right) = (plan.inputs[0].columnIDs, plan.inputs[1].columnIDs)
-        let isConnected = plan.expressions[0].conjuncts.contains { self.connects($0, left, right) }
+        let isConnected = self.connects(plan.expressions[0].conjuncts, left, right)
         return plan.inputs.reduce(isConnected ? 0 : 1) { $0 + self.productCount($1) }
     }
 
@@ -55,10 +57,8 @@ enum JoinConnection {
         while let first = waiting.first {
             let columns = plan.columnIDs
             let next = waiting.first { index in
-                let right = relations[index].columnIDs
-                return pending.contains {
-                    $0.owners.subtracting(joined) == [index] && self.connects($0.value, columns, right)
-                }
+                let own = pending.filter { $0.owners.subtracting(joined) == [index] }.map(\.value)
+                return self.connects(own, columns, relations[index].columnIDs)
             }
             let index = next ?? first
             productCount += next == nil ? 1 : 0

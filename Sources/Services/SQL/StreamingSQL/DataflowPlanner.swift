@@ -123,6 +123,8 @@ final class DataflowPlanner {
             plan.stages.append(self.add(stage, of: query))
         }
         self.query.lookups += planned.lookups
+        self.warnings += planned.costWarnings.map { self.lowering.places(at: query.range).diagnostic($0, .warning) }
+        if planned.hasAvoidableProduct { self.query.hasAvoidableProduct = true }
         return plan
     }
 
@@ -160,8 +162,11 @@ final class DataflowPlanner {
             let side = stage.inputTypes.count == 1 ? "" : edge.input == 0 ? "left, " : "right, "
             return (["(\(side)\(edge.updates ? "updates" : "appends"))"] + edge.labels).joined(separator: "; ")
         }
+        let notes = [
+            stage.growth.map { "unbounded state: \($0)" }, stage.historyCost.map { "cost grows with the state: \($0)" },
+        ]
         self.labels[self.query.stages.count] = (
-            stage.label + (stage.growth.map { "; unbounded state: \($0)" } ?? ""), edges
+            ([stage.label] + notes.compactMap(\.self)).joined(separator: "; "), edges
         )
         if let growth = stage.growth {
             let help =
