@@ -1,6 +1,7 @@
 """The memory budget of a node, and views that are larger than it."""
 import json
 import os
+import re
 import threading
 import time
 from unittest import mock
@@ -88,6 +89,25 @@ class NodeMemory(WithCluster):
         self.assertEqual(stalled[0].error("FETCH 2000 c").sqlstate, "53200")
         self.assertEqual(len(stalled[1].query("FETCH 2000 c")), 2000)
 
+    def test_a_reader_outlasts_the_shrinking_of_its_view(self):
+        self.start("--sql-memory", "32MiB")
+        reader = self.connect()
+        self.sql.run(WIDE.format("a", "x", 2000))
+        reader.query("BEGIN; DECLARE c CURSOR FOR SUBSCRIBE a; FETCH 1 c")
+        self.sql.run(WIDE.format("a", "y", 10))
+        # The node drops snapshots before it reports its subscriptions.
+        self.sql.query("BEGIN; DECLARE c CURSOR FOR SUBSCRIBE a; FETCH 1 c")
+        self.until(lambda: b"weir_view_subscriptions 2" in self.alive().request("GET", "/metrics")[1], "the node reports")
+
+        self.assertEqual(len(reader.query("FETCH 1999 c")), 1999)
+
+    def test_a_batch_view_reads_a_view_that_exceeds_the_memory_of_its_worker(self):
+        self.start()
+        self.sql.run(WIDE.format("a", "x", 8000))
+        self.sql.run("CREATE MATERIALIZED VIEW b AS SELECT count(DISTINCT md5(t || n)) FROM a, range(10) r(n)")
+
+        self.assertEqual(self.sql.value("TABLE b"), "80000")
+
     def test_an_idle_stream_spills_for_newer_jobs_unless_it_has_its_own_limit(self):
         self.start("--memory", "512MiB")
         self.input.append("a", range(80_000))
@@ -105,17 +125,21 @@ class NodeMemory(WithCluster):
         self.assertRegex(self.weir("nodes", "--memory").stdout, rf"total .* 512 MiB\n(.*\n)*1 +{shared} ")
         self.assertIn(f'weir_memory_used_bytes{{holder="{fixed}"}}', self.alive().request("GET", "/metrics")[1].decode())
 
-    def test_a_job_waits_while_others_hold_the_memory(self):
+    def test_a_stream_waits_while_others_hold_the_memory(self):
         self.start("--memory", "160MiB")
         self.input.append("a", range(120_000))
         holder = self.keyed("holder", ':memory "1GiB"')
         self.until(lambda: self.holders().get(holder, {}).get("usedBytes", 0) > 120 * MIB, "the state is built")
 
-        job = self.submit("waits.sql", "SELECT count(*) FROM range(10)")
-        self.until(lambda: "weir nodes --memory" in self.weir("job", job).stdout, "the job says why it waits")
+        self.sql.run(self.input.declaration("a") + "CREATE MATERIALIZED VIEW batch AS SELECT 1")
+        self.sql.start("CREATE MATERIALIZED VIEW m AS SELECT count(*) FROM a")
+        self.until(lambda: self.sql.fill(len(self.sql.buffer) + 1) or b"weir nodes --memory" in self.sql.buffer, "a notice says why")
+        job = re.search(rb"job-\d+", self.sql.buffer)[0].decode()
+        self.assertIn("weir nodes --memory", self.weir("job", job).stdout)
         self.cancel(holder)
 
-        self.until(lambda: self.job(job)["state"] == "finished", "the job runs")
+        self.sql.results()
+        self.assertEqual(self.sql.value("TABLE m"), "120000")
 
     @harness.long_test
     def test_ten_jobs_with_five_times_the_budget_stay_within_it(self):

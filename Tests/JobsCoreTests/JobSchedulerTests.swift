@@ -39,8 +39,18 @@ import Testing
         #expect(scheduler.waiting[2]?.contains("it needs 2 slots, and 2 of the cluster's 2 are in use") == true)
     }
 
-    @Test func `a job waits until a node reports memory for its workers`() {
+    @Test func `a single batch job does not wait for memory`() {
         var scheduler = Self.scheduler(Self.submission)
+        scheduler.note(.batchJobs, of: 1)
+
+        scheduler.note(spareWorkers: 0, of: Self.node)
+
+        #expect(scheduler.decide([:], nodes: Self.nodes, at: .zero).beginning.map(\.id) == [1])
+    }
+
+    @Test func `a stream waits until a node reports memory for its workers`() {
+        var scheduler = Self.scheduler(Self.submission)
+        scheduler.note(.streams, of: 1)
         scheduler.note(spareWorkers: 0, of: Self.node)
 
         let refused = scheduler.decide([:], nodes: Self.nodes, at: .zero)

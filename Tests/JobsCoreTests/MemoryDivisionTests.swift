@@ -68,6 +68,25 @@ private struct Node {
         #expect(node.decision.spareWorkers == 0)
     }
 
+    @Test func `many small workers that all grow stay within the budget`() {
+        var node = Node()
+        for id in 0..<50 { node.add(id, demand: 5 << 20) }
+        node.run(seconds: 5)
+
+        for id in 0..<50 { node.workers[id]?.demand = .max }
+        node.run(seconds: 10)
+
+        #expect(node.usedBytes <= Node.budget)
+    }
+
+    @Test func `an exceeded budget is reported every ten minutes`() {
+        var division = Node().division
+
+        let reports = [1, 2, 601].map { division.step([], otherBytes: 2 << 30, now: .seconds($0)).excessiveBytes }
+
+        #expect(reports == [2 << 30, nil, 2 << 30])
+    }
+
     @Test(arguments: Seeds.first(8)) func `admitted workers settle within the budget`(seed: UInt64) {
         var (node, random) = (Node(), SplitMix64(seed: seed))
         node.run(seconds: 1)

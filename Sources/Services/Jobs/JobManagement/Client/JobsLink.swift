@@ -118,13 +118,17 @@ package struct JobsLink: Sendable {
     // MARK: Other nodes
 
     /// Returns a job's progress, or nil if its manager does not report any.
-    package func progress(of job: JobCatalog.Job) -> JobProgressReport? {
+    ///
+    /// Only the leader knows why a job is waiting, so the given nodes are asked about a job that has not started.
+    package func progress(of job: JobCatalog.Job, waitingOn nodes: [ReplicaID] = []) -> JobProgressReport? {
         let request = NodeRequest.progress(job: job.id).bytes
-        guard job.state == .running, let manager = job.manager,
-            let reply = try? self.ask(request, of: manager, milliseconds: Self.progressMilliseconds),
-            case .progress(let report) = try? NodeReply(reply)
-        else { return nil }
-        return report
+        for node in job.state == .running ? job.manager.map({ [$0] }) ?? [] : job.state.isTerminal ? [] : nodes {
+            guard let reply = try? self.ask(request, of: node, milliseconds: Self.progressMilliseconds),
+                case .progress(let report) = try? NodeReply(reply)
+            else { continue }
+            return report
+        }
+        return nil
     }
 
     /// Returns the health of the jobs that a node manages, or nothing if it does not respond.

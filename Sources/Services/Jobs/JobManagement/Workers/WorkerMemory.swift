@@ -45,8 +45,10 @@ final class WorkerMemory: Sendable {
     private let words: MappedWords?
     private let state = Mutex(State())
     private let wakeup = Wakeup()
+    private let warn: @Sendable (String) -> Void
 
-    init(directory: String, warn: (String) -> Void) {
+    init(directory: String, warn: @escaping @Sendable (String) -> Void) {
+        self.warn = warn
         // The workers of an earlier run of the node may still have the old file.
         try? LocalDisk().remove("\(directory)/\(MemoryBoard.fileName)")
         do { self.words = try MemoryBoard.open(in: directory) } catch {
@@ -126,6 +128,12 @@ final class WorkerMemory: Sendable {
         }
         let budgetBytes = AvailableMemory.budgetBytes
         state.report = NodeMemory(budgetBytes: budgetBytes, spareWorkers: decision.spareWorkers, holders: holders)
+        if let usedBytes = decision.excessiveBytes {
+            self.warn(
+                "warning: this node uses \(usedBytes >> 20) MiB, but its budget is \(budgetBytes >> 20) MiB; "
+                    + "'weir nodes --memory' shows which jobs hold the memory"
+            )
+        }
         return decision.pause
     }
 }

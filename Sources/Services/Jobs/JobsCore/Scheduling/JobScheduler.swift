@@ -152,6 +152,7 @@ package struct JobScheduler: Sendable {
         self.waiting = verdict.waiting.merging(held) { $1 }
         decision.beginning = self.fittingInMemory(
             verdict.beginning.filter { self.startedAt[$0.id] == nil },
+            running: open.filter { !ids.contains($0.id) && ($0.state == .running || runs[$0.id] != nil) },
             nodes.count
         )
         for job in decision.beginning { self.startedAt[job.id] = now }
@@ -160,17 +161,26 @@ package struct JobScheduler: Sendable {
     }
 
     /// Returns the jobs that may start, and gives the others the reason that the nodes' memory is in use.
-    private mutating func fittingInMemory(_ jobs: [JobCatalog.Job], _ nodeCount: Int) -> [JobCatalog.Job] {
+    private mutating func fittingInMemory(
+        _ jobs: [JobCatalog.Job],
+        running: [JobCatalog.Job],
+        _ nodeCount: Int
+    ) -> [JobCatalog.Job] {
         self.awaitsMemory = false
         guard nodeCount > 0, self.spareWorkers.count >= nodeCount else { return jobs }
+        var hasBatchJob = running.contains { self.contents[$0.id] == .batchJobs }
         return jobs.filter { job in
             let demand = SlotQueue.Demand(of: job, self.contents[job.id] ?? .batchJobs, nodeCount: nodeCount)
-            guard !demand.waits || self.spareWorkers.values.contains(where: { $0 > 0 }) else {
+            // Streams do not end, so they must not hold up all batch jobs and refreshes.
+            let isAlone = !demand.isStream && !hasBatchJob
+            guard !demand.waits || isAlone || self.spareWorkers.values.contains(where: { $0 > 0 }) else {
                 self.waiting[job.id] =
-                    "is waiting for other jobs to end: they hold the memory of the nodes, as 'weir nodes --memory' shows"
+                    "is waiting for other jobs to end: they hold the memory of the nodes, as 'weir nodes --memory' "
+                    + "shows; cancel one, or start a node with more --memory"
                 self.awaitsMemory = true
                 return false
             }
+            if !demand.isStream, demand.slots > 0 { hasBatchJob = true }
             for _ in 0..<demand.slots {
                 guard let node = self.spareWorkers.max(by: { ($0.value, $0.key) < ($1.value, $1.key) })?.key else {
                     break

@@ -22,6 +22,9 @@ package struct MemoryDivision: Sendable {
         package fileprivate(set) var shareBytes: Int64 = 0
         package fileprivate(set) var spareWorkers = 0
 
+        /// The memory in use, if it exceeds the budget and a warning is due.
+        package fileprivate(set) var excessiveBytes: Int64?
+
         /// The time until the next measurement is due.
         package fileprivate(set) var pause = Duration.zero
     }
@@ -42,6 +45,9 @@ package struct MemoryDivision: Sendable {
     private static let overheadBytes: Int64 = 24 << 20
     private static let dataBytesMinimum: Int64 = 8 << 20
 
+    /// The least share and data of workers that were admitted while they were small, and have outgrown the node.
+    private static let crowded: (shareBytes: Int64, dataBytes: Int64) = (8 << 20, 2 << 20)
+
     /// The memory that a new worker needs.
     package static let workerBytes: Int64 = 40 << 20
 
@@ -57,6 +63,8 @@ package struct MemoryDivision: Sendable {
     private let budgetBytes: Int64
     private let plannedBytes: Int64
     private var workers: [Int: Worker] = [:]
+    private var warningAt = Duration.zero
+    private static let warningInterval = Duration.seconds(600)
 
     /// Creates the division for workers that plan with `plannedBytes` each.
     package init(budgetBytes: Int64, plannedBytes: Int64) {
@@ -79,7 +87,11 @@ package struct MemoryDivision: Sendable {
         let needed = claims.reduce(0) { $0 + max($1.heldBytes, min($1.startingBytes, Self.workerBytes)) }
         // A node without workers always accepts one, so that no job waits for ever.
         decision.spareWorkers = Int(max((room - needed) / Self.workerBytes, samples.isEmpty ? 1 : 0))
-        let free = room - samples.reduce(0) { $0 + $1.usedBytes }
+        let usedBytes = samples.reduce(otherBytes) { $0 + $1.usedBytes }
+        if usedBytes > self.budgetBytes, now >= self.warningAt {
+            (decision.excessiveBytes, self.warningAt) = (usedBytes, now + Self.warningInterval)
+        }
+        let free = room + otherBytes - usedBytes
         let range = Self.pauseMilliseconds
         let least = min(max(range.lowerBound, 4 * Int64(samples.count)), range.upperBound)
         decision.pause = .milliseconds(min(max(free / Self.growthRate, least), range.upperBound))
@@ -109,7 +121,7 @@ package struct MemoryDivision: Sendable {
 
     /// Returns the highest share at which the claims fit.
     private static func level(of claims: [Claim], room: Int64) -> Int64 {
-        var (lower, upper) = (self.overheadBytes + self.dataBytesMinimum, room)
+        var (lower, upper) = (self.crowded.shareBytes, room)
         while lower < upper {
             let middle = (lower + upper + 1) / 2
             let total = claims.reduce(0) { $0 + max($1.heldBytes, min($1.wantedBytes, middle)) }
@@ -127,7 +139,8 @@ package struct MemoryDivision: Sendable {
         } else if let since = worker.belowSince, now - since >= Self.penaltyDuration {
             (worker.penalty, worker.belowSince) = (max(worker.penalty - 1, 0), now)
         }
-        let dataBytes = max(((shareBytes - Self.overheadBytes) / 5 * 4) >> worker.penalty, Self.dataBytesMinimum)
+        let least = shareBytes < Self.overheadBytes ? Self.crowded.dataBytes : Self.dataBytesMinimum
+        let dataBytes = max(((shareBytes - Self.overheadBytes) / 5 * 4) >> worker.penalty, least)
         let allowed = min(Double(dataBytes) / Double(self.plannedBytes), 1)
         // Every reduction makes the worker spill, so the part moves in large steps, and rises only by a wide margin.
         if allowed < worker.part {

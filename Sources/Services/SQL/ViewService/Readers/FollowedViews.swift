@@ -146,7 +146,7 @@ struct FollowedViews {
 
     /// Evicts unused views, and ends the readers of the oldest outdated snapshots.
     ///
-    /// Outdated snapshots may be as large as the current ones or the memory, unless the disk is full.
+    /// Unless the disk is full, the newest of them remains, however much its view has shrunk.
     mutating func trim(memoryBytes: Int, isDiskFull: Bool, now: Duration) {
         var current = self.views.values.flatMap { $0.served?.snapshots ?? [] }
         if Self.byteCount(of: current) > memoryBytes {
@@ -159,11 +159,12 @@ struct FollowedViews {
             current = self.views.values.flatMap { $0.served?.snapshots ?? [] }
         }
         let currentBytes = Self.byteCount(of: current)
-        let allowance = isDiskFull ? 0 : max(currentBytes, memoryBytes)
         let known = Set(current.map { ObjectIdentifier($0) })
         var outdated = self.held.compactMap(\.holder).filter { holder in
             holder.snapshots.contains { !known.contains(ObjectIdentifier($0)) }
         }.sorted { $0.loadedAt > $1.loadedAt }
+        let newestBytes = Self.byteCount(of: current + (outdated.first?.snapshots ?? [])) - currentBytes
+        let allowance = isDiskFull ? memoryBytes / 2 : max(currentBytes / 2 * 3, newestBytes, memoryBytes)
         while !outdated.isEmpty, Self.byteCount(of: current + outdated.flatMap(\.snapshots)) - currentBytes > allowance
         {
             outdated.removeLast().revoke()

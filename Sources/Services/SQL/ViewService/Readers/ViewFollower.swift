@@ -195,6 +195,8 @@ final class ViewFollower: Sendable {
     }
 
     private func trim(isDiskFull: Bool) {
+        // A worker stops following a view once it has a snapshot, which it needs until its job ends.
+        guard self.toNode != nil else { return }
         self.state.withLock { $0.trim(memoryBytes: self.space.limitBytes, isDiskFull: isDiskFull, now: self.clock.now) }
     }
 

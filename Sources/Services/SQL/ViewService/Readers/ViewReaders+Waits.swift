@@ -180,7 +180,8 @@ extension ViewReaders {
         guard let id = known?.id, let job = try? self.follower.link.job(id) else {
             return "its job has not started yet"
         }
-        let (name, report) = (JobName.text(of: id), self.follower.link.progress(of: job))
+        let nodes = self.follower.state.withLock { $0.generations.present }
+        let (name, report) = (JobName.text(of: id), self.follower.link.progress(of: job, waitingOn: nodes))
         guard let status = report?.streams.first.flatMap({ StreamStatus(parsing: $0) }),
             status.state != JobState.restarting.rawValue
         else {
