@@ -270,6 +270,7 @@ class S3InputStreams(WithBucket):
                 serving.eventually(lambda: listed() == 2, "the object that has returned is listed")
                 self.bucket.remove(f"in/{start}.json")
         self.assertEqual(self.ids(), list(range(25)))
+        self.assertIn("were removed", self.weir("verify", program, "--state", "state", statuses=(3,)))
 
     def test_a_released_checkpoint_resumes(self):
         self.bucket.name = "followed-objects"

@@ -72,9 +72,10 @@ extension StreamJob {
     }
 
     /// Stores the sink layouts and the batch ledger as stage watermarks, where earlier versions accept unknown names.
-    func addEntries(to manifest: inout CheckpointManifest) {
+    func addEntries(to manifest: inout CheckpointManifest, hasForgottenSplits: Bool) {
         var entries = self.stream.warnings?.layouts.entries ?? [:]
         for line in self.options.batches?.ledger.lines ?? [] { entries[line] = 0 }
+        if hasForgottenSplits { entries[CheckpointManifest.forgottenEntry] = 0 }
         guard !entries.isEmpty else { return }
         self.addMissingPorts(to: &manifest.stageWatermarks, at: manifest.watermark)
         manifest.stageWatermarks.merge(entries) { $1 }

@@ -106,6 +106,7 @@ extension StreamRunner {
             guard let expired, !expired.isEmpty else { continue }
             for split in expired { self.knownSplits[prefix + split.name] = nil }
             self.view?.input.noteForgotten(expired.count { positions[$0.checkpointName] ?? 0 > 0 }, of: part.name)
+            self.hasForgottenSplits = true
             self.post(.forget(expired.map { prefix + $0.name }))
         }
     }
@@ -261,7 +262,7 @@ extension StreamRunner {
                 states.append((StateOwner(operatorID: operatorID, subtask: subtask.index), snapshot))
             }
         }
-        self.job.addEntries(to: &manifest)
+        self.job.addEntries(to: &manifest, hasForgottenSplits: self.hasForgottenSplits)
         // Splits that were fully read or deselected before a restart no longer belong to any subtask.
         let named = Set(self.unassignedSplits.isEmpty ? [] : manifest.splits.map(\.name))
         manifest.splits += self.unassignedSplits.filter { !named.contains($0.name) }

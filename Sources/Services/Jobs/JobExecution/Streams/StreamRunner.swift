@@ -29,6 +29,7 @@ struct StreamRunner {
     /// The source of each split, and the name that the source uses for the split.
     var knownSplits: [String: SourceSplit] = [:]
     var settledSplits = SettledSplits()
+    var hasForgottenSplits = false
 
     /// The restored splits that checkpoints keep even if no subtask reads them.
     private(set) var unassignedSplits: [SplitProgress] = []
@@ -97,6 +98,7 @@ struct StreamRunner {
             let permanent = manifest.warnings.filter(\.isPermanent)
             job.warnings.restore(permanent.isEmpty ? doubts : permanent)
             job.restoreMismatches(from: manifest)
+            self.hasForgottenSplits = manifest.hasForgottenSplits
         }
         if let text = self.recovery.changedDefinitions {
             job.warnings.report(.init(.changedDefinitions, .problem, text))

@@ -5,6 +5,11 @@ extension CheckpointManifest {
     private static let warningsRow = "warnings"
     private static let checkRow = "checked"
 
+    /// The entry of ``stageWatermarks`` that records that ``splits`` omits objects which were read and then removed.
+    package static let forgottenEntry = "(forgotten)"
+
+    package var hasForgottenSplits: Bool { self.stageWatermarks[Self.forgottenEntry] != nil }
+
     /// What the checkpoint of a materialized view records about its input.
     package var viewInput: ViewInput {
         get { ViewInput(entries: self.stageWatermarks) }

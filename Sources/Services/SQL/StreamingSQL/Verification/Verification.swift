@@ -203,6 +203,9 @@ struct Verification {
     }
 
     private func recompute() throws(QueryError) -> Recomputation {
+        guard !self.manifest.hasForgottenSplits else {
+            throw .undecided("objects that the job has read were removed, so its result cannot be recomputed")
+        }
         let (identifiers, sources) = (self.draft.identifiers, self.lowered.query.sources)
         if let split = self.manifest.splits.first(where: { split in
             !sources.contains { split.name.hasPrefix($0.name + ":") }
