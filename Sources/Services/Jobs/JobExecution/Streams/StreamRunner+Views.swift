@@ -104,8 +104,10 @@ extension StreamRunner {
         let hasRead = self.job.counters.inputRecords > 0 || self.job.warnings.changeCount > 0
         let eventTime = self.job.counters.coverage.eventTime
         // Event time can also advance without input, and the rows that it releases then reach another stage.
+        // Other views must ignore those counts, because the rows that a barrier flushes would cause another checkpoint.
+        let isTimed = !options.timedSources.isEmpty || options.expiresRows
         let stages = self.job.counters.operators.dropFirst()
-        if stages.contains(where: { $0.watermark != WatermarkTracker.none }) {
+        if isTimed, stages.contains(where: { $0.watermark != WatermarkTracker.none }) {
             activity = stages.reduce(activity) { $0 &+ $1.records }
             if options.expiresRows { activity &+= (stages.last?.watermark ?? 0) / options.freshness }
         }
