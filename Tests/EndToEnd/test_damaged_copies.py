@@ -14,7 +14,9 @@ class DamagedCopies(harness.WithDirectory):
         cluster, table = nodes.start_cluster(WEIR, self.directory / "cluster", 3, nodes.SQL), Trickle(WEIR, self.directory)
         for node in cluster:
             self.addCleanup(node.stop)
-        table.append("a", range(20_000))
+        # The positions of this many files are stored in a blob too.
+        for number in range(1_000):
+            table.append("a", range(20 * number, 20 * number + 20), file=f"old{number}x")
         with pgwire.Connection(cluster[0].sql_port) as sql:
             sql.run(table.declaration("a") + "CREATE MATERIALIZED VIEW m AS SELECT k, count(*) AS n FROM a GROUP BY k")
         (home,) = [node for node in cluster if nodes.workers_of([node])]

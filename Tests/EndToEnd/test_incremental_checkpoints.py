@@ -1,11 +1,16 @@
 """Tests that small changes never rewrite a stream's state, and that the concatenated pieces restore."""
 import collections
 import json
+import os
 import pathlib
 import random
+import signal
 import tempfile
+import time
 
 import harness
+import nodes
+import pgwire
 from limits import WAIT_SECONDS
 from trickle import Trickle
 
@@ -50,6 +55,9 @@ class IncrementalCheckpoints(harness.WithDirectory):
             self.assertLess(len(checkpoint.blobs), len(first.blobs) + 30, step)
         self.trickle.kill()
         self.finish(program, "--parallelism", "3", "--drain", sink=sink)
+        return self.output()
+
+    def output(self):
         return [json.loads(line) for path in sorted(self.trickle.directory.glob("out/part-*")) for line in path.read_text().splitlines()]
 
     def test_sessions(self):
@@ -69,6 +77,52 @@ class IncrementalCheckpoints(harness.WithDirectory):
         query = "SELECT k, count(*) OVER (PARTITION BY k ORDER BY ts), 0 FROM a"
         rows = self.update(query, sink="path = 'out', format = 'json'")
         self.assert_rows(rows, "x", self.running_counts())
+
+    def test_an_update_of_a_view_needs_only_one_checkpoint(self):
+        self.change(range(10))
+        node = nodes.Node(harness.WEIR, self.trickle.directory / "node", options=nodes.SQL).start()
+        self.addCleanup(node.stop)
+        with pgwire.Connection(node.sql_port) as sql:
+            sql.run(self.trickle.declaration("a") + "CREATE MATERIALIZED VIEW m AS SELECT k, count(*) FROM a GROUP BY k")
+
+        def checkpoints_after_update():
+            self.change([1])
+            number = self.trickle.settle().number
+            time.sleep(1.2)
+            return self.trickle.settle().number - number
+
+        # A checkpoint that was requested before its input arrived is rightly followed by another.
+        self.assertIn(0, (checkpoints_after_update() for _ in range(10)))
+
+    def damage(self, program):
+        """Truncates all blobs of a running stream, and returns the number of its last checkpoint."""
+        self.change(range(KEYS))
+        self.trickle.start(program, "--checkpoint-interval", "100ms", sink=OUTPUT)
+        self.trickle.settle()
+        self.trickle.process.send_signal(signal.SIGSTOP)
+        os.waitpid(self.trickle.process.pid, os.WUNTRACED)
+        for path in self.trickle.directory.glob("state/*/blobs/*.blob"):
+            path.write_bytes(path.read_bytes()[:-1])
+        number = self.trickle.newest().number
+        self.trickle.process.send_signal(signal.SIGCONT)
+        return number
+
+    def test_a_stopping_stream_writes_damaged_state_again(self):
+        program = f'(window (session-window "1 d") {COUNT})'
+        self.damage(program)
+        self.trickle.process.terminate()
+        self.assertEqual(self.trickle.process.wait(WAIT_SECONDS), 0, (self.trickle.directory / "log").read_text())
+        self.finish(program, "--drain", sink=OUTPUT)
+        self.assert_rows(self.output(), "n", self.counts.items())
+
+    def test_a_running_stream_writes_damaged_state_again(self):
+        program = f'(window (tumbling-window "1000 d") {COUNT})'
+        last = self.damage(program)
+        nodes.wait_until(lambda: min(self.trickle.settle().blobs)[0] > last + 1, "no damaged blob is used")
+        self.trickle.kill()
+        self.assertRegex((self.trickle.directory / "log").read_text(), r"\.blob': it is truncated")
+        self.finish(program, "--drain", sink=OUTPUT)
+        self.assert_rows(self.output(), "n", self.counts.items())
 
     def assert_rows(self, rows, field, expected):
         self.assertCountEqual([(row["k"], row[field]) for row in rows], expected)

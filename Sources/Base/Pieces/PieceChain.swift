@@ -35,7 +35,7 @@ package struct PieceChain {
     private static var sweepRatio: Int { 3 }
     /// The ratio of stored to live bytes that only a shrinking state or frequent restarts can exceed.
     private static var garbageLimit: Int { 4 }
-    /// The period of aborted checkpoints at which a full one is tried, in case an absorbed piece is damaged.
+    /// The period of aborted checkpoints at which a full one is tried, in case a stored piece is damaged.
     private static var abortLimit: Int { 4 }
 
     package private(set) var links: [Link] = []
@@ -58,8 +58,9 @@ package struct PieceChain {
     package func plan(changedBytes: Int, liveBytes: Int) -> Plan {
         guard !self.links.isEmpty else { return .whole }
         let storedBytes = self.links.reduce(changedBytes) { $0 + $1.byteCount }
+        if Self.rewrites(afterAborts: self.abortCount) { return .whole }
         guard changedBytes > 0 else { return .nothing }
-        if storedBytes > Self.garbageLimit * liveBytes || (self.abortCount + 1) % Self.abortLimit == 0 { return .whole }
+        if storedBytes > Self.garbageLimit * liveBytes { return .whole }
         // One stretch would cover all of the state, and a full checkpoint restores faster.
         if (Self.sweepRatio + 1) * changedBytes >= liveBytes { return storedBytes > 2 * liveBytes ? .whole : .changes }
         guard self.sweep != nil || 2 * storedBytes > 3 * liveBytes else { return .changes }
@@ -92,6 +93,8 @@ package struct PieceChain {
     }
 
     package mutating func noteAborted() { self.abortCount += 1 }
+
+    package static func rewrites(afterAborts count: Int) -> Bool { (count + 1) % self.abortLimit == 0 }
 
     /// Returns how many of the newest pieces a new piece absorbs.
     ///

@@ -1,4 +1,5 @@
 package import Columns
+internal import Pieces
 
 /// The state of a view's job, which turns changes into runs and tracks the runs that checkpoints have stored.
 package struct ViewWriter {
@@ -12,6 +13,7 @@ package struct ViewWriter {
     private var rows: SortedRuns
     private var stored: [ViewPiece] = []
     private var frozen: [ViewPiece] = []
+    private var abortCount = 0
     private var restored: [(name: String, decoder: RunDecoder)] = []
 
     /// Creates an empty view, which throws `error` when its rows exceed `limitBytes`.
@@ -95,9 +97,10 @@ package struct ViewWriter {
     /// Returns the pieces of ``snapshot``, of which those with the given checkpoint's number must be written.
     package mutating func freeze(_ checkpoint: Int64) -> [ViewPiece] {
         var pieces = [ViewPiece(name: ViewSummary(self.snapshot).name, checkpoint: checkpoint, index: 0, run: nil)]
+        let stored = PieceChain.rewrites(afterAborts: self.abortCount) ? [] : self.stored
         for run in self.snapshot.runs {
             let new = ViewPiece(name: "run-\(pieces.count)", checkpoint: checkpoint, index: pieces.count, run: run)
-            pieces.append(self.stored.first { $0.run === run } ?? new)
+            pieces.append(stored.first { $0.run === run } ?? new)
         }
         self.frozen = pieces
         return pieces
@@ -106,6 +109,7 @@ package struct ViewWriter {
     /// Records the outcome of the last checkpoint.
     package mutating func settle(isStored: Bool) {
         if isStored { self.stored = self.frozen }
+        if !self.frozen.isEmpty { self.abortCount = isStored ? 0 : self.abortCount + 1 }
         self.frozen = []
     }
 

@@ -91,6 +91,8 @@ struct LayeredSlice: HasStartTime {
     private var moving: (source: Int, cursor: TableCursor)?
     /// The piece into which the checkpoint in progress concatenates stored pieces.
     private var concatenation: (piece: StoredPiece, absorbed: [PieceID])?
+    /// The number of checkpoints that have frozen the slice since the last one that was stored.
+    private var attemptCount = 0
 
     /// The maximum number of layers.
     ///
@@ -322,6 +324,7 @@ struct LayeredSlice: HasStartTime {
     mutating func freeze(sparse: [Int64: Int], next: () -> PieceID) -> [StatePiece] {
         if self.moving != nil { _ = self.merge(limit: .max) }
         self.dropPieces(sparse: sparse)
+        self.attemptCount += 1
         self.concatenation = nil
         var pieces: [StatePiece] = []
         let name = "slice/\(self.start)"
@@ -376,6 +379,7 @@ struct LayeredSlice: HasStartTime {
     private mutating func dropPieces(sparse: [Int64: Int]) {
         // Layers up to and including the one that is still being restored are left unchanged.
         let begin = self.layers.firstIndex(where: \.isRestoring).map { $0 + 1 } ?? 0
+        let mayBeDamaged = PieceChain.rewrites(afterAborts: self.attemptCount)
         let first = self.layers[begin...].firstIndex { layer in
             let keyCount = layer.pieces.reduce(0) { $0 + $1.keyCount }
             let byteCount = layer.pieces.reduce(0) { $0 + $1.byteCount }
@@ -384,7 +388,7 @@ struct LayeredSlice: HasStartTime {
             let holdsGarbage = layer.pieces.contains {
                 sparse[$0.id.checkpoint].map { 4 * $0 >= layer.keyCount } ?? false
             }
-            return keyCount > 2 * layer.keyCount || isSwollen || holdsGarbage
+            return keyCount > 2 * layer.keyCount || isSwollen || holdsGarbage || mayBeDamaged
         }
         guard let first else { return }
         for index in self.layers.indices.dropFirst(first) { self.layers[index].pieces = [] }
@@ -392,6 +396,7 @@ struct LayeredSlice: HasStartTime {
 
     /// Unfreezes the layers after the last checkpoint has completed or been aborted.
     mutating func settle(_ checkpoint: Int64, isStored: Bool) {
+        if isStored { self.attemptCount = 0 }
         for index in self.layers.indices {
             guard let id = self.layers[index].writing, id.checkpoint <= checkpoint else { continue }
             self.layers[index].writing = nil

@@ -75,7 +75,9 @@ struct KeyedPieces {
         var parts = self.unwritten
         var sweep: PieceChain.Sweep?
         switch plan {
-        case .nothing: return self.stored.links.map { Self.piece($0) }
+        case .nothing:
+            self.open = (checkpoint, self.stored)
+            return self.stored.links.map { Self.piece($0) }
         case .changes: break
         case .sweep(let cursor, let byteCount):
             let stretch = try store.freezeStretch(byteCount, from: cursor)

@@ -309,9 +309,10 @@ struct KeyedWindows: ~Copyable {
     /// Whether a window can be removed immediately after it fires on time.
     var discardsImmediately: Bool { self.allowedLateness == 0 }
 
-    /// Compacts the store if most of it is garbage.
-    mutating func tidy() {
-        guard self.store.isMostlyGarbage, self.watermark != WatermarkTracker.end else { return }
+    /// Compacts the store if most of it is garbage, or a fifth of it if memory is scarce.
+    mutating func tidy(isMemoryScarce: Bool = false) {
+        let isDue = isMemoryScarce && 4 * self.store.removedBytes > self.store.encodedBytes
+        guard isDue || self.store.isMostlyGarbage, self.watermark != WatermarkTracker.end else { return }
         self.store.compact { _, _ in }
         self.timers = TimerHeap()
         for number in self.store.segments.indices { self.setTimer(number) }

@@ -13,6 +13,7 @@ extension SegmentStore: CheckpointedKeys {
 
     mutating func noteRemoved(_ segment: Segment) {
         self.encodedBytes -= Int(segment.storedBytes)
+        self.removedBytes += Int(segment.storedBytes)
         guard segment.storedBytes > 0, let changes = self.changes else { return }
         changes.noteRemoved(Self.key(of: segment))
     }

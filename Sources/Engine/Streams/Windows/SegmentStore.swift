@@ -57,6 +57,8 @@ struct SegmentStore: ~Copyable {
     var changes: TrackedChanges?
     /// The sum of the segments' stored sizes.
     var encodedBytes = 0
+    /// The sum of the stored sizes of the segments that were removed since the last compaction.
+    var removedBytes = 0
     /// The number of compactions, each of which renumbers the segments.
     private(set) var generation = 0
 

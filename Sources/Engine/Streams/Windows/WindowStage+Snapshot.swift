@@ -340,6 +340,8 @@ extension WindowStage {
         for number in unsafe self.keyed.store.numbers(of: key.words, longKey: key.longKey) {
             self.keyed.store.remove(number)
         }
+        // Replaced versions must not make a state spill that has fitted in memory.
+        if let cold = self.cold, self.keyed.bytesSoon > cold.bytesLimit / 4 { self.keyed.tidy(isMemoryScarce: true) }
     }
 
     func owns(_ hash: UInt64) -> Bool {

@@ -21,7 +21,7 @@ package struct WindowStage: ~Copyable {
     private(set) var stored: StoredWindows?
     /// The checkpoints of the per-key windows while they are in memory.
     var pieces = KeyedPieces()
-    private let cold: KeyedSpill?
+    let cold: KeyedSpill?
     let routing: Routing
     let subtask: Int
 

@@ -24,6 +24,7 @@ final class CheckpointWriter: Sendable {
     private let witness: InputWitness
     private let report: @Sendable (Int64, Result<CheckpointManifest, CheckpointError>) -> Void
     private let thread: WorkThread
+    private let scrubber = Mutex(BlobScrubber())
 
     /// The blobs of the two newest checkpoints, to which later checkpoints refer for unchanged state.
     ///
@@ -101,6 +102,12 @@ final class CheckpointWriter: Sendable {
             }
             guard owner != SettledSplits.owner || snapshot.pieces.contains(where: \.isNew) else { continue }
             manifest.blobs.append(try self.writeBlob(owner, snapshot, manifest, absorbingFrom: blobs))
+        }
+        // A savepoint verifies all of its blobs. Repeated failures make the operators write their whole state.
+        if !manifest.isSavepoint {
+            try self.scrubber.withLock { [manifest] scrubber throws(CheckpointError) in
+                try scrubber.check(manifest, in: self.store)
+            }
         }
         Failpoint.stateWritten.reach()
         try self.witness.check(draft.positions)

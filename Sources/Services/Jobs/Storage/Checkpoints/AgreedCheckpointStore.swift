@@ -34,7 +34,12 @@ package struct AgreedCheckpointStore: CheckpointStore {
     package func list() throws(CheckpointError) -> (numbers: [Int64], lastNumber: Int64) { try self.base.list() }
 
     package func manifest(_ number: Int64) throws(CheckpointError) -> CheckpointManifest {
-        try self.base.manifest(number)
+        let stored = try self.base.storedManifest(number)
+        do { return try self.expanded(stored) } catch {
+            // The run fails before its verification, which would set the corrupt blobs aside.
+            for blob in stored.blobs { try? self.check(blob, in: stored) }
+            throw error
+        }
     }
 
     package func reader(

@@ -233,6 +233,8 @@ package struct DiskCheckpointStore: CheckpointStore {
         var files = Set(manifest.ownBlobs.map(\.file))
         for blob in manifest.blobs where blob.checkpoint != manifest.number && files.insert(blob.file).inserted {
             let source = "\(self.blobDirectory(blob.checkpoint, isSavepoint: false))/\(blob.file)"
+            // The stream can still write this state again from its memory, which is lost once it has stopped.
+            try StateBlobReader(source, byteCount: blob.byteCount, on: self.disk).check()
             do {
                 try self.copy(source, to: "\(self.path(manifest.number))/\(blob.file)", of: self.disk)
             } catch {
