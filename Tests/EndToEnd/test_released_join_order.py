@@ -45,7 +45,7 @@ class JoinOrder(harness.WithDirectory):
 
     def explain_flow(self, query):
         path = self.directory / "flow.fl"
-        path.write_text(f"""(define-dataflow orders (source lines (distributed-files "input.jsonl" :format 'json :follow true))
+        path.write_text(f"""(define-dataflow orders (source lines (distributed-files "input.jsonl" :format 'json :follow true) :time :id)
           (flow t lines (columns :id 'bigint :customer 'bigint :product 'bigint))
           (flow joined (sql "{query}")) (sink joined (stdout)))""")
         append(self.directory, 1)
