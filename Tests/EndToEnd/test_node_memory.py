@@ -128,10 +128,11 @@ class NodeMemory(WithCluster):
     def test_a_stream_waits_while_others_hold_the_memory(self):
         self.start("--memory", "160MiB")
         self.input.append("a", range(120_000))
+        self.sql.run(self.input.declaration("a") + "CREATE MATERIALIZED VIEW batch AS SELECT 1")
         holder = self.keyed("holder", ':memory "1GiB"')
         self.until(lambda: self.holders().get(holder, {}).get("usedBytes", 0) > 120 * MIB, "the state is built")
 
-        self.sql.run(self.input.declaration("a") + "CREATE MATERIALIZED VIEW batch AS SELECT 1")
+        self.sql.run("REFRESH MATERIALIZED VIEW batch")
         self.sql.start("CREATE MATERIALIZED VIEW m AS SELECT count(*) FROM a")
         self.until(lambda: self.sql.fill(len(self.sql.buffer) + 1) or b"weir nodes --memory" in self.sql.buffer, "a notice says why")
         job = re.search(rb"job-\d+", self.sql.buffer)[0].decode()

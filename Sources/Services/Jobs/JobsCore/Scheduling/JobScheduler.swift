@@ -168,11 +168,16 @@ package struct JobScheduler: Sendable {
     ) -> [JobCatalog.Job] {
         self.awaitsMemory = false
         guard nodeCount > 0, self.spareWorkers.count >= nodeCount else { return jobs }
-        var hasBatchJob = running.contains { self.contents[$0.id] == .batchJobs }
+        guard !jobs.isEmpty else { return [] }
+        // The later job of a view refreshes or replaces it, after which only one of the two remains.
+        let views = Dictionary(grouping: (self.catalog?.jobs ?? []).filter(\.program.holdsView), by: \.program.viewName)
+        let (successors, contents) = (Set(views.values.flatMap { $0.dropFirst().map(\.id) }), self.contents)
+        let isTemporary = { (job: JobCatalog.Job) in contents[job.id] == .batchJobs || successors.contains(job.id) }
+        var hasTemporaryJob = running.contains(where: isTemporary)
         return jobs.filter { job in
             let demand = SlotQueue.Demand(of: job, self.contents[job.id] ?? .batchJobs, nodeCount: nodeCount)
             // Streams do not end, so they must not hold up all batch jobs and refreshes.
-            let isAlone = !demand.isStream && !hasBatchJob
+            let isAlone = isTemporary(job) && !hasTemporaryJob
             guard !demand.waits || isAlone || self.spareWorkers.values.contains(where: { $0 > 0 }) else {
                 self.waiting[job.id] =
                     "is waiting for other jobs to end: they hold the memory of the nodes, as 'weir nodes --memory' "
@@ -180,7 +185,7 @@ package struct JobScheduler: Sendable {
                 self.awaitsMemory = true
                 return false
             }
-            if !demand.isStream, demand.slots > 0 { hasBatchJob = true }
+            if isTemporary(job) { hasTemporaryJob = true }
             for _ in 0..<demand.slots {
                 guard let node = self.spareWorkers.max(by: { ($0.value, $0.key) < ($1.value, $1.key) })?.key else {
                     break
