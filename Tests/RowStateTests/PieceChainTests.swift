@@ -74,4 +74,18 @@ import Testing
 
         #expect(plans == [.changes, .changes, .whole, .changes, .changes])
     }
+
+    @Test func `an unchanged state is rewritten only after three aborts in a row`() {
+        var run = Run(liveBytes: 1 << 20)
+        _ = run.step(changing: 0)
+        run.chain.noteAborted()
+        run.chain.noteStored()
+
+        let plans = (0..<3).map { _ in
+            run.chain.noteAborted()
+            return run.chain.plan(changedBytes: 0, liveBytes: 1 << 20)
+        }
+
+        #expect(plans == [.nothing, .nothing, .whole])
+    }
 }

@@ -81,7 +81,6 @@ package struct PieceChain {
         }
         self.links.removeLast(count)
         self.links.append(link)
-        self.abortCount = 0
         switch progress {
         case .continues(let cursor): self.sweep = (start, cursor)
         case .ended:
@@ -93,6 +92,9 @@ package struct PieceChain {
     }
 
     package mutating func noteAborted() { self.abortCount += 1 }
+
+    /// Records a stored checkpoint, even one without changes, so that the chains of one blob are rewritten together.
+    package mutating func noteStored() { self.abortCount = 0 }
 
     package static func rewrites(afterAborts count: Int) -> Bool { (count + 1) % self.abortLimit == 0 }
 

@@ -150,7 +150,12 @@ extension RowStateStore {
     package func settle(_ checkpoint: Int64, isStored: Bool) {
         guard let open = self.progress.open, open.checkpoint == checkpoint else { return }
         self.pool.endSnapshot()
-        if isStored { self.progress.stored = open.chain } else { self.progress.stored.noteAborted() }
+        if isStored {
+            self.progress.stored = open.chain
+            self.progress.stored.noteStored()
+        } else {
+            self.progress.stored.noteAborted()
+        }
         self.progress.wasAborted = !isStored
         self.progress.open = nil
     }

@@ -121,6 +121,7 @@ struct KeyedPieces {
         self.open = nil
         guard isStored else { return self.stored.noteAborted() }
         (self.stored, self.unwritten) = (open.chain, [])
+        self.stored.noteStored()
     }
 
     /// Records a stored piece that later checkpoints may refer to, after all pieces have been restored.

@@ -105,6 +105,7 @@ package struct SettledSplits {
         for split in open.added { self.stored[split.name] = split }
         self.totals.update(adding: open.added, removing: open.removed)
         self.chain = open.chain
+        self.chain.noteStored()
     }
 
     private struct Lines: FrozenState {
