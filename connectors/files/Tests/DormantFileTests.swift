@@ -69,6 +69,25 @@ import Testing
         #expect(try run.read(after: 500) == ["created"])
     }
 
+    @Test func `a write through an unmatched hard link in the same folder is read`() throws {
+        let run = try self.settledRun()
+        let path = self.directory.file("in/a/logs/f3x.txt")
+        try FileManager.default.linkItem(atPath: path, toPath: self.directory.file("in/a/logs/current"))
+
+        try self.append("appended", to: "in/a/logs/current")
+
+        #expect(try run.read(after: 500) == ["appended"])
+    }
+
+    @Test func `a new file whose name starts with a combining mark is read`() throws {
+        let run = try self.settledRun()
+        try self.append("created", to: "new")
+
+        _ = unsafe rename(self.directory.file("new"), self.directory.file("in/a/logs/\u{301}new.txt"))
+
+        #expect(try run.read(after: 500) == ["created"])
+    }
+
     @Test func `a write without an event is found by the next complete scan`() throws {
         let run = try self.settledRun()
         let path = self.directory.file("in/a/logs/f3x.txt")

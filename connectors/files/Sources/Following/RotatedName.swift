@@ -85,9 +85,11 @@ struct PathParts {
     let name: String
 
     init(_ path: String) {
-        let start = path.lastIndex(of: "/").map { path.index(after: $0) } ?? path.startIndex
-        self.directory = String(path[..<start])
-        self.name = String(path[start...])
+        // A slash and a combining mark after it would be one character.
+        let bytes = path.utf8
+        let start = bytes.lastIndex(of: UInt8(ascii: "/")).map { bytes.index(after: $0) } ?? bytes.startIndex
+        self.directory = String(decoding: bytes[..<start], as: UTF8.self)
+        self.name = String(decoding: bytes[start...], as: UTF8.self)
     }
 
     /// The name without its last extension.

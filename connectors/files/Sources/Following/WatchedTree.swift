@@ -55,13 +55,12 @@ final class WatchedTree {
         for path in [paths, self.changed, self.links].joined() {
             var parts = PathParts(path)
             while selection[parts.directory, default: []].insert(parts.name).inserted, !parts.directory.isEmpty {
-                parts = PathParts(String(parts.directory.dropLast()))
+                parts = PathParts(String(decoding: parts.directory.utf8.dropLast(), as: UTF8.self))
             }
         }
         self.selection = selection
-        // The complete search reports an error. It also finds the other names of a file that has gained a hard link.
-        guard let files = try? FileFinder.present(patterns, isRecursive: isRecursive, in: self), !self.isStale,
-            !files.contains(where: { $0.hasHardLinks && !paths.contains($0.path) })
+        // The complete search reports an error.
+        guard let files = try? FileFinder.present(patterns, isRecursive: isRecursive, in: self), !self.isStale
         else { return nil }
         return (files, exchange(&self.changed, with: []))
     }
@@ -122,6 +121,8 @@ final class WatchedTree {
         let path = directory + name
         let status = try FileStatus.ifExists(path, followsLinks: false)
         self.changed.insert(path)
+        // A write causes an event only for the name that it uses, and another name may belong to a dormant file.
+        if status?.hasHardLinks == true { self.isStale = true }
         if status?.kind == .symbolicLink { self.links.insert(path) }
         self.directories[directory]?.names.setMembership(of: name, to: status != nil)
     }

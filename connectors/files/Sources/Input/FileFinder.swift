@@ -174,7 +174,8 @@ struct FileFinder {
             self.variableCount = pattern.components.drop { if case .literal = $0 { true } else { false } }.count
             try self.expand(pattern.components[...], below: pattern.isAbsolute ? "/" : "", depth: 0)
         }
-        return self.foundCount == 0 ? self.nothingFound(text) : nil
+        // The explanation lists a directory, which a repeated search must avoid.
+        return self.foundCount == 0 && !self.isFollowing ? self.nothingFound(text) : nil
     }
 
     private mutating func noteAliases() {
