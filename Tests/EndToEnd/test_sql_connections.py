@@ -186,6 +186,7 @@ class SQLConnections(WithConnections):
         clients = "FROM pg_stat_activity WHERE application_name = 'chosen'"
         self.fails("0A000", admin.run, f"SELECT count(*) FROM (SELECT pg_terminate_backend(pid) {clients}) c")
         self.fails("0A000", admin.run, f"WITH c AS (SELECT pid, pg_terminate_backend(pid) {clients}) SELECT pid FROM c")
+        self.fails("0A000", admin.run, f"SELECT DISTINCT ON (usename) pg_terminate_backend(pid) {clients}")
         self.fails("0A000", admin.run, f"SELECT pid {clients} AND pg_terminate_backend(pid) LIMIT 1")
         self.assertEqual(admin.value(f"SELECT count(pg_terminate_backend(pid)) FROM (SELECT pid {clients} LIMIT 1) c"), "1")
         self.assert_ends(other, "57P01")

@@ -166,16 +166,18 @@ extension Binder {
 
     /// Sorts the input of a select list that cancels clients, so that `LIMIT` also limits the calls, as in PostgreSQL.
     private func sortedBeforeCancelling(_ rows: LogicalPlan, _ late: LateClauses) throws(QueryError) -> LogicalPlan? {
-        guard late.values.contains(where: \.cancelsClients),
-            !late.order.contains(where: { late.values[$0.position].cancelsClients })
-        else { return nil }
+        guard let call = late.values.first(where: \.cancelsClients) else { return nil }
+        guard late.distinctOn.isEmpty else {
+            throw .unsupportedSyntax("cancelling clients with DISTINCT ON", "select them in a subquery", at: call.range)
+        }
+        guard !late.order.contains(where: { late.values[$0.position].cancelsClients }) else { return nil }
         var keys: [SortKey] = []
         for (position, syntax) in late.order {
             let value = late.values[position]
             if let written = syntax.expression { try self.checkOrderable(value, at: self.range(of: written)) }
             keys.append(SortKey(value, isDescending: syntax.isDescending, areNullsFirst: syntax.areNullsFirst))
         }
-        return late.distinctOn.isEmpty ? rows.sorted(by: keys) : nil
+        return rows.sorted(by: keys)
     }
 
     /// Rewrites a sort key of `SELECT DISTINCT` in terms of the selected values.
