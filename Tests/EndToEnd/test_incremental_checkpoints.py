@@ -4,6 +4,7 @@ import json
 import os
 import pathlib
 import random
+import resource
 import signal
 import tempfile
 import time
@@ -123,6 +124,36 @@ class IncrementalCheckpoints(harness.WithDirectory):
         self.assertRegex((self.trickle.directory / "log").read_text(), r"\.blob': it is truncated")
         self.finish(program, "--drain", sink=OUTPUT)
         self.assert_rows(self.output(), "n", self.counts.items())
+
+    def continue_after_aborts(self, window):
+        program = f"(window {window} (group-by :k (aggregate :n (count) :total (sum :v))))"
+        self.change(range(KEYS))
+        self.finish(program, "--parallelism", "1", sink=OUTPUT)
+        self.trickle.start(program, "--parallelism", "1", "--checkpoint-interval", "100ms", sink=OUTPUT)
+        self.change([0])
+        first = self.trickle.settle()
+
+        def limit_files(size):
+            resource.prlimit(self.trickle.process.pid, resource.RLIMIT_FSIZE, (size, resource.RLIM_INFINITY))
+
+        def attempts_during_outage():
+            limit_files(10)
+            before = self.trickle.settle().number
+            self.change([1])
+            time.sleep(2)
+            limit_files(first.stored_bytes // 2)
+            return self.trickle.settle().number - before
+
+        nodes.wait_until(lambda: attempts_during_outage() > 5, "a full checkpoint has been aborted")
+        self.trickle.kill()
+        self.finish(program, "--drain", sink=OUTPUT)
+        self.assert_rows(self.output(), "n", self.counts.items())
+
+    def test_sessions_need_no_room_for_a_full_checkpoint_after_aborts(self):
+        self.continue_after_aborts('(session-window "1 d")')
+
+    def test_a_window_needs_no_room_for_a_full_checkpoint_after_aborts(self):
+        self.continue_after_aborts('(tumbling-window "1000 d")')
 
     def assert_rows(self, rows, field, expected):
         self.assertCountEqual([(row["k"], row[field]) for row in rows], expected)

@@ -58,7 +58,7 @@ package struct PieceChain {
     package func plan(changedBytes: Int, liveBytes: Int) -> Plan {
         guard !self.links.isEmpty else { return .whole }
         let storedBytes = self.links.reduce(changedBytes) { $0 + $1.byteCount }
-        if Self.rewrites(afterAborts: self.abortCount) { return .whole }
+        if self.mayBeDamaged { return .whole }
         guard changedBytes > 0 else { return .nothing }
         if storedBytes > Self.garbageLimit * liveBytes { return .whole }
         // One stretch would cover all of the state, and a full checkpoint restores faster.
@@ -95,6 +95,8 @@ package struct PieceChain {
 
     /// Records a stored checkpoint, even one without changes, so that the chains of one blob are rewritten together.
     package mutating func noteStored() { self.abortCount = 0 }
+
+    package var mayBeDamaged: Bool { Self.rewrites(afterAborts: self.abortCount) }
 
     package static func rewrites(afterAborts count: Int) -> Bool { (count + 1) % self.abortLimit == 0 }
 

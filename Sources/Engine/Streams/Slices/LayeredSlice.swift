@@ -324,6 +324,8 @@ struct LayeredSlice: HasStartTime {
     mutating func freeze(sparse: [Int64: Int], next: () -> PieceID) -> [StatePiece] {
         if self.moving != nil { _ = self.merge(limit: .max) }
         self.dropPieces(sparse: sparse)
+        // The pieces remain until the rewrite is stored, because the disk may have room only for the changes.
+        let rewrites = PieceChain.rewrites(afterAborts: self.attemptCount) && self.restoringBox == nil
         self.attemptCount += 1
         self.concatenation = nil
         var pieces: [StatePiece] = []
@@ -331,17 +333,17 @@ struct LayeredSlice: HasStartTime {
         let lastStored = self.layers.lastIndex { !$0.pieces.isEmpty }
         for index in self.layers.indices where self.layers[index].keyCount > 0 {
             let layer = self.layers[index]
-            for piece in layer.pieces {
+            for piece in layer.pieces where !rewrites {
                 pieces.append(StatePiece(name: name, id: piece.id, keyCount: piece.keyCount, content: nil))
             }
-            if index == lastStored, let (piece, absorbed) = self.concatenate(layer, next: next) {
+            if index == lastStored, !rewrites, let (piece, absorbed) = self.concatenate(layer, next: next) {
                 self.concatenation = (piece, absorbed)
                 pieces.removeLast(absorbed.count)
                 pieces.append(
                     StatePiece(name: name, id: piece.id, keyCount: piece.keyCount, content: nil, absorbed: absorbed)
                 )
             }
-            guard layer.pieces.isEmpty else { continue }
+            guard layer.pieces.isEmpty || rewrites else { continue }
             let id = next()
             self.layers[index].writing = id
             let content: any FrozenState =
@@ -379,7 +381,6 @@ struct LayeredSlice: HasStartTime {
     private mutating func dropPieces(sparse: [Int64: Int]) {
         // Layers up to and including the one that is still being restored are left unchanged.
         let begin = self.layers.firstIndex(where: \.isRestoring).map { $0 + 1 } ?? 0
-        let mayBeDamaged = PieceChain.rewrites(afterAborts: self.attemptCount)
         let first = self.layers[begin...].firstIndex { layer in
             let keyCount = layer.pieces.reduce(0) { $0 + $1.keyCount }
             let byteCount = layer.pieces.reduce(0) { $0 + $1.byteCount }
@@ -388,7 +389,7 @@ struct LayeredSlice: HasStartTime {
             let holdsGarbage = layer.pieces.contains {
                 sparse[$0.id.checkpoint].map { 4 * $0 >= layer.keyCount } ?? false
             }
-            return keyCount > 2 * layer.keyCount || isSwollen || holdsGarbage || mayBeDamaged
+            return keyCount > 2 * layer.keyCount || isSwollen || holdsGarbage
         }
         guard let first else { return }
         for index in self.layers.indices.dropFirst(first) { self.layers[index].pieces = [] }

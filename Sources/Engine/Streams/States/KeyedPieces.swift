@@ -66,11 +66,12 @@ struct KeyedPieces {
         firstIndex: Int
     ) throws(SpillError) -> [StatePiece] {
         if let open = self.open { self.settle(open.checkpoint, isStored: false) }
-        var plan = PieceChain.Plan.whole
+        var (plan, keepsPieces) = (PieceChain.Plan.whole, false)
         if !self.stored.links.isEmpty, let changes = try store.freezeChanges() {
             if changes.keyCount > 0 { self.unwritten.append(changes) }
             let changedBytes = self.unwritten.reduce(0) { $0 + $1.byteCount }
             plan = self.stored.plan(changedBytes: changedBytes, liveBytes: store.encodedBytes)
+            keepsPieces = self.stored.mayBeDamaged
         }
         var parts = self.unwritten
         var sweep: PieceChain.Sweep?
@@ -84,12 +85,13 @@ struct KeyedPieces {
             parts.append(stretch.keys)
             sweep = stretch.next.map { .continues(at: $0) } ?? .ended
         case .whole:
-            // The snapshot resets the tracked changes, so the stored pieces are useless even if it is aborted.
-            (self.stored, self.unwritten) = (PieceChain(), [])
+            // The snapshot resets the tracked changes, so the stored pieces remain useful only with `unwritten`. They are
+            // kept after aborts, because the disk may have room only for the changes.
+            if !keepsPieces { (self.stored, self.unwritten) = (PieceChain(), []) }
             let content = try store.freeze()
             parts = [FrozenChanges(content: content, keyCount: store.keyCount, byteCount: store.encodedBytes)]
         }
-        var chain = self.stored
+        var chain = plan == .whole ? PieceChain() : self.stored
         let link = PieceChain.Link(
             checkpoint: checkpoint,
             index: firstIndex,

@@ -54,8 +54,17 @@ final class CheckpointWriter: Sendable {
     /// The coordinator limits the queue to one checkpoint and a few removals.
     func add(_ draft: CheckpointDraft) {
         self.thread.post {
-            self.report(draft.manifest.number, Result { () throws(CheckpointError) in try self.write(draft) })
+            let result = Result { () throws(CheckpointError) in try self.write(draft) }
+            self.report(draft.manifest.number, result.mapError(Self.advising))
         }
+    }
+
+    /// Replaces the advice for a restore, because the running stream may have the only intact copy.
+    private static func advising(_ error: CheckpointError) -> CheckpointError {
+        guard case .damaged(let path, let reason) = error else { return error }
+        return .state(
+            "cannot use the checkpoint file '\(path)': \(reason); keep the stream running, so that it writes its state again"
+        )
     }
 
     func remove(_ number: Int64) {
