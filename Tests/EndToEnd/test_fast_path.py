@@ -87,6 +87,19 @@ class FastPath(harness.WithCluster):
             stalled.shutdown(socket.SHUT_WR)
             self.assertEqual(stalled.makefile("rb").read().count(b"HTTP/1.1 200"), 65)
 
+    def test_a_slow_client_that_has_closed_its_output_gets_whole_responses(self):
+        address = self.nodes[0].http
+        serving.request(address, "PUT", "/v1/raft/slow/wide", "~" * 1_000_000)
+        for marker in "", ROUTED:
+            # For one of these counts, the last response is the first that the socket's buffers cannot hold.
+            clients = [self.enterContext(serving.connect(address)) for _ in range(8)]
+            for count, client in enumerate(clients, 1):
+                client.sendall((text("GET", "/v1/raft/slow/wide", headers=marker) * count).encode())
+                client.shutdown(socket.SHUT_WR)
+            self.exchange(text("GET", "/v1/raft/slow/wide", headers=marker) * 32)
+            with self.subTest(marker):
+                self.assertEqual([client.makefile("rb").read().count(b"~") / 1e6 for client in clients], list(range(1, 9)))
+
     def test_http_1_0_gets_no_chunks_and_is_closed(self):
         head, _, body = self.exchange(text("GET", "/v1/snapshot", version="1.0", host=""), closes_output=False).partition("\r\n\r\n")
         self.assertNotIn("transfer-encoding", head.lower())

@@ -51,6 +51,13 @@ final class PlainKeyRequests: ChannelDuplexHandler, RemovableChannelHandler {
     private var queue = CircularBuffer<Input>()
     private var isReadHeld = false
 
+    /// The completion of the last response, of this handler or of the router.
+    private var lastWrite: EventLoopFuture<Void>?
+    private var isInputClosed = false
+
+    /// The time that a client which has closed its output has to read the rest of its responses.
+    private static let lingerLimit = TimeAmount.seconds(30)
+
     /// The cached `Date` header for the current second.
     private var date = (second: Int64.min, text: "")
 
@@ -62,7 +69,10 @@ final class PlainKeyRequests: ChannelDuplexHandler, RemovableChannelHandler {
         self.receive(.part(self.unwrapInboundIn(data)), context)
     }
 
-    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) { self.receive(.event(event), context) }
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if event as? ChannelEvent == .inputClosed { self.isInputClosed = true }
+        self.receive(.event(event), context)
+    }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { self.receive(.error(error), context) }
 
@@ -173,7 +183,7 @@ final class PlainKeyRequests: ChannelDuplexHandler, RemovableChannelHandler {
         let head = HTTPResponseHead(version: .http1_1, status: status, headers: headers)
         context.write(self.wrapOutboundOut(.head(head)), promise: nil)
         context.write(self.wrapOutboundOut(.body(.byteBuffer(reply.body))), promise: nil)
-        context.writeAndFlush(self.wrapOutboundOut(.end(nil)), promise: nil)
+        self.lastWrite = context.writeAndFlush(self.wrapOutboundOut(.end(nil)))
     }
 
     private var currentDate: String {
@@ -185,7 +195,23 @@ final class PlainKeyRequests: ChannelDuplexHandler, RemovableChannelHandler {
 
     /// Forwards the router's responses and counts the completed ones.
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
-        if case .end = self.unwrapOutboundIn(data) { self.routedCount = max(0, self.routedCount - 1) }
+        guard case .end = self.unwrapOutboundIn(data) else { return context.write(data, promise: promise) }
+        let promise = promise ?? context.eventLoop.makePromise(of: Void.self)
+        (self.routedCount, self.lastWrite) = (max(0, self.routedCount - 1), promise.futureResult)
         context.write(data, promise: promise)
+    }
+
+    /// Sends the remaining responses first, which closing a half-closed connection would discard.
+    func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
+        // The server closes the input when it stops, and must not wait for a client then.
+        if mode == .input { self.lastWrite = nil }
+        guard self.isInputClosed, let lastWrite else { return context.close(mode: mode, promise: promise) }
+        let timeout = context.eventLoop.assumeIsolated().scheduleTask(in: Self.lingerLimit) {
+            context.close(promise: nil)
+        }
+        lastWrite.assumeIsolated().whenComplete { _ in
+            timeout.cancel()
+            context.close(mode: mode, promise: promise)
+        }
     }
 }
