@@ -2,9 +2,10 @@ internal import Environment
 
 /// An on-disk checkpoint store whose checkpoints take effect only after an external commit.
 ///
-/// In a cluster, a checkpoint is committed once it has been replicated to other nodes and recorded in the log.
+/// In a cluster, a checkpoint is committed once it has been replicated to other nodes and recorded in the log. A node
+/// removes all other checkpoints before it starts a worker, so only that one must survive a crash intact.
 package struct AgreedCheckpointStore: CheckpointStore {
-    private let base: DiskCheckpointStore
+    private var base: DiskCheckpointStore
     private let agree: @Sendable (CheckpointManifest) -> Void
 
     /// Creates a store that calls `agree` with each manifest once it is on disk.
@@ -12,6 +13,7 @@ package struct AgreedCheckpointStore: CheckpointStore {
     /// `agree` returns when the checkpoint is committed. If the outcome is unknown, it never returns.
     package init(_ base: DiskCheckpointStore, agree: @escaping @Sendable (CheckpointManifest) -> Void) {
         self.base = base
+        self.base.isLogged = true
         self.agree = agree
     }
 

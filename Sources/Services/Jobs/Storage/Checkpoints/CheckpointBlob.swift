@@ -21,6 +21,9 @@ enum CheckpointBlob {
     /// The maximum content size of one frame.
     static let frameLimit = 1 << 20
 
+    /// The size below which data waits to be compressed or written together with later data.
+    static let bufferBytes = 16 << 10
+
     /// The size of the header that precedes each frame.
     static let headerBytes = 12
 
@@ -71,6 +74,7 @@ package final class BlobWriter {
     private let path: String
     private var codec: ZstdBlockCompressor
     private var hash = SHA256()
+    private var unwritten: [UInt8] = []
     package private(set) var byteCount: Int64 = 0
 
     package init(path: String, on disk: any Disk) throws(CheckpointError) {
@@ -86,9 +90,11 @@ package final class BlobWriter {
         }
     }
 
-    private func write(_ bytes: [UInt8]) throws(EnvironmentError) {
-        try self.file.append(bytes)
-        self.hash.update(bytes)
+    private func write(_ bytes: [UInt8], isLast: Bool = false) throws(EnvironmentError) {
+        if self.unwritten.isEmpty { self.unwritten = bytes } else { self.unwritten += bytes }
+        guard isLast || self.unwritten.count >= CheckpointBlob.bufferBytes else { return }
+        try self.file.append(self.unwritten)
+        self.hash.update(exchange(&self.unwritten, with: []))
     }
 
     /// The hash of all bytes written so far.
@@ -116,7 +122,7 @@ package final class BlobWriter {
             let end =
                 Array(repeating: 0, count: CheckpointBlob.headerBytes)
                 + CheckpointBlob.bytes(of: UInt64(self.byteCount))
-            try self.write(end)
+            try self.write(end, isLast: true)
             try self.file.synchronize()
             return try self.file.size
         } catch {

@@ -341,6 +341,8 @@ extension CheckpointManifest {
         return true
     }
 
+    private static let digits: [UInt8] = Array("0123456789ABCDEF".utf8)
+
     private static func isPlain(_ byte: UInt8) -> Bool { byte > 0x20 && byte < 0x7F && byte != UInt8(ascii: "%") }
 
     /// Escapes a name for use as a field.
@@ -349,16 +351,15 @@ extension CheckpointManifest {
     static func escaped(_ text: String) -> String {
         if text.isEmpty { return "%" }
         if text.utf8.allSatisfy(Self.isPlain) { return text }
-        var result = ""
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(3 * text.utf8.count)
         for byte in text.utf8 {
-            if Self.isPlain(byte) {
-                result.unicodeScalars.append(Unicode.Scalar(byte))
-            } else {
-                let digits = String(byte, radix: 16, uppercase: true)
-                result += "%" + (digits.utf8.count < 2 ? "0" : "") + digits
-            }
+            bytes.append(Self.isPlain(byte) ? byte : UInt8(ascii: "%"))
+            guard !Self.isPlain(byte) else { continue }
+            bytes.append(Self.digits[Int(byte >> 4)])
+            bytes.append(Self.digits[Int(byte & 15)])
         }
-        return result
+        return String(decoding: bytes, as: UTF8.self)
     }
 
     static func unescaped(_ text: String) -> String? {

@@ -32,9 +32,7 @@ extension DiskCheckpointStore {
         let bytes = Array((body + Self.lastLine(after: body.utf8) + "\n").utf8)
         let path = "\(self.path(number))/\(name)"
         try self.checkIsReadable(bytes, at: path)
-        // Remove any file left by a failed earlier attempt.
-        try? self.disk.remove(path)
-        let file = try self.disk.createFile(path)
+        let file = try self.disk.createFile(replacing: path)
         try file.append(bytes)
         if isDurable { try file.synchronize() }
     }

@@ -1,4 +1,5 @@
 package import Environment
+private import Synchronization
 
 /// An error in writing or reading a checkpoint.
 package enum CheckpointError: Error, Hashable, Sendable, CustomStringConvertible {
@@ -141,6 +142,12 @@ package struct DiskCheckpointStore: CheckpointStore {
     /// The maximum size of the files that are read into memory at once.
     let byteLimit: Int
 
+    /// Whether a log commits the checkpoints, so that a crash may leave incomplete ones that appear complete.
+    var isLogged = false
+
+    private final class Flag: Sendable { let isSet = Atomic(false) }
+    private let hasSyncedParent = Flag()
+
     package init(disk: any Disk, directory: String, byteLimit: Int = CheckpointManifest.byteLimit) {
         self.byteLimit = byteLimit
         self.disk = disk
@@ -198,18 +205,18 @@ package struct DiskCheckpointStore: CheckpointStore {
         let bytes = Array(manifest.text.utf8)
         try self.checkIsReadable(bytes, at: path)
         try self.writeTables(of: manifest)
-        try? self.disk.remove("\(path).new")
-        let file = try self.disk.createFile("\(path).new")
+        let file = try self.disk.createFile(replacing: "\(path).new")
         try file.append(bytes)
         try file.synchronize()
         // The entries of the directory's other files must be durable before that of the manifest.
-        try self.disk.synchronizeDirectory(directory)
+        if !self.isLogged { try self.disk.synchronizeDirectory(directory) }
         try self.disk.rename("\(path).new", to: path)
         try self.disk.synchronizeDirectory(directory)
         // Creating a directory syncs its entry, but a user may have made the store's own before its first checkpoint.
-        guard manifest.blobs.allSatisfy({ $0.checkpoint == manifest.number }) else { return }
+        guard !self.hasSyncedParent.isSet.load(ordering: .relaxed) else { return }
         try self.disk.synchronizeDirectory(self.directory)
         try self.disk.synchronizeDirectory(self.parent)
+        self.hasSyncedParent.isSet.store(true, ordering: .relaxed)
     }
 
     /// Refuses to write a file that would be rejected when the stream resumes.
@@ -376,8 +383,7 @@ package struct DiskCheckpointStore: CheckpointStore {
         let path = "\(self.directory)/\(name)"
         do {
             try self.disk.createDirectory(self.directory)
-            try? self.disk.remove("\(path).new")
-            let file = try self.disk.createFile("\(path).new")
+            let file = try self.disk.createFile(replacing: "\(path).new")
             try file.append(Array(text.utf8))
             try file.synchronize()
             try self.disk.rename("\(path).new", to: path)
@@ -443,6 +449,17 @@ package struct DiskCheckpointStore: CheckpointStore {
             // An abandoned checkpoint has no manifest.
             guard error.reason == .notFound else { throw error }
         }
-        try self.disk.synchronizeDirectory(directory)
+        if !self.isLogged { try self.disk.synchronizeDirectory(directory) }
+    }
+}
+
+extension Disk {
+    /// Creates a file in place of any that a failed attempt has left.
+    func createFile(replacing path: String) throws(EnvironmentError) -> any DiskFile {
+        do { return try self.createFile(path) } catch {
+            guard error.reason == .alreadyExists else { throw error }
+        }
+        try self.remove(path)
+        return try self.createFile(path)
     }
 }

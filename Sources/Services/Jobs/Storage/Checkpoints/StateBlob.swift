@@ -31,6 +31,9 @@ package final class StateBlobWriter {
     private let draft: String
     private let disk: any Disk
 
+    /// The small chunks that will share a frame.
+    private var pending: [UInt8] = []
+
     static let headerBytes = 12
 
     init(directory: String, draft: String, on disk: any Disk) throws(CheckpointError) {
@@ -43,16 +46,19 @@ package final class StateBlobWriter {
     }
 
     package func append(_ chunk: [UInt8], ofPiece index: Int) throws(CheckpointError) {
-        var bytes: [UInt8] = []
-        bytes.reserveCapacity(Self.headerBytes + chunk.count)
-        bytes += CheckpointBlob.bytes(of: UInt32(index))
-        bytes += CheckpointBlob.bytes(of: UInt64(chunk.count))
-        bytes += chunk
-        try self.writer.append(bytes[...])
+        self.pending += CheckpointBlob.bytes(of: UInt32(index))
+        self.pending += CheckpointBlob.bytes(of: UInt64(chunk.count))
+        self.pending += chunk
+        if self.pending.count >= CheckpointBlob.bufferBytes { try self.flush() }
+    }
+
+    private func flush() throws(CheckpointError) {
+        try self.writer.append(exchange(&self.pending, with: [])[...])
     }
 
     /// Completes the file, makes it durable, and renames it to the hash of its content.
     func finish() throws(CheckpointError) -> (file: String, byteCount: Int64, storedByteCount: Int64) {
+        try self.flush()
         let stored = try self.writer.finish()
         let name = "\(self.writer.contentHash).blob"
         do {

@@ -18,9 +18,7 @@ package struct StatusFile {
     package func write(_ status: StreamStatus) throws(EnvironmentError) {
         let path = "\(self.directory)/\(Self.name)"
         try self.disk.createDirectory(self.directory)
-        // Remove any temporary file that a crash has left.
-        try? self.disk.remove("\(path).new")
-        let file = try self.disk.createFile("\(path).new")
+        let file = try self.disk.createFile(replacing: "\(path).new")
         try file.append(Array(status.text.utf8))
         try self.disk.rename("\(path).new", to: path)
     }
