@@ -39,6 +39,14 @@ extension ClusterNode {
         self.loop.execute { self.assumeIsolated { action($0) } }
     }
 
+    /// Runs an action on this node's event loop after a delay, unless the node has been shut down by then.
+    package nonisolated func post(
+        afterMilliseconds delay: Int64,
+        _ action: @escaping @Sendable (isolated ClusterNode) -> Void
+    ) {
+        self.loop.scheduleTask(in: .milliseconds(delay)) { self.assumeIsolated { action($0) } }
+    }
+
     /// Runs an action on this node's event loop, immediately if the caller is already on it.
     package nonisolated func runOrPost(_ action: @escaping @Sendable (isolated ClusterNode) -> Void) {
         if self.loop.inEventLoop { self.assumeIsolated(action) } else { self.post(action) }

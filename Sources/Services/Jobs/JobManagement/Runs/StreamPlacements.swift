@@ -34,6 +34,9 @@ final class StreamPlacements: Sendable {
 
     private let state = Mutex(State())
 
+    /// The number of streaming jobs that this node manages.
+    var managedCount: Int { self.state.withLock { $0.own.count } }
+
     func note(slots: [ReplicaID: Int], workers: [UInt64: [ReplicaID]]) {
         self.state.withLock { state in
             guard state.slots != slots || state.workers != workers else { return }

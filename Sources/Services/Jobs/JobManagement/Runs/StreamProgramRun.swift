@@ -310,18 +310,10 @@ final class StreamProgramRun: ManagedRun {
 
     private func log(_ checkpoint: StreamCheckpoint, _ epoch: UInt64) {
         let command = JobCommand.checkpoint(self.id, epoch: epoch, checkpoint)
-        self.node.post { node in
-            node.call(.command(command.encoded), group: JobCatalog.group) { result in
-                switch result {
-                case .failure(.overloaded), .failure(.unavailable), .failure(.unknownOutcome):
-                    // The checkpoint may have been committed anyway, in which case proposing it again has no effect.
-                    self.state.withLock { $0.refused.append(checkpoint) }
-                default:
-                    var isCommitted = false
-                    if case .success(let bytes) = result, case .done = JobOutcome(bytes) { isCommitted = true }
-                    self.enqueue(.logged(checkpoint, isCommitted: isCommitted))
-                }
-            }
+        self.workers.commits.propose(command, jobCount: self.workers.placements.managedCount) { isCommitted in
+            // The checkpoint may have been committed anyway, in which case proposing it again has no effect.
+            guard let isCommitted else { return self.state.withLock { $0.refused.append(checkpoint) } }
+            self.enqueue(.logged(checkpoint, isCommitted: isCommitted))
         }
     }
 

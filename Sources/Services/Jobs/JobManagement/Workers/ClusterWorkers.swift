@@ -78,6 +78,7 @@ final class ClusterWorkers: Sendable {
     let host: String
     let logs: WorkerLogs
     let placements = StreamPlacements()
+    let commits: CheckpointCommits
     let memory: WorkerMemory
     private let state: Mutex<State>
 
@@ -86,6 +87,7 @@ final class ClusterWorkers: Sendable {
 
     init(node: ClusterNode, id: ReplicaID, host: String, stateDirectory: String, logs: WorkerLogs) {
         self.logs = logs
+        self.commits = CheckpointCommits(node: node)
         self.memory = WorkerMemory(directory: node.configuration.directory) { node.note($0) }
         self.stateDirectory = stateDirectory
         self.node = node
