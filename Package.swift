@@ -21,8 +21,8 @@ let unoptimised = SwiftSetting.unsafeFlags(["-Onone"], .when(configuration: .rel
 
 /// Returns a target in a folder below `Sources/`, named after that folder.
 ///
-/// A cold target runs no code per record, message, key-value request or simulated step, so it is not optimised
-/// (`docs/decisions/0031-ci-tests-a-partly-optimised-build.md`).
+/// A cold target runs no code per record, message, checkpoint, key-value request or simulated step, so it is not
+/// optimised (`docs/decisions/0031-ci-tests-a-partly-optimised-build.md`).
 func target(
     _ folder: String,
     _ dependencies: [Target.Dependency] = [],
@@ -388,8 +388,7 @@ let services: [Target] = [
             "CatalogCore", "ClusterService", "Columns", "ConnectorKit", "CoreTypes", "DataCore", "DataService",
             "Environment", "JobManagement", "JobsCore", "Platform", "QueryExecution", "QueryPlan", "Storage",
             "StreamQuery", "ViewSnapshots", "WireFormat",
-        ],
-        isCold: true
+        ]
     ),
     target(
         "Services/Jobs/JobManagement",
@@ -398,8 +397,7 @@ let services: [Target] = [
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment",
             "ClusterCore", "ClusterService", "ClusterMessages", "Credentials", "Platform", "Storage", "SecureChannels",
             "WorkerService", "JobExecution", "Telemetry", "PathCalls", "Counters", "MemoryShare",
-        ],
-        isCold: true
+        ]
     ),
 ]
 

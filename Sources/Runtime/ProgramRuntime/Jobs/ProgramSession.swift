@@ -182,9 +182,10 @@ package final class ProgramSession: Sendable {
             JobsLink(send: StoreRelay.sender(nodeDirectory: self.nodeDirectory)).ownJob($0)
         }
         options.streaming.agree = { self.agree($0, $1, $2, position: $3) }
+        let isView = self.state.withLock { $0.isView }
         options.trace = self.state.withLock { $0.trace }.map { trace in
             let recorder = SpanRecorder(place: trace.place, entropy: SystemEntropy()) { span in
-                self.link.withLock { $0 }?.send(.span(span))
+                self.link.withLock { $0 }?.send(.span(span), canWait: isView)
             }
             return SpanParent(trace.context, recorder: recorder)
         }
@@ -242,6 +243,7 @@ package final class ProgramSession: Sendable {
         self.wakeup.signal()
     }
 
+    /// Reports the status of the streams; with a notice, the report waits for the checkpoint that follows it.
     private func reportProgress(adding notice: ProgramNotice? = nil) {
         guard self.clock.now - self.state.withLock({ $0.lastContact }) < Self.silenceLimit else {
             return self.onEnd("the job's manager has stopped responding")
@@ -249,7 +251,8 @@ package final class ProgramSession: Sendable {
         // The manager must learn of a failure before it receives the final checkpoints that the failure triggers.
         let hasFailure = self.report.hasFailure
         let notices = [self.report.notice, notice].compactMap { $0?.text }
-        self.link.withLock { $0 }?.send(.progress(self.report.streams + self.report.failures + notices))
+        let event = ProgramEvent.progress(self.report.streams + self.report.failures + notices)
+        self.link.withLock { $0 }?.send(event, canWait: notice != nil)
         // The other streams stop after a final checkpoint, and all streams later resume from their checkpoints.
         if hasFailure { self.state.withLock { $0.program }?.cancel() }
     }

@@ -57,6 +57,9 @@ struct StreamRunner {
     /// The interval between ticks.
     static let tickMilliseconds: Int64 = 100
 
+    /// The interval between the ticks of a view that only waits for a commit, whose end wakes it.
+    private static let commitTickMilliseconds: Int64 = 500
+
     /// The interval between writes of the status file that `weir why` reads.
     static let statusMilliseconds: Int64 = 1_000
 
@@ -263,7 +266,8 @@ struct StreamRunner {
         var tickedAt: Int64 = 0
         while self.job.state.withLock({ $0.ended < subtaskCount }) {
             self.takeEvents()
-            let interval = self.observeView()
+            var interval = self.observeView()
+            if self.awaitsOnlyCommit { interval = Self.commitTickMilliseconds }
             let now = self.job.now
             if now - tickedAt >= interval {
                 tickedAt = now
@@ -277,6 +281,10 @@ struct StreamRunner {
         // A checkpoint that is still being written must be completed.
         self.writer?.drain()
         self.takeEvents()
+    }
+
+    private var awaitsOnlyCommit: Bool {
+        self.view?.schedule.hasStartedEverything == true && self.coordinator.pendingNumber != nil && !self.mayBeWriting
     }
 
     private mutating func tick(_ now: Int64) {
@@ -314,7 +322,8 @@ struct StreamRunner {
             state.deliveryProblem = hindrance
             if isBusy != (state.deliveringSince != nil) { state.deliveringSince = isBusy ? now : nil }
         }
-        guard now - self.statusAt >= Self.statusMilliseconds, self.view?.schedule.isIdle != true else { return }
+        // A view reports to its manager instead.
+        guard now - self.statusAt >= Self.statusMilliseconds, self.view == nil else { return }
         self.statusAt = now
         self.job.writeStatus()
     }

@@ -178,23 +178,21 @@ package struct StreamStatus: Hashable, Sendable {
 
     // MARK: Text
 
-    private typealias TextPath = WritableKeyPath<StreamStatus, String?>
-    private typealias NumberPath = WritableKeyPath<StreamStatus, Int64?>
+    private typealias TextPath = WritableKeyPath<StreamStatus, String?> & Sendable
+    private typealias NumberPath = WritableKeyPath<StreamStatus, Int64?> & Sendable
 
-    private static var texts: [(name: String, path: TextPath)] {
-        [
-            ("warning", \.warning), ("checkpoint-problem", \.checkpointProblem), ("slowest-split", \.slowestSplit),
-            ("input", \.input), ("output", \.output), ("dropping-operator", \.droppingOperator),
-            ("delivery-problem", \.deliveryProblem), ("restart-problem", \.restartProblem),
-            ("retry-problem", \.retryProblem),
-            ("late-cause", \.lateCause),
-            ("missing-fields", \.missingFields), ("event-time-hint", \.eventTimeHint), ("nil-keys", \.nilKeys),
-            ("changed-definitions", \.changedDefinitions),
-        ]
-    }
+    private static let texts: [(name: String, path: any TextPath)] = [
+        ("warning", \.warning), ("checkpoint-problem", \.checkpointProblem), ("slowest-split", \.slowestSplit),
+        ("input", \.input), ("output", \.output), ("dropping-operator", \.droppingOperator),
+        ("delivery-problem", \.deliveryProblem), ("restart-problem", \.restartProblem),
+        ("retry-problem", \.retryProblem),
+        ("late-cause", \.lateCause),
+        ("missing-fields", \.missingFields), ("event-time-hint", \.eventTimeHint), ("nil-keys", \.nilKeys),
+        ("changed-definitions", \.changedDefinitions),
+    ]
 
-    private static var numbers: [(name: String, path: NumberPath)] {
-        var numbers: [(name: String, path: NumberPath)] = [
+    private static let numbers: [(name: String, path: any NumberPath)] = {
+        var numbers: [(name: String, path: any NumberPath)] = [
             ("written-at", \.writtenAt), ("input-records", \.inputRecords), ("output-records", \.outputRecords),
             ("input-per-second", \.inputPerSecond), ("output-per-second", \.outputPerSecond), ("silence", \.silence),
             ("watermark", \.watermark), ("watermark-still", \.watermarkStill), ("split-count", \.splitCount),
@@ -213,7 +211,7 @@ package struct StreamStatus: Hashable, Sendable {
         numbers.append(("restored-checkpoint", \.restoredCheckpoint))
         numbers.append(("retained-log-bytes", \.retainedLogBytes))
         return numbers
-    }
+    }()
 
     /// The maximum number of bytes to read from a status text.
     ///
@@ -241,18 +239,21 @@ package struct StreamStatus: Hashable, Sendable {
     }
 
     private static func line(_ text: String) -> String {
-        String(text.prefix(self.textLimit).map { $0.isNewline ? " " : $0 })
+        if text.utf8.count <= self.textLimit, text.utf8.allSatisfy({ $0 >= 0x20 && $0 < 0x7F }) { return text }
+        return String(text.prefix(self.textLimit).map { $0.isNewline ? " " : $0 })
     }
 
     /// Parses the text form, or returns nil if the text is not a status.
     package init?(parsing text: String) {
-        let lines = text.split(separator: "\n")
-        guard lines.first == "weir-stream-status 1" else { return nil }
+        let lines = text.utf8.split(separator: UInt8(ascii: "\n"))
+        guard lines.first?.elementsEqual("weir-stream-status 1".utf8) == true else { return nil }
         let (texts, numbers) = (Self.texts, Self.numbers)
         for line in lines.dropFirst() {
-            let parts = line.split(separator: " ", maxSplits: 1)
+            let parts = line.split(separator: UInt8(ascii: " "), maxSplits: 1).map {
+                String(decoding: $0, as: UTF8.self)
+            }
             guard let name = parts.first else { continue }
-            let value = parts.count > 1 ? String(parts[1]) : ""
+            let value = parts.count > 1 ? parts[1] : ""
             switch name {
             case "job": self.job = value
             case "state": self.state = value

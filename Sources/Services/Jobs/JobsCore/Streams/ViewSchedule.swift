@@ -123,9 +123,14 @@ package struct ViewSchedule: Sendable {
     package mutating func noteListed(now: Int64) { self.request?.listedAt = now }
 
     /// Whether the newest committed checkpoint includes everything that has happened.
-    package var isIdle: Bool {
-        self.isReady && self.request == nil && self.current.token == self.committed.token
-            && self.current.activity == self.committed.activity
+    package var isIdle: Bool { self.isIncluded(in: self.committed) }
+
+    /// Whether the last checkpoint to start includes everything that has happened.
+    package var hasStartedEverything: Bool { self.isIncluded(in: self.started) }
+
+    private func isIncluded(in progress: Progress) -> Bool {
+        self.isReady && self.request == nil && self.current.token == progress.token
+            && self.current.activity == progress.activity
     }
 
     package var interval: Int64 {

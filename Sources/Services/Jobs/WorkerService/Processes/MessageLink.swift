@@ -13,14 +13,17 @@ final class MessageLink: Sendable {
         self.channel = channel
     }
 
-    func send(_ bytes: [UInt8]) { self.send(bytes, nil) }
+    func send(_ bytes: [UInt8]) { self.send(all: [bytes]) }
 
-    private func send(_ bytes: [UInt8], _ promise: EventLoopPromise<Void>?) {
+    /// Sends messages with one system call.
+    func send(all messages: [[UInt8]], _ promise: EventLoopPromise<Void>? = nil) {
         // Always queue the write, even when called on the transport's thread, to preserve the order of messages.
         self.channel.eventLoop.execute {
-            var buffer = self.channel.allocator.buffer(capacity: bytes.count + 4)
-            buffer.writeInteger(UInt32(bytes.count), endianness: .little)
-            buffer.writeBytes(bytes)
+            var buffer = self.channel.allocator.buffer(capacity: messages.reduce(0) { $0 + $1.count + 4 })
+            for bytes in messages {
+                buffer.writeInteger(UInt32(bytes.count), endianness: .little)
+                buffer.writeBytes(bytes)
+            }
             self.channel.writeAndFlush(buffer, promise: promise)
         }
     }
@@ -30,7 +33,7 @@ final class MessageLink: Sendable {
     /// Returns false if the connection has ended. Do not call this on the transport's thread.
     func sendAndWait(_ bytes: [UInt8]) -> Bool {
         let promise = self.channel.eventLoop.makePromise(of: Void.self)
-        self.send(bytes, promise)
+        self.send(all: [bytes], promise)
         return (try? promise.futureResult.wait()) != nil
     }
 

@@ -158,7 +158,7 @@ final class ViewFollower: Sendable {
     private func loadNext() -> Bool {
         let next = self.state.withLock { state -> (Int, FollowedView, [ReplicaID])? in
             let now = self.clock.now
-            let due = state.views.filter { $1.isBehind && !$1.isLoading && $1.retryAt <= now }
+            let due = state.views.lazy.filter { $1.isBehind && !$1.isLoading && $1.retryAt <= now }
             guard let (oid, view) = due.min(by: { $0.value.loadedRound < $1.value.loadedRound }) else { return nil }
             state.views[oid]?.isLoading = true
             return (oid, view, state.generations.present)

@@ -14,8 +14,11 @@ package final class ProgramLink: Sendable {
     private let receive: @Sendable (ProgramCommand) -> Void
     private let end: @Sendable (String) -> Void
     private let link = Mutex<MessageLink?>(nil)
+    private let deferred = Mutex<[[UInt8]]>([])
     private let isFinishing = Atomic(false)
     private let closed = Wakeup()
+
+    private static let deferredLimit = 64
 
     /// How long the last event waits for its acknowledgement, which the managers of earlier releases may not send.
     private static let acknowledgementMilliseconds: Int64 = 8_000
@@ -64,7 +67,21 @@ package final class ProgramLink: Sendable {
         )
     }
 
-    package func send(_ event: ProgramEvent) { self.link.withLock { $0 }?.send(event.bytes) }
+    /// Sends an event, or lets it wait for the next one, so that both wake the manager only once.
+    package func send(_ event: ProgramEvent, canWait: Bool = false) {
+        let count = self.deferred.withLock { messages in
+            messages.append(event.bytes)
+            return messages.count
+        }
+        if !canWait || count >= Self.deferredLimit { self.flush() }
+    }
+
+    private func flush() {
+        let link = self.link.withLock { $0 }
+        self.deferred.withLock {
+            if !$0.isEmpty, case let messages = exchange(&$0, with: []) { link?.send(all: messages) }
+        }
+    }
 
     /// Sends the last event, and waits until the manager has acknowledged it by closing the connection.
     ///
@@ -72,6 +89,7 @@ package final class ProgramLink: Sendable {
     /// call this from one of the closures.
     package func finish(with event: ProgramEvent) {
         self.isFinishing.store(true, ordering: .releasing)
+        self.flush()
         guard self.link.withLock({ $0 })?.sendAndWait(event.bytes) == true else { return }
         self.closed.wait(milliseconds: Self.acknowledgementMilliseconds)
     }
