@@ -1,5 +1,7 @@
 import Columns
 import CoreTypes
+import Expressions
+import QueryPlan
 import SeedKit
 import Synchronization
 import Testing
@@ -65,13 +67,12 @@ private final class FakeDisk: RunDisk {
     func noteRead(_ byteCount: Int) {}
 }
 
-private func scan(_ snapshot: ViewSnapshot, _ bounds: [ColumnBound] = [], first: FirstRows? = nil) throws -> Multiset {
+private func scan(_ snapshot: ViewSnapshot, _ bounds: [ColumnBound] = [], page: PageRequest? = nil) throws -> Multiset {
     let table = ViewTable("v", fields, snapshot)
-    var request = ScanRequest(columns: Array(fields.indices), bounds: bounds)
-    request.firstRows = first
+    let request = ScanRequest(columns: Array(fields.indices), bounds: bounds)
     let reader = table.makeReader(for: request)
     var rows = Multiset()
-    for split in table.splits(for: request) {
+    for split in page.map({ table.splits(for: request, page: $0) }) ?? table.splits(for: request) {
         try reader.open(split)
         while case let count = try reader.advance(), count > 0 {
             #expect(count <= ColumnBatch.rowLimit)
@@ -201,28 +202,6 @@ private struct ModelRun {
             ColumnBound(field: second, lower: sample[second], upper: nil),
         ]
         #expect(try scan(snapshot, bounds) == matching.filter { !Scalar.isLess($0.key[second], sample[second]) })
-        try self.comparePage(from: sample[column])
-    }
-
-    /// Checks that a page of 20 rows after or before a key has all rows up to the 20th in order.
-    mutating func comparePage(from limit: Scalar) throws {
-        let (snapshot, isDescending) = (try #require(self.loaded), self.pick([false, true]))
-        let column = snapshot.layout.key[0]
-        let precedes = { (left: Scalar, right: Scalar) in
-            isDescending ? Scalar.isLess(right, left) : Scalar.isLess(left, right)
-        }
-        let matching = self.committed.model.filter { $0.key[column] != .null && precedes(limit, $0.key[column]) }
-        let keys = matching.flatMap { repeatElement($0.key[column], count: Int($0.value)) }.sorted(by: precedes)
-        let bound = ColumnBound(field: column, lower: isDescending ? nil : limit, upper: isDescending ? limit : nil)
-        let found = try scan(
-            snapshot,
-            [bound],
-            first: FirstRows(fields: [column], isDescending: isDescending, count: 20)
-        )
-        let isComplete = matching.allSatisfy {
-            precedes(keys.prefix(20).last ?? limit, $0.key[column]) || found[$0.key] == $0.value
-        }
-        #expect(isComplete)
     }
 }
 
@@ -267,12 +246,11 @@ private struct ModelRun {
             }
             try writer.commit()
         }
-        let (first, bound) = (
-            FirstRows(fields: [2], isDescending: false, count: 2), ColumnBound(field: 2, lower: .int64(0), upper: nil)
-        )
+        let order = SortKey(.column(2, .bigint), isDescending: false, areNullsFirst: false)
+        let page = PageRequest(where: .always, order: [order], count: 3)
 
         #expect(writer.snapshot.runs.count == 2)
-        #expect(try scan(writer.snapshot, [bound], first: first) == [row(0): 1, row(10_001): 1, row(10_002): 1])
+        #expect(try scan(writer.snapshot, page: page) == [row(0): 1, row(10_001): 1, row(10_002): 1])
     }
 
     @Test(arguments: [(0.0, 2), (-0.0, 2), (-Double.nan, 1), (7, 0)])

@@ -139,25 +139,9 @@ package struct ScanRequest: Hashable, Sendable {
     /// The only files that can have matching rows, or nil if any file can.
     package var resources: Set<String>?
 
-    /// The order of which only the first rows within ``bounds`` are needed, if no other condition removes rows.
-    package var firstRows: FirstRows?
-
     package init(columns: [Int], bounds: [ColumnBound] = []) {
         self.columns = columns
         self.bounds = bounds
-    }
-}
-
-/// The first rows in the order of some fields, and all that tie with the last of them.
-///
-/// NULL is greater than every value. The scan may still reject rows that equal a limit of its bounds.
-package struct FirstRows: Hashable, Sendable {
-    package let fields: [Int]
-    package let isDescending: Bool
-    package let count: Int
-
-    package init(fields: [Int], isDescending: Bool, count: Int) {
-        (self.fields, self.isDescending, self.count) = (fields, isDescending, count)
     }
 }
 

@@ -8,6 +8,9 @@ package protocol KeyedTable: Table {
     /// Returns all columns of the rows whose key starts with `prefix`, or nil if there are more than `limit` of them.
     func rows(withKey prefix: [Scalar], limit: Int) -> ColumnBatch?
 
+    /// Lists splits that include the rows of a page, and possibly others.
+    func splits(for request: ScanRequest, page: PageRequest) throws(QueryError) -> [TableSplit]
+
     /// A function that returns the newest snapshot of the same definition, or nil if a statement must be bound again.
     ///
     /// It does not retain the rows, because cached plans keep it.

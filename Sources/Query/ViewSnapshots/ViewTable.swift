@@ -55,34 +55,33 @@ package final class ViewTable: KeyedTable {
         return page.take().rows
     }
 
-    /// Returns the prefixes of the key between which rows can satisfy the bounds.
-    private func limits(_ bounds: [ColumnBound]) -> KeyLimits {
-        var limits = KeyLimits()
+    /// Returns the positions in each run that can satisfy the bounds.
+    private func ranges(_ bounds: [ColumnBound]) -> [Range<Int>] {
+        var (lower, upper): ([Scalar], [Scalar]) = ([], [])
         for column in self.keyColumns {
             let own = bounds.filter { $0.field == column }
             let from = own.compactMap(\.lower).max { Scalar.isLess($0, $1) }
             let through = own.compactMap(\.upper).min { Scalar.isLess($0, $1) }
-            if let from { limits.lower.append(from) }
-            if let through { limits.upper.append(through) }
+            if let from { lower.append(from) }
+            if let through { upper.append(through) }
             guard from != nil, from == through else { break }
-            limits.equalCount += 1
         }
-        return limits
-    }
-
-    /// Returns the positions in each run that can satisfy the bounds, and that are among the first rows if those are given.
-    private func ranges(_ bounds: [ColumnBound], first: FirstRows? = nil) -> [Range<Int>] {
-        let limits = self.limits(bounds)
-        guard let ranges = self.snapshot.ranges(from: limits.lower, through: limits.upper) else {
-            return self.snapshot.runs.map { 0..<$0.rows.count }
-        }
-        guard let first, let page = KeyPage(first, key: self.keyColumns, bounds, limits) else { return ranges }
-        return page.narrowing(ranges, of: self.snapshot)
+        return self.snapshot.ranges(from: lower, through: upper) ?? self.snapshot.runs.map { 0..<$0.rows.count }
     }
 
     package func splits(for request: ScanRequest) -> [TableSplit] {
+        self.ranges(request.bounds).enumerated().flatMap { self.splits(of: [$1], inRun: $0) }
+    }
+
+    package func splits(for request: ScanRequest, page: PageRequest) -> [TableSplit] {
+        self.ranges(request.bounds).enumerated().flatMap { run, range in
+            self.splits(of: KeyPage.ranges(for: page, in: range, ofRun: run, self), inRun: run)
+        }
+    }
+
+    private func splits(of ranges: [Range<Int>], inRun run: Int) -> [TableSplit] {
         let rowBytes = self.snapshot.layout.rowBytes
-        return self.ranges(request.bounds, first: request.firstRows).enumerated().flatMap { run, range in
+        return ranges.flatMap { range in
             stride(from: range.lowerBound, to: range.upperBound, by: Self.splitRowCount).map { start in
                 let count = min(Self.splitRowCount, range.upperBound - start)
                 let offset = Int64(run << Self.positionBits + start)

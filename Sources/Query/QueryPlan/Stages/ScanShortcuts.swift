@@ -14,6 +14,9 @@ package struct ScanShortcuts: Sendable {
         package let keys: [SortKey]
         package let positions: [Int]
         package let hasAllKeys: Bool
+
+        /// Whether the operator receives exactly one row for each row that the scan outputs.
+        var receivesAllRows = false
     }
 
     /// A partial aggregation whose states are counts, minimums and maximums, which statistics may supply.
@@ -37,8 +40,21 @@ extension QueryStage {
 }
 
 extension ScanStep {
+    /// The rows that the stage's `top` operator can keep, if only the filters of the scan remove rows before it.
+    private var page: PageRequest? {
+        guard let top = self.shortcuts.top, top.receivesAllRows, self.keyFilters.isEmpty else { return nil }
+        func overFields(_ expression: Expression) -> Expression {
+            expression.replacingColumns { position, type in .column(self.request.columns[position], type) }
+        }
+        let order = top.keys.map { $0.mapExpression(overFields) }
+        return PageRequest(where: overFields(.all(self.filters)), order: order, count: top.count)
+    }
+
     /// Lists the splits that may have matching rows in the best order for reading, with their positions in row order.
     package func orderedSplits() throws(QueryError) -> [(position: Int, split: TableSplit)] {
+        if let table = self.table as? any KeyedTable, let page = self.page {
+            return try table.splits(for: self.request, page: page).enumerated().map { ($0, $1) }
+        }
         var request = self.request
         let condition = Expression.all(self.shortcuts.usesStatistics ? self.filters : [])
         let key = self.shortcuts.top?.keys.first
@@ -93,7 +109,7 @@ extension StagePlanner {
                 scan.filters.allSatisfy(\.isPure)
             {
                 scan.shortcuts.top = Self.top(keys, count: count, at: index, lineage)
-                if lineage.keepsRows { scan.request.firstRows = Self.firstRows(of: scan) }
+                scan.shortcuts.top?.receivesAllRows = lineage.keepsRows
             } else if case .partialAggregate(let aggregate) = step, self.options.uses(.statistics) {
                 scan.shortcuts.aggregate = Self.aggregate(aggregate, at: index, lineage)
             }
@@ -120,19 +136,6 @@ extension StagePlanner {
         guard !known.isEmpty, lineage.isPure else { return nil }
         let hasAllKeys = known.count == keys.count
         return .init(operatorIndex: index, count: count, keys: known, positions: positions, hasAllKeys: hasAllKeys)
-    }
-
-    /// Returns the rows that a scan's `top` operator can keep, if the bounds of the scan express all of its conditions.
-    private static func firstRows(of scan: ScanStep) -> FirstRows? {
-        guard let top = scan.shortcuts.top, scan.keyFilters.isEmpty, scan.request.bounds.count == scan.filters.count,
-            scan.filters.allSatisfy({ $0.columnComparison != nil })
-        else { return nil }
-        let isDescending = top.keys[0].isDescending
-        let keys = top.keys.prefix {
-            $0.expression.columnID != nil && $0.isDescending == isDescending && $0.areNullsFirst == isDescending
-        }
-        let fields = keys.compactMap(\.expression.columnID).map { scan.request.columns[$0] }
-        return fields.isEmpty ? nil : FirstRows(fields: fields, isDescending: isDescending, count: top.count)
     }
 
     private static func aggregate(

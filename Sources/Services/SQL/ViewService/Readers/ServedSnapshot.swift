@@ -63,6 +63,10 @@ final class ServedSnapshot: KeyedTable, SnapshotHolder {
 
     func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit] { try self.base().splits(for: request) }
 
+    func splits(for request: ScanRequest, page: PageRequest) throws(QueryError) -> [TableSplit] {
+        try self.base().splits(for: request, page: page)
+    }
+
     func makeReader(for request: ScanRequest) throws(QueryError) -> any TableReader {
         Reader(self, try self.base().makeReader(for: request))
     }
