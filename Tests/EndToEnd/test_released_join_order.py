@@ -43,6 +43,19 @@ class JoinOrder(harness.WithDirectory):
     def test_a_stream_with_reordered_joins_resumes(self):
         self.check("connected", 4)
 
+    def test_a_stream_that_avoids_a_product_below_a_computed_column_resumes(self):
+        pairs = "(SELECT c.id + 0 AS buyer, p.id + 0 AS item FROM t c, t p) pairs"
+        query = f"SELECT s.id, buyer, item FROM {pairs} JOIN t s ON s.customer = buyer AND s.product = item"
+        (self.directory / "job.sql").write_text(f"{SCRIPT.splitlines()[0]} COPY ({query}) TO 'out' (format = 'json');")
+
+        for number in [1, 2, 3]:
+            append(self.directory, number)
+            errors = released.run(self.directory, "job.sql")
+
+        rows = sorted(tuple(row.values()) for row in released.records(self.directory, "out/part-*"))
+        self.assertEqual(rows, [(1, 1, 1), (2, 1, 1), (3, 1, 2)])
+        self.assertNotRegex(errors, "changed since checkpoint|has no state for|it has no equality")
+
     def explain_flow(self, query):
         path = self.directory / "flow.fl"
         path.write_text(f"""(define-dataflow orders (source lines (distributed-files "input.jsonl" :format 'json :follow true) :time :id)

@@ -54,7 +54,8 @@ final class ReferenceEvaluator {
         case .values(let rows): return try rows.map { output(try self.values($0, outer)) }
         case .filter(let condition): return try input().filter { try self.holds(condition, $0) }
         case .project(let values): return try input().map { output(try self.values(values, $0)) }
-        case .extend: preconditionFailure("only the optimiser creates this operator")
+        case .extend(let values):
+            return try input().map { $0.merging(zip(plan.addedColumns.map(\.id), try self.values(values, $0))) { $1 } }
         case .recursion, .workingTable: preconditionFailure("the generator creates no recursive queries")
         case .transform: preconditionFailure("only a dataflow creates this operator")
         case .timeWindow: preconditionFailure("the generated queries have no time windows")

@@ -298,11 +298,34 @@ struct PlanTests {
         "SELECT a.v FROM a, plain p, cdc, log WHERE a.k = log.k AND p.k = cdc.v AND cdc.k = log.v AND p.v > a.v",
         "SELECT a.v FROM a, a later, log WHERE a.k = log.k AND later.k = log.v AND a.ts <= later.ts",
     ])
-    func `only the newest generation reorders joins to avoid a cross product`(text: String) throws {
+    func `generations from 4 on reorder joins to avoid a cross product`(text: String) throws {
         let written = try StreamScript.plan(text, generation: 3)
-        let connected = try StreamScript.plan(text, generation: StreamPlanner.connectingGeneration)
+        let connected = try [4, 5].map { try StreamScript.plan(text, generation: $0) }
 
         #expect(written.hasAvoidableProduct && written.warnings.contains { $0.code == "growing-cost" })
+        #expect(connected.flatMap(\.stages).allSatisfy { $0.historyCost == nil })
+    }
+
+    private static let link = "JOIN log ON log.k = a.k AND log.v ="
+
+    @Test(arguments: [
+        "a CROSS JOIN plain p LEFT JOIN cdc ON cdc.k = a.k \(link) p.k",
+        "a CROSS JOIN plain p LEFT JOIN cdc ON cdc.k = a.k AND cdc.v = p.v \(link) p.k",
+        "a CROSS JOIN plain p LEFT JOIN dim ON dim.k = p.k \(link) coalesce(dim.v, 0)",
+        "a CROSS JOIN plain p LEFT JOIN cdc ON cdc.k = a.k WHERE coalesce(cdc.v, 0) = p.k",
+        "a CROSS JOIN plain p LEFT JOIN cdc ON cdc.k = a.k AND cdc.v = p.k JOIN log ON log.k = cdc.k",
+        "(SELECT a.k, p.k AS j, a.v + p.v AS v FROM a, plain p) a \(link) j",
+        "(SELECT a.k + 1 AS k, 10 / p.k AS j, a.v / p.v AS v FROM a, plain p) a \(link) j",
+        "(SELECT a.k, p.k AS j FROM a, plain p WHERE a.v / p.v > 1) a \(link) j",
+        "(SELECT a.k, p.k AS j FROM a, plain p WHERE EXISTS (FROM cdc WHERE cdc.k = a.k)) a \(link) j",
+        "(SELECT a.k, p.k AS j, (SELECT max(v) FROM cdc WHERE cdc.k = a.k) FROM a, plain p) a \(link) j",
+        "(SELECT a.k, b.k AS j, a.v + b.v FROM a, b) a \(link) j",
+    ])
+    func `generation 5 removes a cross product below another operator, and generation 4 keeps it`(from: String) throws {
+        let stored = try StreamScript.plan("SELECT * FROM " + from, generation: 4)
+        let connected = try StreamScript.plan("SELECT * FROM " + from, generation: StreamPlanner.connectingGeneration)
+
+        #expect(stored.hasAvoidableProduct && stored.stages.contains { $0.historyCost != nil })
         #expect(connected.stages.allSatisfy { $0.historyCost == nil })
     }
 

@@ -79,8 +79,8 @@ package enum StreamPlanner {
     /// ``Options/generation`` on. Generation 2 has nested types where generation 1 has JSON.
     private static let generations = 1...Self.connectingGeneration
 
-    /// The first generation that reorders joins to avoid cross products.
-    package static let connectingGeneration = 4
+    /// The generation of a new stream whose joins are reordered to avoid cross products.
+    package static let connectingGeneration = 5
 
     /// Returns whether any of the plans reads an unbounded table.
     package static func isStream(_ plans: [LogicalPlan]) -> Bool {
@@ -114,8 +114,8 @@ package enum StreamPlanner {
         identifiers: PlanIdentifiers,
         options: Options = Options()
     ) throws(QueryError) -> (query: StreamQuery, results: [RootProperties]) {
-        let connects = options.generation >= Self.connectingGeneration
-        guard let rewritten = RewrittenStream(roots.map(\.plan), identifiers: identifiers, avoidsProducts: connects)
+        let generation = options.generation
+        guard let rewritten = RewrittenStream(roots.map(\.plan), identifiers: identifiers, generation: generation)
         else { throw .tooComplex }
         // Each rule changes the choice of operators, so a query that runs without it keeps its plan and state.
         var (rules, missingWatermark) = (Analyser.Rules(), QueryError?.none)

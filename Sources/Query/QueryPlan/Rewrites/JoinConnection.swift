@@ -28,15 +28,20 @@ enum JoinConnection {
     }
 
     /// Returns whether conditions include an equality between two sides, or may be the two bounds of an interval join.
-    private static func connects(_ conditions: [Expression], _ left: Set<Int>, _ right: Set<Int>) -> Bool {
-        let boundCount = conditions.count { condition in
+    static func connects(_ conditions: [Expression], _ left: Set<Int>, _ right: Set<Int>) -> Bool {
+        self.timeBoundCount(conditions, left, right) >= 2
+            || conditions.contains { $0.keyPair(left: left, right: right) != nil }
+    }
+
+    /// Returns the number of conditions that read a time from each side.
+    static func timeBoundCount(_ conditions: [Expression], _ left: Set<Int>, _ right: Set<Int>) -> Int {
+        conditions.count { condition in
             [left, right].allSatisfy { side in
                 condition.contains { part in
                     part.columnID.map(side.contains) == true && [.timestamp, .timestamptz].contains(part.type)
                 }
             }
         }
-        return boundCount >= 2 || conditions.contains { $0.keyPair(left: left, right: right) != nil }
     }
 
     private static func productCount(_ plan: LogicalPlan) -> Int {

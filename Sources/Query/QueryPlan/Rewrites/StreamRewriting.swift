@@ -14,7 +14,9 @@ package struct RewrittenStream {
     package let hasAvoidableProduct: Bool
 
     /// Rewrites bound plans, or returns nil if they are too complex.
-    package init?(_ bound: [LogicalPlan], identifiers: PlanIdentifiers, avoidsProducts: Bool = false) {
+    ///
+    /// Planner generation 4 reorders adjacent inner joins, and generation 5 also moves them across other operators.
+    package init?(_ bound: [LogicalPlan], identifiers: PlanIdentifiers, generation: Int) {
         let shared = SharedPlans(identifiers)
         let ordered = TieBreaking.rewrite(bound, identifiers: identifiers)
         var normaliser = Normaliser(ordered, shared: shared, isStream: true)
@@ -26,7 +28,8 @@ package struct RewrittenStream {
         var isChanged = false
         shared.rewrite(&plans) { plan in
             let connected = JoinConnection.rewrite(plan, isChanged: &isChanged)
-            return avoidsProducts ? connected : plan
+            let assembled = JoinAssembly.rewrite(connected, isChanged: &isChanged)
+            return generation >= 5 ? assembled : generation == 4 ? connected : plan
         }
         self.hasAvoidableProduct = isChanged
         shared.rewrite(&plans, with: MarkLowering(shared: shared).rewrite)
