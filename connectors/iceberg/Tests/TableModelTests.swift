@@ -65,6 +65,25 @@ import WireFormat
         return rows
     }
 
+    @Test func `a slow writer removes the version that it has created again`() throws {
+        try self.append([[.int64(1), .null, .null, .null]], by: "number")
+        let catalog = FolderCatalog(path: "s3://lake/t", files: TableFiles(stores: self.store), allowsMove: false)
+        let update = TableUpdate(
+            properties: [
+                "write.metadata.delete-after-commit.enabled": "true", "write.metadata.previous-versions-max": "1",
+            ],
+            removals: []
+        )
+        let stale = try catalog.table()
+        for _ in 0..<3 { _ = try catalog.commit(update, to: catalog.table()) }
+
+        let outcome = try catalog.commit(update, to: stale)
+
+        let versions = try (1...6).filter { try catalog.files.exists("s3://lake/t/metadata/v\($0).metadata.json") }
+        let isUnknown = if case .unknown = outcome { true } else { false }
+        #expect(isUnknown && versions == [4, 5])
+    }
+
     @Test(arguments: ["number, month(time)", "truncate(3, name), truncate(7, price)", "day(time), bucket(3, name)"])
     func `pruning keeps every row within the bounds`(partitioning: String) throws {
         for seed in Seeds.first(1) {

@@ -213,24 +213,38 @@ struct FolderCatalog: Catalog {
         return text.lowercased() == "true"
     }
 
+    private static func loggedVersions(_ document: JSONValue) -> Set<Int> {
+        let entries = (try? document.list("metadata-log", or: [])) ?? []
+        return Set(
+            entries.compactMap { entry in
+                if case .string(let path)? = entry["metadata-file"] { Self.version(of: path) } else { nil }
+            }
+        )
+    }
+
     /// Removes the versions that a commit has dropped from the metadata log, oldest first.
-    ///
-    /// The paths are derived from the numbers, so that a log cannot name a file outside the table.
     private func removeVersions(loggedIn old: JSONValue, before current: Int, notIn new: JSONValue) {
-        func versions(_ document: JSONValue) -> Set<Int> {
-            let entries = (try? document.list("metadata-log", or: [])) ?? []
-            return Set(
-                entries.compactMap { entry in
-                    if case .string(let path)? = entry["metadata-file"] { Self.version(of: path) } else { nil }
-                }
-            )
-        }
-        for version in versions(old).subtracting(versions(new)).sorted() where version < current {
+        for version in Self.loggedVersions(old).subtracting(Self.loggedVersions(new)).sorted() where version < current {
             // The commit has succeeded, and a file that remains is only an orphan.
-            guard let (store, key) = try? self.files.locate("\(self.folder)v\(version)\(Self.suffixes[0])"),
-                (try? store.remove(key).wait()) != nil
-            else { return }
+            guard (try? self.remove(version: version)) != nil else { return }
         }
+    }
+
+    /// Removes a version that precedes the table's metadata log, because no later commit would remove it.
+    ///
+    /// A version that is still in the log may be a successful commit on which another writer has built.
+    private func removeIfObsolete(version: Int) throws {
+        guard let table = try self.load(), Self.deletesOldVersions(table.metadata.document),
+            let current = Self.version(of: table.path), let oldest = Self.loggedVersions(table.metadata.document).min(),
+            version < min(oldest, current)
+        else { return }
+        try self.remove(version: version)
+    }
+
+    /// Derives the path from the number, so that a log cannot name a file outside the table.
+    private func remove(version: Int) throws {
+        let (store, key) = try self.files.locate("\(self.folder)v\(version)\(Self.suffixes[0])")
+        _ = try store.remove(key).wait()
     }
 
     private func publish(_ document: JSONValue, version: Int) throws(QueryError) -> CommitOutcome {
@@ -247,6 +261,7 @@ struct FolderCatalog: Catalog {
         else { return .conflict }
         // A slow writer can create a version again after others have written and removed it.
         if version == 1 || Self.deletesOldVersions(document), (try? self.isNewest(version)) != true {
+            try? self.removeIfObsolete(version: version)
             let message = "another writer has committed at the same time"
             return .unknown(QueryError("conflict", message, cause: .transient))
         }
