@@ -36,7 +36,7 @@ import Testing
             var scheduler = JobScheduler()
             scheduler.follow(self.catalog, JobOwnership(of: node, isLeader: true, managers: [node]))
             for job in scheduler.unreadJobs { scheduler.note(.streams, of: job.id) }
-            let nodes = [SlotQueue.Node(labels: NodeLabels(), slots: 1)]
+            let nodes = [SlotQueue.Node(id: ReplicaID(node: 1), labels: NodeLabels(), slots: 1)]
             let runs = runs.mapValues { JobScheduler.Run(epoch: $0, workerCount: 1) }
             let first = scheduler.decide(runs, nodes: nodes, at: .zero)
             // A job without a manager is started after a pause.

@@ -7,7 +7,7 @@ import Testing
 /// The decisions of a node to start and end runs.
 @Suite struct JobSchedulerTests {
     private static let node = ReplicaID(node: 1)
-    private static let nodes = [SlotQueue.Node(labels: NodeLabels(), slots: 2)]
+    private static let nodes = [SlotQueue.Node(id: ReplicaID(node: 1), labels: NodeLabels(), slots: 2)]
     private static let run = JobScheduler.Run(epoch: nil, workerCount: nil)
 
     /// Returns the scheduler of a leader node that treats every submitted job as a batch job.
@@ -59,6 +59,21 @@ import Testing
 
         #expect(refused.beginning.isEmpty && reason?.contains("memory") == true)
         #expect(scheduler.decide([:], nodes: Self.nodes, at: .zero).beginning.map(\.id) == [1])
+    }
+
+    @Test(arguments: [0, 1, 2])
+    func `a stream uses only the memory of the nodes with its labels`(spareWorkers: Int) throws {
+        var program = JobSubmission(name: "a.fl", source: [])
+        program.labels = try NodeLabels(["disk=ssd"])
+        let labelled = SlotQueue.Node(id: ReplicaID(node: 2), labels: program.labels, slots: 2)
+        var scheduler = Self.scheduler(.submit(program), .submit(program))
+        for job: UInt64 in [1, 2] { scheduler.note(.streams, of: job) }
+        scheduler.note(spareWorkers: 10, of: Self.node)
+        scheduler.note(spareWorkers: spareWorkers, of: labelled.id)
+
+        let decision = scheduler.decide([:], nodes: Self.nodes + [labelled], at: .zero)
+
+        #expect(decision.beginning.count == spareWorkers)
     }
 
     @Test func `a run that ends immediately is not restarted within a second`() {

@@ -16,7 +16,7 @@ import Testing
     }
 
     private static func node(_ labels: [String] = [], slots: Int? = 2) throws -> SlotQueue.Node {
-        SlotQueue.Node(labels: try NodeLabels(labels), slots: slots)
+        SlotQueue.Node(id: ReplicaID(node: 1), labels: try NodeLabels(labels), slots: slots)
     }
 
     private static func admitted(

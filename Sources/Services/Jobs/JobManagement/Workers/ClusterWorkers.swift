@@ -112,7 +112,7 @@ final class ClusterWorkers: Sendable {
         self.state.withLock { state in
             state.nodes.map { node in
                 let count = state.slots[node.id].map { $0 ?? ClusterConfiguration.slotStandardCount }
-                return SlotQueue.Node(labels: node.labels, slots: count)
+                return SlotQueue.Node(id: node.id, labels: node.labels, slots: count)
             }
         }
     }
@@ -124,7 +124,7 @@ final class ClusterWorkers: Sendable {
         let nodes = self.state.withLock { state in
             state.nodes.meeting(needs).map { node in
                 let count = (state.slots[node.id] ?? nil) ?? ClusterConfiguration.slotStandardCount
-                return SlotQueue.Node(labels: node.labels, slots: count)
+                return SlotQueue.Node(id: node.id, labels: node.labels, slots: count)
             }
         }
         return SlotQueue.workerCount(wanted: wanted, labels: needs.labels, nodes: nodes)

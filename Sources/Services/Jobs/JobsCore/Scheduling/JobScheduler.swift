@@ -1,3 +1,4 @@
+internal import ClusterCore
 package import CoreTypes
 
 /// A pure state machine that decides which jobs a node starts and stops.
@@ -153,43 +154,47 @@ package struct JobScheduler: Sendable {
         decision.beginning = self.fittingInMemory(
             verdict.beginning.filter { self.startedAt[$0.id] == nil },
             running: open.filter { !ids.contains($0.id) && ($0.state == .running || runs[$0.id] != nil) },
-            nodes.count
+            nodes
         )
         for job in decision.beginning { self.startedAt[job.id] = now }
         self.contents = self.contents.filter { self.known?.catalog[$0.key]?.state.isTerminal == false }
         return decision
     }
 
-    /// Returns the jobs that may start, and gives the others the reason that the nodes' memory is in use.
+    /// Returns the jobs that may start, and gives the others the reason that the memory of their nodes is in use.
     private mutating func fittingInMemory(
         _ jobs: [JobCatalog.Job],
         running: [JobCatalog.Job],
-        _ nodeCount: Int
+        _ nodes: [SlotQueue.Node]
     ) -> [JobCatalog.Job] {
         self.awaitsMemory = false
-        guard nodeCount > 0, self.spareWorkers.count >= nodeCount else { return jobs }
         guard !jobs.isEmpty else { return [] }
         // The later job of a view refreshes or replaces it, after which only one of the two remains.
         let views = Dictionary(grouping: (self.catalog?.jobs ?? []).filter(\.program.holdsView), by: \.program.viewName)
         let (successors, contents) = (Set(views.values.flatMap { $0.dropFirst().map(\.id) }), self.contents)
         let isTemporary = { (job: JobCatalog.Job) in contents[job.id] == .batchJobs || successors.contains(job.id) }
-        var hasTemporaryJob = running.contains(where: isTemporary)
+        let eligibleNodes = { (job: JobCatalog.Job) -> [ReplicaID] in
+            nodes.filter { $0.labels.contains(job.program.labels) }.map(\.id)
+        }
+        var nodesOfTemporaryJobs = Set(running.filter(isTemporary).flatMap(eligibleNodes))
         return jobs.filter { job in
-            let demand = SlotQueue.Demand(of: job, self.contents[job.id] ?? .batchJobs, nodeCount: nodeCount)
+            let eligible = eligibleNodes(job)
+            let demand = SlotQueue.Demand(of: job, self.contents[job.id] ?? .batchJobs, nodeCount: eligible.count)
             // Streams do not end, so they must not hold up all batch jobs and refreshes.
-            let isAlone = isTemporary(job) && !hasTemporaryJob
-            guard !demand.waits || isAlone || self.spareWorkers.values.contains(where: { $0 > 0 }) else {
+            let isAlone = isTemporary(job) && nodesOfTemporaryJobs.isDisjoint(with: eligible)
+            // A node that does not report its memory is assumed to have enough.
+            let fits = eligible.isEmpty || eligible.contains { self.spareWorkers[$0] ?? .max > 0 }
+            guard !demand.waits || isAlone || fits else {
                 self.waiting[job.id] =
                     "is waiting for other jobs to end: they hold the memory of the nodes, as 'weir nodes --memory' "
                     + "shows; cancel one, or start a node with more --memory"
                 self.awaitsMemory = true
                 return false
             }
-            if isTemporary(job) { hasTemporaryJob = true }
+            if isTemporary(job) { nodesOfTemporaryJobs.formUnion(eligible) }
             for _ in 0..<demand.slots {
-                guard let node = self.spareWorkers.max(by: { ($0.value, $0.key) < ($1.value, $1.key) })?.key else {
-                    break
-                }
+                let spare: [(Int, ReplicaID)] = eligible.map { (self.spareWorkers[$0] ?? .max, $0) }
+                guard let (_, node) = spare.max(by: { $0 < $1 }) else { break }
                 self.spareWorkers[node]? -= 1
             }
             return true

@@ -1,14 +1,17 @@
 package import ClusterCore
+package import CoreTypes
 
 extension SlotQueue {
     /// A node that runs workers.
     package struct Node: Hashable, Sendable {
+        let id: ReplicaID
         package let labels: NodeLabels
 
         /// The number of slots, or nil until the node has reported it.
         package let slots: Int?
 
-        package init(labels: NodeLabels, slots: Int?) {
+        package init(id: ReplicaID, labels: NodeLabels, slots: Int?) {
+            self.id = id
             self.labels = labels
             self.slots = slots
         }
