@@ -187,15 +187,18 @@ extension StreamingOptions {
         return manifests
     }
 
+    /// Returns the manifest from which a stream starts, which may lack its settled splits.
     private func startingManifest(
         of name: String,
         _ settings: RunSettings
     ) throws(ConnectorError) -> CheckpointManifest? {
         let options = try self.options(of: name, settings)
         // Skip unreadable checkpoints here, because the run reports them later.
-        if options.resumes, let store = options.store {
+        if options.resumes, let directory = options.stateDirectory {
+            // A cluster's store sets a damaged blob aside when it reads it, and the run would then find it missing.
+            let store = DiskCheckpointStore(disk: LocalDisk(), directory: directory)
             for number in ((try? store.list())?.numbers ?? []).reversed() {
-                if let manifest = try? store.manifest(number) { return manifest }
+                if let manifest = try? store.storedManifest(number) { return manifest }
             }
         }
         return options.beginning.flatMap { store, number in try? store.manifest(number) }
