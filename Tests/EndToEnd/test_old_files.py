@@ -87,3 +87,35 @@ class OldFiles(harness.WithDirectory):
         with pgwire.Connection(next(node for node in cluster if node is not victim).sql_port) as sql:
             sql.run("REFRESH MATERIALIZED VIEW m")
             self.assertEqual(sql.value("TABLE m"), "101")
+
+    def start_view(self, file_count):
+        self.add(range(file_count))
+        (node,) = nodes.start_cluster(WEIR, self.folder / "cluster", 1, nodes.SQL)
+        self.addCleanup(node.stop)
+        sql = self.enterContext(pgwire.Connection(node.sql_port))
+        sql.run(TABLE.format(self.folder / "in") + "CREATE MATERIALIZED VIEW m AS SELECT count(*) AS n FROM t")
+        return node, sql
+
+    def test_a_refresh_includes_a_write_without_a_notification(self):
+        _, sql = self.start_view(130)
+        # Each refresh waits for a new scan, so the files become dormant during the first rounds.
+        for number in range(8):
+            link = self.folder / f"link{number}"
+            link.hardlink_to(self.folder / f"in/file{number}x.jsonl")
+            with link.open("a") as output:
+                output.write('{"id": -1}\n')
+            sql.run("REFRESH MATERIALIZED VIEW m")
+            self.assertEqual(sql.value("TABLE m"), str(131 + number))
+
+    def test_a_node_reports_a_damaged_blob_of_splits_as_damaged(self):
+        node, _ = self.start_view(70)
+        (worker,) = nodes.workers_of([node])
+        os.kill(worker, signal.SIGSTOP)
+        name = next(line.split()[4] for line in self.newest().splitlines() if line.startswith("blob (splits)"))
+        (blob,) = node.directory.glob(f"streams/*/*/blobs/{name}")
+        content = blob.read_bytes()
+        blob.write_bytes(content[:500] + bytes([content[500] ^ 1]) + content[501:])
+        os.kill(worker, signal.SIGKILL)
+        log = pathlib.Path(f"{node.directory}.log")
+        nodes.wait_until(lambda: name in log.read_text(), "the blob is reported")
+        self.assertIn(f"{name}': the checksum of a frame does not match", log.read_text())

@@ -3,6 +3,8 @@ import Foundation
 import SeedKit
 import Testing
 
+@testable import FilesConnector
+
 @Suite struct DormantFileTests {
     private let directory = TemporaryDirectory()
 
@@ -96,6 +98,57 @@ import Testing
         try self.append("appended", to: "elsewhere")
 
         #expect(try run.read(after: 61_000) == ["appended"])
+    }
+
+    @Test func `a refresh finds a write without an event in a single complete scan`() throws {
+        let run = try self.settledRun()
+        let path = self.directory.file("in/a/logs/f3x.txt")
+        try FileManager.default.linkItem(atPath: path, toPath: self.directory.file("elsewhere"))
+        try self.append("appended", to: "elsewhere")
+        try #require(try run.read(after: 500).isEmpty)
+
+        run.files.requestCompleteScan()
+
+        #expect(try run.read(after: 500) == ["appended"])
+        #expect(try run.read(after: 500).isEmpty && run.examinedCount == 1)
+    }
+
+    @Test func `the search for a removed file leaves the others dormant`() throws {
+        let run = try self.settledRun()
+
+        try FileManager.default.removeItem(atPath: self.directory.file("in/a/logs/f3x.txt"))
+
+        for _ in 0..<20 { #expect(try run.read(after: 500).isEmpty && run.examinedCount <= 1) }
+        #expect(run.examinedCount == 0)
+    }
+
+    @Test func `the fallback to complete scans is logged once, and is not a warning`() throws {
+        let run = try self.settledRun()
+        let path: [CChar] =
+            self.directory.file("in/a/logs/x").utf8CString.dropLast() + [CChar(truncatingIfNeeded: 0xFF), 0]
+        close(unsafe creat(path, 0o600))
+        defer { _ = unsafe unlink(path) }
+
+        for _ in 0..<3 { _ = try run.read(after: 61_000) }
+
+        #expect(run.environment.advice.map { $0.hasSuffix("not valid UTF-8; rename it") } == [true])
+        #expect(run.environment.warnings.isEmpty)
+    }
+
+    @Test func `a pool grants no more inotify permits than its limit`() {
+        let pool = "weir-test-\(UUID())"
+
+        let permits = (0..<3).map { _ in InotifyPermit(pool: pool, limit: 2) }
+
+        #expect(permits.map { $0 != nil } == [true, true, false])
+    }
+
+    @Test func `half of the user's inotify instances are left to other programs`() throws {
+        let file = try #require(FileHandle(forReadingAtPath: "/proc/sys/fs/inotify/max_user_instances"))
+
+        let text = String(decoding: try file.read(upToCount: 32)?.dropLast() ?? Data(), as: UTF8.self)
+
+        #expect(InotifyPermit.limit == Int(text).map { $0 / 2 })
     }
 
     @Test func `a write is read although the queue of events has overflowed`() throws {

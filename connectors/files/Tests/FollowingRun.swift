@@ -8,6 +8,7 @@ import Synchronization
 final class FollowingEnvironment: Sendable {
     private let milliseconds = Mutex<Int64>(0)
     private let logged = Mutex<[String]>([])
+    private let advised = Mutex<[String]>([])
     private let reported = Mutex<[String]>([])
     private let epoch: Int64
     let rotates: Bool?
@@ -25,6 +26,7 @@ final class FollowingEnvironment: Sendable {
     var now: Int64 { self.milliseconds.withLock { $0 } }
     var wallTime: Int64 { (self.epoch * 1_000 + self.now) * 1_000_000 }
     var warnings: [String] { self.logged.withLock { $0 } }
+    var advice: [String] { self.advised.withLock { $0 } }
     var replacements: [String] { self.reported.withLock { $0 } }
 
     func pass(_ milliseconds: Int64) { self.milliseconds.withLock { $0 += milliseconds } }
@@ -40,7 +42,10 @@ final class FollowingEnvironment: Sendable {
             watchedMinimum: self.watchedMinimum,
             clock: FollowedFiles.Clock(now: { self.now }, wallTime: { self.wallTime })
         )
-        files.setLog { warning in self.logged.withLock { $0.append(warning) } }
+        files.setLog(
+            { warning in self.logged.withLock { $0.append(warning) } },
+            advice: { text in self.advised.withLock { $0.append(text) } }
+        )
         files.setReport { text in self.reported.withLock { $0.append(text) } }
         return files
     }
@@ -50,7 +55,7 @@ final class FollowingEnvironment: Sendable {
 final class FollowingRun {
     let environment: FollowingEnvironment
     let reader: FollowingReader
-    private let files: FollowedFiles
+    let files: FollowedFiles
     private let block: MessageBlock
     private let restored: [StreamSplit]
     private(set) var splits: [StreamSplit] = []

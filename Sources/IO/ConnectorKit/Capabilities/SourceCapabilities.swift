@@ -56,7 +56,8 @@ package struct SourceCapabilities: Sendable {
 
     /// Sets a view's freshness before any reader is created, and later reports whether it has long had no input.
     ///
-    /// Unless the view is resting, the source also checks the end of its input immediately.
+    /// Unless the view is resting, the source also checks the end of its input immediately. A source that follows files
+    /// also receives a freshness of zero once for each refresh, which must not rely on notifications.
     package var pace: (@Sendable (_ freshnessMilliseconds: Int64, _ isResting: Bool) -> Void)?
 
     /// Releases the records before the positions of the final checkpoint, after the readers have closed.

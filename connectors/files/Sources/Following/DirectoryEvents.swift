@@ -12,6 +12,7 @@ final class DirectoryEvents {
     }
 
     private let descriptor: Int32
+    private let permit: InotifyPermit
     private var buffer = [UInt8](repeating: 0, count: 16 << 10)
 
     /// The number of reads after which the events count as lost, so that a busy writer cannot prolong a scan.
@@ -22,22 +23,30 @@ final class DirectoryEvents {
         IN_MOVE_SELF, IN_ONLYDIR, IN_EXCL_UNLINK,
     ].reduce(0) { (mask: UInt32, flag: Int32) in mask | UInt32(flag) }
 
-    /// Returns nil if the user or the process has no instance left.
-    init?() {
+    init() throws(WatchFailure) {
+        guard let permit = InotifyPermit() else { throw .instances }
         let descriptor = inotify_init1(O_NONBLOCK | O_CLOEXEC)
-        guard descriptor >= 0 else { return nil }
-        self.descriptor = descriptor
+        guard descriptor >= 0 else { throw .instances }
+        (self.descriptor, self.permit) = (descriptor, permit)
     }
 
     deinit { close(self.descriptor) }
 
-    /// Watches a directory, or returns nil if that fails or another machine could change it.
-    func watch(_ path: String) -> Int32? {
-        let watch: Int32 = unsafe PathCalls.pass(path, failure: -1) { path in
-            guard unsafe weir_is_local_file_system(path) != 0 else { return -1 }
-            return unsafe inotify_add_watch(self.descriptor, path, Self.mask)
+    /// Watches a directory, and throws if that fails or another machine could change it.
+    func watch(_ path: String) throws(WatchFailure) -> Int32 {
+        var failure = WatchFailure.transient
+        let watch: Int32 = unsafe PathCalls.pass(path, failure: -1) { name in
+            errno = 0
+            guard unsafe weir_is_local_file_system(name) != 0 else {
+                if errno == 0 { failure = .fileSystem(directory: path) }
+                return -1
+            }
+            let watch = unsafe inotify_add_watch(self.descriptor, name, Self.mask)
+            if watch < 0, errno == ENOSPC { failure = .watches }
+            return watch
         }
-        return watch < 0 ? nil : watch
+        guard watch >= 0 else { throw failure }
+        return watch
     }
 
     func remove(_ watch: Int32) { inotify_rm_watch(self.descriptor, watch) }

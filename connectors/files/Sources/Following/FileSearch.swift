@@ -19,6 +19,9 @@ struct FileSearch {
     private var fileCount = 0
     private var auditAt = Int64.min
 
+    /// The last reason why the directories could not be watched.
+    private(set) var watchFailure: WatchFailure?
+
     /// The matching paths that are not dormant, or nil if the next search must be complete.
     var polled: Set<String>?
 
@@ -26,8 +29,10 @@ struct FileSearch {
         (self.patterns, self.isRecursive, self.watchedMinimum) = (patterns, isRecursive, watchedMinimum)
     }
 
-    /// Returns whether the next search is complete only because its interval has passed.
+    /// Returns whether the next search is complete only because its interval has passed or it was requested.
     func isAudit(now: Int64) -> Bool { self.tree != nil && self.polled != nil && now >= self.auditAt }
+
+    mutating func requestAudit() { if self.tree != nil { self.auditAt = .min } }
 
     mutating func scan(now: Int64, wallTime: Int64, createsSplits: Bool) throws(ConnectorError) -> FileTracker.Scan {
         let (files, changed) = try self.search(now: now)
@@ -48,10 +53,16 @@ struct FileSearch {
             return (found.files, found.changed)
         }
         if self.tree != nil || self.fileCount >= self.watchedMinimum && now >= self.auditAt {
-            self.tree = self.tree ?? DirectoryEvents().map(WatchedTree.init)
+            do { if self.tree == nil { self.tree = WatchedTree(try DirectoryEvents()) } } catch {
+                self.watchFailure = error
+            }
             self.auditAt = now + Self.auditMilliseconds + Int64(self.fileCount)
         }
-        defer { if self.tree?.isUsable == false { self.tree = nil } }
+        defer {
+            if let failure = self.tree?.failure {
+                (self.tree, self.watchFailure) = (nil, failure == .transient ? nil : failure)
+            }
+        }
         let files: [FileFinder.File]
         if let tree {
             files = try tree.searchAll(self.patterns, isRecursive: self.isRecursive)

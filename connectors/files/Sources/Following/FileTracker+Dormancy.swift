@@ -1,8 +1,5 @@
 /// The rules by which scans skip the files that have nothing left to decide, until their paths change.
 extension FileTracker {
-    /// Whether a scan may omit the dormant files, which the search for lost content must tell from unmatched ones.
-    var acceptsPartialScan: Bool { !self.dormant.isEmpty && !self.awake.contains { self.files[$0].isSought } }
-
     func isDormant(_ file: DiskFile) -> Bool { self.dormant[file.path].flatMap { self.files[$0].file?.id } == file.id }
 
     mutating func wakeFiles(_ scan: Scan) {

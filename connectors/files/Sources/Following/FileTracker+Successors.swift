@@ -160,20 +160,25 @@ extension FileTracker {
     /// immediate subdirectories.
     private func nearbyFiles(of seeking: [Int], _ scan: Scan, _ disk: some FileInspector) -> [Candidate] {
         let matched = Set(scan.matched.map(\.path))
+        // A partial scan omits the dormant files, all of which match a pattern.
+        let isUnmatched = { (path: String) -> Bool in self.dormant[path] == nil && !matched.contains(path) }
         let homes = Set(seeking.map { self.files[$0].record.home })
         var paths: Set<String> = []
         var directories = Set(seeking.map { PathParts(self.files[$0].record.location).directory })
         for home in homes {
             directories.formUnion(self.directories(ofLog: home, disk))
-            paths.formUnion(self.rotatedPaths(ofLog: home, disk).filter { !matched.contains($0) })
+            paths.formUnion(self.rotatedPaths(ofLog: home, disk).filter(isUnmatched))
         }
         for directory in directories {
-            let entries = disk.names(in: directory).lazy.map { directory + $0 }.filter { !matched.contains($0) }
-            let examined = Array(entries.prefix(Self.entryLimit))
+            var examined: [String] = []
+            for name in disk.names(in: directory) {
+                guard examined.count < Self.entryLimit else { break }
+                if case let path = directory + name, isUnmatched(path) { examined.append(path) }
+            }
             paths.formUnion(examined)
             for subdirectory in examined.filter(disk.isDirectory).prefix(Self.subdirectoryLimit) {
                 let names = disk.names(in: subdirectory + "/").suffix(Self.entryLimit)
-                paths.formUnion(names.map { subdirectory + "/" + $0 }.filter { !matched.contains($0) })
+                paths.formUnion(names.map { subdirectory + "/" + $0 }.filter(isUnmatched))
             }
         }
         let earliest = seeking.map { self.earliestCopyTime(of: $0) }.min() ?? .min

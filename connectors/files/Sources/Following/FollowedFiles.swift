@@ -49,6 +49,7 @@ final class FollowedFiles: Sendable {
         /// The queued inputs, which are applied by the next thread that acquires the tracker.
         var inputs: [FileTracker.Input] = []
         var isScanRequested = false
+        var needsCompleteScan = false
         var createsSplits = false
 
         /// The number of files already reported as new splits.
@@ -57,6 +58,9 @@ final class FollowedFiles: Sendable {
         /// The number of splits that the readers of this process have received.
         var assignedCount = 0
         var log: (@Sendable (String) -> Void)?
+
+        /// The log for messages that do not degrade the health of the stream.
+        var advice: (@Sendable (String) -> Void)?
         var report: (@Sendable (String) -> Void)?
         var unloggedWarning: String?
 
@@ -68,6 +72,7 @@ final class FollowedFiles: Sendable {
         var tracker: FileTracker
         var search: FileSearch
         var dueAt = Int64.min
+        var hasLoggedFallback = false
         var unsettled: [Int64] = []
         var settledAt: Int64?
 
@@ -175,7 +180,17 @@ final class FollowedFiles: Sendable {
 
     // MARK: Warnings
 
-    func setLog(_ log: @escaping @Sendable (String) -> Void) { self.shared.withLock { $0.log = log } }
+    func setLog(_ log: @escaping @Sendable (String) -> Void, advice: (@Sendable (String) -> Void)?) {
+        self.shared.withLock { ($0.log, $0.advice) = (log, advice) }
+    }
+
+    private func logFallback(of scanner: inout Scanner) {
+        guard !scanner.hasLoggedFallback, let failure = scanner.search.watchFailure,
+            let advice = self.shared.withLock({ $0.advice })
+        else { return }
+        scanner.hasLoggedFallback = true
+        advice("every scan of '\(scanner.tracker.configuration.summary)' examines all its files, because \(failure)")
+    }
 
     func setReport(_ report: @escaping @Sendable (String) -> Void) {
         let earlier = self.shared.withLock { shared in
@@ -214,6 +229,9 @@ final class FollowedFiles: Sendable {
 
     // MARK: Scans
 
+    /// Makes the next scan that starts examine all files, so that it also finds the changes without an event.
+    func requestCompleteScan() { self.shared.withLock { $0.needsCompleteScan = true } }
+
     /// Scans the disk, unless the last scan is recent or another thread is scanning.
     ///
     /// Throws if a directory or a matched file cannot be read.
@@ -234,7 +252,7 @@ final class FollowedFiles: Sendable {
         }
         var disk = DiskInspector(held: previous, encoding: self.encoding)
         let earlier = inputs.flatMap { scanner.tracker.step($0, disk: disk) }
-        if !scanner.tracker.acceptsPartialScan { scanner.search.polled = nil }
+        if self.shared.withLock({ exchange(&$0.needsCompleteScan, with: false) }) { scanner.search.requestAudit() }
         let isAudit = scanner.search.isAudit(now: now)
         var scan = try scanner.search.scan(now: now, wallTime: self.clock.wallTime(), createsSplits: createsSplits)
         let listedAt = self.clock.now()
@@ -256,6 +274,7 @@ final class FollowedFiles: Sendable {
             }
         }
         self.warn(warnings)
+        self.logFallback(of: &scanner)
         if scan.checksEdits { self.report(edits: edits) }
         if !scanner.tracker.dormant.isEmpty {
             scanner.search.polled = Set(scan.matched.filter { !scanner.tracker.isDormant($0) }.map(\.path))

@@ -35,6 +35,7 @@ struct FollowingSource: StreamSource, CapableSource {
     var sourceCapabilities: SourceCapabilities {
         .init {
             ($0.followsFiles, $0.logWarnings, $0.reportReplacements) = (true, self.logWarnings, self.reportReplacements)
+            $0.pace = { freshness, _ in if freshness == 0 { self.files.requestCompleteScan() } }
         }
     }
 
@@ -44,7 +45,9 @@ struct FollowingSource: StreamSource, CapableSource {
 
     func recall(_ splits: [StreamSplit]) { self.files.recall(splits, isRead: false) }
 
-    func logWarnings(to log: @escaping @Sendable (String) -> Void) { self.files.setLog(log) }
+    func logWarnings(to log: @escaping @Sendable (String) -> Void) {
+        self.files.setLog(log, advice: ConnectorCaller.current?.warn)
+    }
 
     func reportReplacements(to report: @escaping @Sendable (String) -> Void) { self.files.setReport(report) }
 

@@ -27,8 +27,8 @@ final class WatchedTree {
     /// Whether the listings may be wrong until the next complete search.
     private var isStale = true
 
-    /// Whether every directory could be watched.
-    private(set) var isUsable = true
+    /// The reason why a directory could not be watched, which makes the tree unusable.
+    private(set) var failure: WatchFailure?
 
     init(_ events: DirectoryEvents) { self.events = events }
 
@@ -79,7 +79,7 @@ final class WatchedTree {
 
     /// Returns the entries that the current search examines in a directory, or nil if it has to be listed.
     func visit(_ directory: String) -> [String]? {
-        guard self.isUsable else { return nil }
+        guard self.failure == nil else { return nil }
         let (path, prefix) = (directory.isEmpty ? "." : directory, FileFinder.join(directory, ""))
         let key = prefix.hasPrefix("./") ? String(prefix.dropFirst(2)) : prefix
         let status = (try? FileStatus(of: path)).flatMap { $0.kind == .directory ? $0 : nil }
@@ -92,14 +92,23 @@ final class WatchedTree {
         }
         guard let status else { return nil }
         if let known, known.identity == status.identity { return known.names }
-        // The watch precedes the listing, so that no change falls between the two.
-        guard known == nil, self.directories.count < Self.directoryLimit, let watch = self.events.watch(path),
-            let listing = try? DirectoryListing(of: path), listing.nonUTF8Names.isEmpty
-        else {
-            self.isUsable = false
+        do throws(WatchFailure) {
+            guard known == nil else { throw .transient }
+            return try self.add(path, as: key, identity: status.identity)
+        } catch {
+            self.failure = error
             return nil
         }
-        self.directories[key] = Directory(identity: status.identity, names: listing.names)
+    }
+
+    /// Watches a directory, and returns its entries.
+    private func add(_ path: String, as key: String, identity: FileIdentity?) throws(WatchFailure) -> [String] {
+        guard self.directories.count < Self.directoryLimit else { throw .directories(limit: Self.directoryLimit) }
+        // The watch precedes the listing, so that no change falls between the two.
+        let watch = try self.events.watch(path)
+        guard let listing = try? DirectoryListing(of: path) else { throw .transient }
+        guard listing.nonUTF8Names.isEmpty else { throw .invalidName(directory: path) }
+        self.directories[key] = Directory(identity: identity, names: listing.names)
         self.watches[watch, default: []].append(key)
         self.links.formUnion(listing.possibleLinks.map { key + $0 })
         return listing.names

@@ -17,6 +17,9 @@ struct SplitDiscovery {
     /// The latest listing of each source, which is kept to detect a name that two sources use.
     private var listings: [Int: [FoundSplit]] = [:]
 
+    /// The last `staleAt` for which the followed files were asked for a complete scan.
+    private var rescannedFor: Int64?
+
     /// Returns whether every streaming source has completed a listing that started after the given time.
     func hasListed(_ job: StreamJob, after time: Int64) -> Bool {
         job.endpoints.sources.parts.enumerated().allSatisfy { index, part in
@@ -26,9 +29,15 @@ struct SplitDiscovery {
 
     /// Starts the listings that are due, and returns the splits of those that have finished.
     ///
-    /// Listings that started no later than `staleAt` are repeated immediately.
+    /// Listings that started no later than `staleAt` are repeated immediately, and the next scan of followed files is
+    /// complete.
     mutating func poll(_ job: StreamJob, now: Int64, staleAt: Int64? = nil) throws(ConnectorError) -> [FoundSplit] {
         let sources = job.endpoints.sources
+        if staleAt != nil, exchange(&self.rescannedFor, with: staleAt) != staleAt {
+            for part in sources.parts where part.source.capabilities.followsFiles {
+                part.source.capabilities.pace?(0, false)
+            }
+        }
         var found: [Int: [FoundSplit]] = [:]
         for (index, part) in sources.parts.enumerated() {
             if let result = self.calls[index]?.result {
