@@ -61,6 +61,45 @@ class NodeMemory(WithCluster):
         self.assertEqual(self.sql.query("SELECT k, n FROM m WHERE k > 6998 ORDER BY k LIMIT 2"), [("6999", "1"), ("7000", "2")])
         self.until(lambda: anonymous_bytes(self.alive().process.pid) < 192 * MIB, "the node is within its budget")
 
+    def test_a_view_of_wide_rows_stays_within_the_budget(self):
+        self.start("--memory", "256MiB")
+        samples, is_done = [], threading.Event()
+        self.addCleanup(is_done.set)
+        threading.Thread(target=lambda: samples.extend(
+            anonymous_bytes(self.nodes[0].process.pid) for _ in iter(lambda: is_done.wait(0.05), True))).start()
+        self.input.append("a", range(200))
+        self.sql.run(self.input.declaration("a") + "CREATE MATERIALIZED VIEW m AS SELECT k, repeat('x', 50000) || k AS t FROM a")
+
+        for start in range(200, 3600, 200):
+            self.input.append("a", range(start, start + 200))
+            self.sql.run("REFRESH MATERIALIZED VIEW m")
+
+        self.assertEqual(self.sql.value("SELECT count(*) FROM m"), "3600")
+        self.assertEqual(self.sql.value("SELECT right(t, 5) FROM m WHERE k = 2047"), "x2047")
+        self.assertLess(max(samples) // MIB, 256)
+
+    def test_a_view_is_restored_during_and_after_a_merge_in_steps(self):
+        self.start()
+        self.input.append("a", range(30_000))
+        self.sql.run(self.input.declaration("a") + "CREATE MATERIALIZED VIEW m AS SELECT k, repeat('x', 400) || k AS t FROM a")
+        count, restored = 30_000, set()
+
+        while len(restored) < 2:
+            self.assertLess(count, 80_000, "a merge has several steps")
+            self.input.append("a", range(count, count + 1000))
+            count += 1000
+            self.sql.run("REFRESH MATERIALIZED VIEW m")
+            self.assertEqual(self.sql.value("SELECT count(*) FROM m"), str(count))
+            manifest = max(self.folder.glob("**/checkpoint-*/manifest"), key=lambda path: int(path.parent.name.split("-")[1])).read_bytes()
+            if b"view-2" in manifest and (has_draft := b"draft-" in manifest) not in restored:
+                restored.add(has_draft)
+                self.alive().kill()
+                self.nodes[0].start()
+                self.sql = self.connect()
+        self.sql.run("REFRESH MATERIALIZED VIEW m")
+
+        self.assertEqual(self.sql.value("SELECT sum(right(t, -400)::int) FROM m"), str(sum(range(count))))
+
     def test_a_view_that_cannot_spill_is_refused_and_others_are_read(self):
         spill = self.directory / "spill"
         self.start("--sql-memory", "32MiB")

@@ -54,6 +54,7 @@ private final class FakeDisk: RunDisk {
 
         func write(_ bytes: Bytes, at offset: Int) throws(QueryError) {
             guard !self.disk.isFull.load(ordering: .relaxed) else { throw QueryError("disk-full", "the disk is full") }
+            self.disk.largestWriteBytes.max(bytes.count, ordering: .relaxed)
             precondition(offset + bytes.count <= self.buffer.byteCount)
             unsafe (self.buffer.base + offset).copyMemory(from: bytes.base, byteCount: bytes.count)
         }
@@ -62,6 +63,7 @@ private final class FakeDisk: RunDisk {
     }
 
     let isFull = Atomic(false)
+    let largestWriteBytes = Atomic(0)
 
     func makeFile(capacity: Int) -> any RunFile { File(capacity, self) }
     func noteRead(_ byteCount: Int) {}
@@ -94,10 +96,17 @@ private func apply(_ difference: ViewDifference, to rows: inout Multiset) {
     #expect(signs == signs.sorted() && !signs.contains(0))
 }
 
-private func makeWriter(key: [Int], limitBytes: Int64 = 1 << 30, in space: RunSpace = RunSpace()) throws -> ViewWriter {
+private func makeWriter(
+    key: [Int],
+    limitBytes: Int64 = 1 << 30,
+    in space: RunSpace = RunSpace(),
+    format: ViewFormat = .divided
+) throws -> ViewWriter {
     try ViewWriter(
         ViewLayout(fields.map(\.type.storage), key: key),
         in: space,
+        format: format,
+        stepBytesMinimum: 100 << 10,
         limitBytes: limitBytes,
         error: .cancelled
     )
@@ -125,6 +134,40 @@ private struct ModelRun {
     var chunks: [String: [[UInt8]]] = [:]
     var loaded: ViewSnapshot?
     var subscribed = Multiset()
+
+    /// The number of rows that the reader decoded for the last checkpoint.
+    var decodedCount = 0
+
+    var hasDraft: Bool { self.committed.pieces.contains { $0.name.hasPrefix("draft") } }
+
+    mutating func insert(_ numbers: some Sequence<Int64>, weight: Int64 = 1, textBytes: Int = 0) throws {
+        let text = Scalar.bytes([UInt8](repeating: 120, count: textBytes))
+        let rows: [[Scalar]] = numbers.map {
+            [.null, $0 % 7 == 0 ? .text("the row number \($0)") : text, .int64($0), .null, .null]
+        }
+        for row in rows {
+            let count = self.model[row, default: 0] + weight
+            self.model[row] = count == 0 ? nil : count
+        }
+        self.inserted += rows
+        for start in stride(from: 0, to: rows.count, by: ColumnBatch.rowLimit) {
+            try self.writer.add(batch(rows[start...].prefix(ColumnBatch.rowLimit).map { ($0, weight) }))
+        }
+    }
+
+    /// Stores runs that a few more rows cause to be merged in steps; a large base is not one of the inputs.
+    mutating func prepareMerge(baseCount: Int64) throws {
+        try self.insert(0..<baseCount)
+        try self.checkpoint(1, isStored: true)
+        try self.insert(stride(from: 0, to: 12_000, by: 2), weight: -1)
+        try self.checkpoint(2, isStored: true)
+        try self.insert(stride(from: 1, to: 10_400, by: 4), weight: 2)
+        try self.checkpoint(3, isStored: true)
+        try self.insert(stride(from: 0, to: 11_500, by: 10), weight: 2)
+        try self.checkpoint(4, isStored: true)
+        try self.insert(stride(from: 1, to: 10_800, by: 20), weight: -1)
+        try self.checkpoint(5, isStored: true)
+    }
 
     mutating func pick<Value>(_ values: [Value]) -> Value { values[Int(self.random.next() % UInt64(values.count))] }
 
@@ -161,13 +204,15 @@ private struct ModelRun {
         }
         self.committed = (pieces, self.model)
         let (layout, old) = (self.writer.snapshot.layout, self.loaded)
-        let runs = try ids.dropFirst().map { id in
-            if let old, let index = old.runIDs.firstIndex(of: id) { return old.runs[index] }
+        var (runs, decoded) = (StoredRuns(), [String: ViewRun]())
+        for (id, piece) in zip(ids, pieces).dropFirst() { runs.append(name: piece.name, id: id) }
+        for id in runs.missingIDs(after: old).sorted() {
             var decoder = RunDecoder(layout, in: self.space)
             for chunk in self.chunks[id] ?? [] { try decoder.append(chunk) }
-            return try decoder.finish()
+            decoded[id] = try decoder.finish()
         }
-        let new = try ViewSnapshot(layout, runs: runs, ids: Array(ids.dropFirst()), in: self.space, after: old)
+        self.decodedCount = zip(ids, pieces).filter { decoded[$0.0] != nil }.reduce(0) { $0 + $1.1.rowCount }
+        let new = try runs.snapshot(layout, decoded: decoded, after: old, in: self.space)
         apply(try new.changes(since: old), to: &self.subscribed)
         self.loaded = new
         #expect(new.rowCount == self.model.values.reduce(0, +))
@@ -181,7 +226,11 @@ private struct ModelRun {
             }
         }
         let kept = self.pick([[], self.committed.pieces])
-        try self.writer.finishRestoring(keeping: kept.map { ($0.name, $0.checkpoint, $0.index) })
+        try self.writer.finishRestoring(
+            keeping: kept.map {
+                ViewPiece(name: $0.name, checkpoint: $0.checkpoint, index: $0.index, rowCount: $0.rowCount)
+            }
+        )
     }
 
     mutating func compare() throws {
@@ -202,6 +251,16 @@ private struct ModelRun {
             ColumnBound(field: second, lower: sample[second], upper: nil),
         ]
         #expect(try scan(snapshot, bounds) == matching.filter { !Scalar.isLess($0.key[second], sample[second]) })
+    }
+}
+
+extension ModelRun {
+    init(seed: UInt64 = 0, in space: RunSpace = RunSpace(), format: ViewFormat = .divided) throws {
+        self.init(
+            random: SplitMix64(seed: seed),
+            space: space,
+            writer: try makeWriter(key: [2, 1], in: space, format: format)
+        )
     }
 }
 
@@ -236,6 +295,89 @@ private struct ModelRun {
 
         #expect((2...6).contains(runCount))
         #expect((run.writer.diskBytes > 0) == spills)
+    }
+
+    @Test(arguments: Seeds.first(2))
+    func `a merge in steps survives aborted checkpoints, full disks, shrinking and restarts`(seed: UInt64) throws {
+        let disk = FakeDisk()
+        var run = try ModelRun(seed: seed, in: RunSpace(memoryBytes: 0, disk: disk))
+        try run.prepareMerge(baseCount: seed % 2 == 0 ? 15_000 : 27_000)
+        for number in Int64(6)...19 where !run.hasDraft {
+            try run.insert(-20 * number..<20 - 20 * number)
+            try run.checkpoint(number, isStored: true)
+        }
+        try #require(run.hasDraft)
+
+        for number in Int64(20)...49 {
+            try run.change(count: run.pick([1, 30, 100]))
+            disk.isFull.store(run.random.next() % 12 == 0, ordering: .relaxed)
+            if disk.isFull.load(ordering: .relaxed) {
+                let hasFailed = (try? run.writer.commit()) == nil
+                disk.isFull.store(false, ordering: .relaxed)
+                if hasFailed { try run.restart() }
+            }
+            let hadDraft = run.hasDraft
+            try run.checkpoint(number, isStored: run.pick([true, true, false]))
+            if number == 20 || run.random.next() % 30 == 0 { try run.restart() }
+            if run.random.next() % 20 == 0 { try run.writer.shrink() }
+            if hadDraft, !run.hasDraft { try run.compare() }
+        }
+        try run.restart()
+        try run.checkpoint(50, isStored: true)
+
+        try run.compare()
+    }
+
+    @Test(arguments: [15_000, 27_000] as [Int64])
+    func `a large merge is written and loaded a few pages at a time`(baseCount: Int64) throws {
+        var run = try ModelRun()
+        try run.prepareMerge(baseCount: baseCount)
+
+        for number in Int64(6)...28 {
+            try run.insert(-20 * number..<20 - 20 * number)
+            try run.checkpoint(number, isStored: true)
+            #expect(run.decodedCount < 3 * ColumnBatch.rowLimit)
+        }
+
+        #expect(run.loaded?.runs.count == (baseCount == 15_000 ? 2 : 3))
+        #expect(!run.hasDraft && run.committed.pieces[0].name.hasPrefix("view-2,"))
+        let table = ViewTable("v", fields, try #require(run.loaded))
+        for row in stride(from: 0, to: Int(baseCount), by: 97).map({ run.inserted[$0] }) {
+            #expect(table.rows(withKey: [row[2]], limit: .max)?.count == Int(run.model[row] ?? 0))
+        }
+        try run.compare()
+    }
+
+    @Test func `the format of earlier releases has one piece for each run and one chunk for each page`() throws {
+        var run = try ModelRun(format: .whole)
+        try run.prepareMerge(baseCount: 15_000)
+
+        for number in Int64(6)...7 {
+            try run.insert(-90 * number..<90 - 90 * number, textBytes: number == 7 ? 15_000 : 0)
+            try run.checkpoint(number, isStored: true)
+
+            #expect(run.committed.pieces[0].name.hasPrefix("view-1,"))
+            for piece in run.committed.pieces.dropFirst() {
+                let pageCount = (piece.rowCount - 1) / ColumnBatch.rowLimit + 1
+                #expect(run.chunks["\(piece.checkpoint)/\(piece.index)"]?.count == pageCount)
+            }
+        }
+        try run.compare()
+    }
+
+    @Test(arguments: [2 << 20, 1 << 30])
+    func `wide rows are spilled, stored and subscribed to about a mebibyte at a time`(memoryBytes: Int) throws {
+        let (disk, limit) = (FakeDisk(), 5 << 18)
+        var run = try ModelRun(in: RunSpace(memoryBytes: memoryBytes, disk: disk))
+
+        try run.insert(0..<2_100, textBytes: 1_300)
+        try run.insert(1_500..<1_510, textBytes: 1_300)
+        try run.checkpoint(1, isStored: true)
+
+        try run.compare()
+        #expect(disk.largestWriteBytes.load(ordering: .relaxed) < limit)
+        #expect(run.chunks.values.joined().map(\.count).max() ?? .max < limit)
+        #expect(try run.loaded?.changes(since: nil).next()?.rows.byteCount ?? .max < limit)
     }
 
     @Test func `many retractions of a spilled run are applied, and a page by key reads only its rows`() throws {

@@ -21,7 +21,14 @@ struct PageBuilder {
     }
 
     /// Removes the rows, and returns them in a page that owns its memory.
-    mutating func take(omitsUnitWeights: Bool = true) -> ChangeBatch {
+    mutating func take() -> ChangeBatch {
+        var page = self.takeBorrowingText()
+        page.copyText()
+        return page
+    }
+
+    /// Removes the rows, and returns them in a page whose text is valid only while the original rows are alive.
+    mutating func takeBorrowingText(omitsUnitWeights: Bool = true) -> ChangeBatch {
         defer { self.entries.removeAll(keepingCapacity: true) }
         let rows = ColumnBatch(self.storages.indices.map { self.column($0) }, count: self.count)
         if omitsUnitWeights, self.entries.allSatisfy({ $0.weight == 1 }) { return ChangeBatch(rows) }
@@ -44,17 +51,50 @@ struct PageBuilder {
             for row in self.entries.indices { flags[row] = self.entries[row].row.isNull(index) ? 1 : 0 }
             column.nulls = nulls
         }
-        let textBytes = column.outOfLineByteCount
-        guard textBytes > 0 else { return column }
-        var arena = TextArena()
-        arena.grow(textBytes)
-        let texts = column.texts
-        for row in self.entries.indices where !texts[row].isInline { texts[row] = arena.store(texts[row].outOfLine) }
-        column.owners = arena.blocks
         return column
     }
 
     private func copy<Element>(_ index: Int, to cells: Cells<Element>) {
         for row in self.entries.indices { cells[row] = self.entries[row].row.value(index, Element.self) }
+    }
+}
+
+extension ChangeBatch {
+    /// The most text that is copied or encoded at a time, unless one row has more.
+    private static let fragmentTextBytesLimit = 1 << 20
+
+    var byteCount: Int { self.rows.byteCount + (self.weights?.byteCount ?? 0) }
+
+    /// Divides the rows into batches with a bounded amount of text, which is not copied.
+    func fragments() -> [ChangeBatch] {
+        let limit = Self.fragmentTextBytesLimit
+        guard self.rows.columns.reduce(0, { $0 + $1.outOfLineByteCount }) > limit else { return [self] }
+        let texts: [Cells<TextView>] = self.rows.columns.filter { $0.storage == .bytes }.map(\.texts)
+        var (starts, total) = ([0], 0)
+        for row in 0..<self.count {
+            let size: Int = texts.reduce(0) { $0 + ($1[row].isInline ? 0 : $1[row].count) }
+            if row > 0, total + size > limit {
+                starts.append(row)
+                total = 0
+            }
+            total += size
+        }
+        return zip(starts, starts.dropFirst() + [self.count]).map { start, end in
+            let rows = Selection(range: start..<end)
+            return ChangeBatch(self.rows.gathered(rows), weights: self.weights?.gathered(rows))
+        }
+    }
+
+    /// Gives the batch its own copy of its text; the views are changed in place, so no other batch may use them.
+    mutating func copyText() {
+        for (index, column) in self.rows.columns.enumerated() where column.storage == .bytes {
+            var arena = TextArena()
+            if case let textBytes = column.outOfLineByteCount, textBytes > 0 {
+                arena.grow(textBytes)
+                let texts = column.texts
+                for row in 0..<self.count where !texts[row].isInline { texts[row] = arena.store(texts[row].outOfLine) }
+            }
+            self.rows.columns[index].owners = arena.blocks
+        }
     }
 }

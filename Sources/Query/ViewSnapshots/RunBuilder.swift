@@ -15,6 +15,10 @@ struct RunBuilder {
     private var file: (any RunFile)?
     private var offset = 0
 
+    /// The stored fragments of the next page, and the number of rows that it still lacks.
+    private var fragments: [ChangeBatch] = []
+    private(set) var missingCount = ColumnBatch.rowLimit
+
     init(_ layout: ViewLayout, in space: RunSpace) {
         (self.layout, self.memory) = (layout, RunSpace.Reservation(space))
         self.totals = RunTotals(columnCount: layout.storages.count)
@@ -22,28 +26,54 @@ struct RunBuilder {
 
     var isMapped: Bool { self.file != nil }
 
-    mutating func append(_ page: ChangeBatch) throws(QueryError) {
-        self.totals.add(page)
-        if !self.pages.isEmpty {
+    /// Adds at most ``missingCount`` rows, which the caller must not use again.
+    mutating func append(_ rows: ChangeBatch, ownsText: Bool = false) throws(QueryError) {
+        if !self.pages.isEmpty, self.fragments.isEmpty {
             if self.fences == nil { self.fences = BatchBuilder(self.layout.storages) }
-            self.fences?.append(page.rows, Selection(range: 0..<1))
+            self.fences?.append(rows.rows, Selection(range: 0..<1))
         }
-        guard self.isMapped || !self.memory.extend(by: page.byteCount), let disk = self.memory.space.disk else {
-            return self.pages.append(page)
+        for var fragment in rows.fragments() {
+            if !ownsText || fragment.count < rows.count { fragment.copyText() }
+            self.totals.add(fragment)
+            let fits = !self.isMapped && self.memory.extend(by: fragment.byteCount)
+            self.fragments.append(fits ? fragment : try self.write(fragment, movesText: true))
         }
-        self.pages.append(try self.write(page, to: disk))
+        self.missingCount -= rows.count
+        if self.missingCount == 0 { try self.finishPage() }
     }
 
-    func finish() -> ViewRun {
+    mutating func finish() throws(QueryError) -> ViewRun {
+        try self.finishPage()
         self.file?.finishWriting()
         return ViewRun(self)
     }
 
-    /// Returns a copy of a page whose columns are in the file, in the same layout as in memory.
-    private mutating func write(_ page: ChangeBatch, to disk: any RunDisk) throws(QueryError) -> ChangeBatch {
+    /// Joins the fragments into a page, and leaves their text where it is.
+    private mutating func finishPage() throws(QueryError) {
+        let fragments = exchange(&self.fragments, with: [])
+        self.missingCount = ColumnBatch.rowLimit
+        guard fragments.count > 1 else { return self.pages += fragments }
+        let directories = fragments.map { RowDirectory([$0]) }
+        defer { extendLifetime(directories) }
+        var builder = PageBuilder(self.layout.storages)
+        for rows in directories.map(\.rows) {
+            for position in 0..<rows.count { builder.append(rows[position], weight: rows[position].weight) }
+        }
+        var page = builder.takeBorrowingText()
+        if self.isMapped { page = try self.write(page, movesText: false) }
+        for index in page.rows.columns.indices {
+            page.rows.columns[index].owners = fragments.flatMap { $0.rows.columns[index].owners }
+        }
+        self.pages.append(page)
+    }
+
+    /// Returns a copy of some rows whose columns are in the file, in the same layout as in memory.
+    private mutating func write(_ page: ChangeBatch, movesText: Bool) throws(QueryError) -> ChangeBatch {
+        guard let disk = self.memory.space.disk else { return page }
         let columns = page.rows.columns + (page.weights.map { [$0] } ?? [])
         let size = columns.reduce(0) { size, column in
-            size + Self.aligned(page.count * column.storage.width) + Self.aligned(column.outOfLineByteCount)
+            let textBytes: Int = movesText ? column.outOfLineByteCount : 0
+            return size + Self.aligned(page.count * column.storage.width) + Self.aligned(textBytes)
                 + (column.nulls == nil ? 0 : Self.aligned(page.count))
         }
         let image = Buffer(byteCount: size + Buffer.padding, isZeroed: true)
@@ -68,7 +98,7 @@ struct RunBuilder {
                 _ = put(nulls.bytes[0..<page.count])
                 copy.nulls = section(from: start)
             }
-            guard column.storage == .bytes else { return copy }
+            guard movesText, column.storage == .bytes else { return copy }
             let (textStart, views) = (end, unsafe Cells<TextView>(image.base + valuesStart, count: page.count))
             for row in 0..<page.count where !views[row].isInline {
                 views[row].tail = unsafe UInt64(UInt(bitPattern: put(views[row].outOfLine).base))
@@ -139,8 +169,4 @@ struct RunTotals {
         }
         return lowest <= highest ? lowest...highest : nil
     }
-}
-
-extension ChangeBatch {
-    var byteCount: Int { self.rows.byteCount + (self.weights?.byteCount ?? 0) }
 }

@@ -9,11 +9,19 @@ struct RunSum {
         var position = 0
     }
 
+    /// The number of rows of a run that are counted as read at a time, which divides the rows of a page.
+    private static let countedRowCount = 256
+
     private let layout: ViewLayout
     private let runs: [ViewRun]
 
     /// The unfinished runs, in the order of their next rows.
     private var cursors: [Cursor]
+
+    /// The size of the rows that may still be read before the merge pauses.
+    var allowedBytes = Int.max
+
+    var isFinished: Bool { self.cursors.isEmpty }
 
     init(_ layout: ViewLayout, adding added: [ViewRun], subtracting subtracted: [ViewRun] = []) {
         self.layout = layout
@@ -24,7 +32,7 @@ struct RunSum {
 
     /// Fills a page with the next rows whose weights are in a range and not zero, and returns false if there are none.
     mutating func fill(_ page: inout PageBuilder, weights: ClosedRange<Int64> = .min ... .max) -> Bool {
-        while !page.isFull, !self.cursors.isEmpty {
+        while !page.isFull, !self.cursors.isEmpty, self.allowedBytes > 0 {
             let row = self.row(of: 0)
             var equalCount = 1
             while equalCount < self.cursors.count, self.layout.compare(row, self.row(of: equalCount)) == 0 {
@@ -44,12 +52,17 @@ struct RunSum {
         self.cursors[cursor].rows[self.cursors[cursor].position]
     }
 
+    private mutating func countRows(of cursor: Cursor) {
+        let run = self.runs[cursor.run]
+        let page = run.pages[(cursor.position - 1) / ColumnBatch.rowLimit]
+        run.noteScan(of: Self.countedRowCount)
+        self.allowedBytes -= page.byteCount * Self.countedRowCount / page.count
+    }
+
     /// Moves a cursor by insertion, which needs about two comparisons because the sizes of the runs grow geometrically.
     @inline(__always) private mutating func advance(_ cursor: Int) {
         self.cursors[cursor].position &+= 1
-        if self.cursors[cursor].position % ColumnBatch.rowLimit == 0 {
-            self.runs[self.cursors[cursor].run].noteScan(of: ColumnBatch.rowLimit)
-        }
+        if self.cursors[cursor].position % Self.countedRowCount == 0 { self.countRows(of: self.cursors[cursor]) }
         guard self.cursors[cursor].position < self.cursors[cursor].rows.count else {
             self.cursors.remove(at: cursor)
             return
@@ -61,4 +74,37 @@ struct RunSum {
             next &+= 1
         }
     }
+}
+
+/// A merge that can pause, and whose steps return the consecutive parts of one run.
+struct RunMerge {
+    private let layout: ViewLayout
+    private var sum: RunSum
+
+    /// The rows that wait for the next step, because only the last page of a run may be short.
+    private var page: PageBuilder
+
+    init(_ runs: [ViewRun], _ layout: ViewLayout) {
+        (self.layout, self.sum, self.page) = (layout, RunSum(layout, adding: runs), PageBuilder(layout.storages))
+    }
+
+    var isFinished: Bool { self.sum.isFinished }
+
+    /// Reads about `byteCount` bytes of the runs, and returns the next part, which may be empty.
+    mutating func step(byteCount: Int, in space: RunSpace) throws(QueryError) -> ViewRun {
+        var builder = RunBuilder(self.layout, in: space)
+        self.sum.allowedBytes = byteCount
+        while self.sum.fill(&self.page), self.page.isFull || self.isFinished {
+            try builder.append(self.page.takeBorrowingText())
+        }
+        extendLifetime(self.sum)
+        return try builder.finish()
+    }
+}
+
+/// The output of an unfinished merge, which is stored and loaded in advance, but which no query reads.
+struct RunDraft {
+    /// The index of the first run that the output will replace.
+    var position = 0
+    var parts: [ViewRun] = []
 }

@@ -8,6 +8,9 @@ package final class ViewDifference {
     private var insertions: RunSum
     private var page: PageBuilder
 
+    /// The rest of the current page in reverse order, whose text is still that of the runs.
+    private var fragments: [ChangeBatch] = []
+
     init(from old: ViewSnapshot?, to new: ViewSnapshot) throws(QueryError) {
         precondition(old == nil || old?.layout.storages == new.layout.storages, "the snapshots must have equal columns")
         var (added, removed) = (new.runs, old?.runs ?? [])
@@ -22,7 +25,7 @@ package final class ViewDifference {
             for run in removed {
                 for page in run.pages {
                     run.noteScan(of: page.count)
-                    if sorted.add(page) { try sorted.sort() }
+                    try sorted.add(page)
                 }
             }
             try sorted.sort()
@@ -35,9 +38,14 @@ package final class ViewDifference {
 
     /// Returns the next batch with its weights, or nil at the end; all retractions precede the insertions.
     package func next() -> ChangeBatch? {
-        let hasRows =
-            self.retractions?.fill(&self.page, weights: .min ... -1) == true
-            || self.insertions.fill(&self.page, weights: 1 ... .max)
-        return hasRows ? self.page.take(omitsUnitWeights: false) : nil
+        if self.fragments.isEmpty {
+            let hasRows =
+                self.retractions?.fill(&self.page, weights: .min ... -1) == true
+                || self.insertions.fill(&self.page, weights: 1 ... .max)
+            if hasRows { self.fragments = self.page.takeBorrowingText(omitsUnitWeights: false).fragments().reversed() }
+        }
+        var changes = self.fragments.popLast()
+        changes?.copyText()
+        return changes
     }
 }

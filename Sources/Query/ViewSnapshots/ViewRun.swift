@@ -19,14 +19,18 @@ package final class ViewRun: Sendable {
 
     /// The first row of each page after the first, which stays in memory so that a search reads only one page.
     private let fences: RowDirectory?
-    private let memory: RunSpace.Reservation
+    private let memory: [RunSpace.Reservation]
+
+    /// The runs whose pages this run shares, if it was merged in several steps.
+    private let joined: [ViewRun]
 
     /// The disk that has some of the pages, or nil if all are in memory.
     private let disk: (any RunDisk)?
 
     var pages: [ChangeBatch] { self.directory.pages }
     var rows: RowAccess { self.directory.rows }
-    var memoryBytes: Int { self.memory.byteCount }
+    var memoryBytes: Int { self.memory.reduce(0) { $0 + $1.byteCount } }
+    var parts: [ViewRun] { self.joined.isEmpty ? [self] : self.joined }
 
     init(_ built: RunBuilder) {
         let totals = built.totals
@@ -35,15 +39,43 @@ package final class ViewRun: Sendable {
         self.netBytes = totals.count &* Int128(built.layout.rowBytes) &+ totals.textBytes
         self.directory = RowDirectory(built.pages)
         self.fences = built.fences.map { RowDirectory([ChangeBatch($0.batch)]) }
-        (self.memory, self.disk) = (built.memory, built.isMapped ? built.memory.space.disk : nil)
+        (self.memory, self.disk) = ([built.memory], built.isMapped ? built.memory.space.disk : nil)
+        self.joined = []
+    }
+
+    private init(_ parts: [ViewRun], _ layout: ViewLayout) {
+        func union(_ ranges: [ClosedRange<Int64>]) -> ClosedRange<Int64>? {
+            guard let first = ranges.first else { return nil }
+            return ranges.reduce(first) { min($0.lowerBound, $1.lowerBound)...max($0.upperBound, $1.upperBound) }
+        }
+        self.byteCount = parts.reduce(0) { $0 + $1.byteCount }
+        self.netCount = parts.reduce(0) { $0 &+ $1.netCount }
+        self.netBytes = parts.reduce(0) { $0 &+ $1.netBytes }
+        self.weights = union(parts.map(\.weights)) ?? 1...1
+        self.ranges = layout.storages.indices.map { column in union(parts.compactMap { $0.ranges[column] }) }
+        self.directory = RowDirectory(parts.flatMap(\.pages))
+        var fences = BatchBuilder(layout.storages)
+        for (index, part) in parts.enumerated() {
+            if index > 0 { fences.append(part.pages[0].rows, Selection(range: 0..<1)) }
+            if let own = part.fences { fences.append(own.pages[0].rows) }
+        }
+        self.fences = RowDirectory([ChangeBatch(fences.batch)])
+        (self.memory, self.disk, self.joined) = (parts.flatMap(\.memory), parts.compactMap(\.disk).first, parts)
+    }
+
+    /// Returns the run that consists of some parts, of which none is empty, without copying their rows.
+    static func joining(_ parts: [ViewRun], _ layout: ViewLayout) throws(QueryError) -> ViewRun {
+        for (left, right) in zip(parts, parts.dropFirst()) {
+            guard left.rows.count % ColumnBatch.rowLimit == 0,
+                layout.compare(left.rows[left.rows.count - 1], right.rows[0]) < 0
+            else { throw .damagedView("the parts of a run are not consecutive") }
+        }
+        return parts.count == 1 ? parts[0] : ViewRun(parts, layout)
     }
 
     static func merging(_ runs: [ViewRun], _ layout: ViewLayout, in space: RunSpace) throws(QueryError) -> ViewRun {
-        var (sum, page) = (RunSum(layout, adding: runs), PageBuilder(layout.storages))
-        var builder = RunBuilder(layout, in: space)
-        while sum.fill(&page) { try builder.append(page.take()) }
-        extendLifetime(runs)
-        return builder.finish()
+        var merge = RunMerge(runs, layout)
+        return try merge.step(byteCount: .max, in: space)
     }
 
     /// Records that some rows were read in order.
@@ -60,14 +92,16 @@ package final class ViewRun: Sendable {
         return (start..<min(start + ColumnBatch.rowLimit, rows.count)).partitionPoint { isBefore(rows[$0]) }
     }
 
-    /// Writes each page as a chunk in the format of `BatchCodec`, with its weights as a last column unless all are 1.
-    func encode<Failure>(_ write: ([UInt8]) throws(Failure) -> Void) throws(Failure) {
+    /// Writes chunks in the format of `BatchCodec`, with the weights as a last column unless all of a page are 1.
+    func encode<Failure>(as format: ViewFormat, _ write: ([UInt8]) throws(Failure) -> Void) throws(Failure) {
         for page in self.pages {
-            let columns = page.rows.columns + (page.weights.map { [$0] } ?? [])
-            let buffer = BatchCodec.encode(ColumnBatch(columns, count: page.count))
-            defer { extendLifetime(buffer) }
-            self.noteScan(of: page.count)
-            try write(buffer.bytes.array)
+            for chunk in format == .whole ? [page] : page.fragments() {
+                let columns = chunk.rows.columns + (chunk.weights.map { [$0] } ?? [])
+                let buffer = BatchCodec.encode(ColumnBatch(columns, count: chunk.count))
+                let bytes = withExtendedLifetime(buffer) { buffer.bytes.array }
+                self.noteScan(of: chunk.count)
+                try write(bytes)
+            }
         }
     }
 }
@@ -75,23 +109,31 @@ package final class ViewRun: Sendable {
 /// A decoder of a run's chunks, which may be damaged.
 package struct RunDecoder {
     private var builder: RunBuilder
+
+    /// A copy of the last row so far.
     private var previous: RowDirectory?
 
     package init(_ layout: ViewLayout, in space: RunSpace = RunSpace()) { self.builder = RunBuilder(layout, in: space) }
 
     package mutating func append(_ chunk: [UInt8]) throws(QueryError) {
-        let (buffer, storages) = (Buffer(copying: chunk), self.builder.layout.storages)
-        defer { extendLifetime(buffer) }
-        let hasWeights = chunk.count >= 8 && buffer.bytes.word(at: 0) >> 32 > storages.count
-        guard var rows = try? BatchCodec.decode(buffer.bytes, as: storages + (hasWeights ? [.int64] : [])),
-            (1...ColumnBatch.rowLimit).contains(rows.count),
-            self.previous == nil || self.previous?.rows.count == ColumnBatch.rowLimit
-        else { throw .damagedView("a page does not match its columns") }
-        let weights = hasWeights ? rows.columns.removeLast() : nil
+        let storages = self.builder.layout.storages
+        let decoded = unsafe chunk.withUnsafeBytes { raw -> ColumnBatch? in
+            guard chunk.count >= 8, let base = raw.baseAddress else { return nil }
+            let bytes = unsafe Bytes(base, count: chunk.count)
+            let weights: [Storage] = bytes.word(at: 0) >> 32 > storages.count ? [.int64] : []
+            return try? BatchCodec.decode(bytes, as: storages + weights)
+        }
+        guard var rows = decoded, (1...self.builder.missingCount).contains(rows.count) else {
+            throw .damagedView("a page does not match its columns")
+        }
+        let weights = rows.columns.count > storages.count ? rows.columns.removeLast() : nil
         let page = RowDirectory([ChangeBatch(rows, weights: weights)])
+        defer { extendLifetime(page) }
         try self.check(page)
-        try self.builder.append(page.pages[0])
-        self.previous = page
+        var last = ChangeBatch(rows.gathered(Selection(range: rows.count - 1..<rows.count)))
+        last.copyText()
+        try self.builder.append(page.pages[0], ownsText: true)
+        self.previous = RowDirectory([last])
     }
 
     private func check(_ page: RowDirectory) throws(QueryError) {
@@ -105,9 +147,9 @@ package struct RunDecoder {
         }
     }
 
-    package func finish() throws(QueryError) -> ViewRun {
+    package mutating func finish() throws(QueryError) -> ViewRun {
         guard self.previous != nil else { throw .damagedView("a run is missing") }
-        return self.builder.finish()
+        return try self.builder.finish()
     }
 }
 
@@ -148,8 +190,8 @@ struct UnsortedRows {
                 next &+= 1
             } while next < order.count && self.layout.compare(row, rows[Int(positions[next])]) == 0
             if weight != 0 { page.append(row, weight: weight) }
-            if page.isFull || (next == order.count && page.count > 0) { try run.append(page.take()) }
+            if page.isFull || (next == order.count && page.count > 0) { try run.append(page.takeBorrowingText()) }
         }
-        return run.finish()
+        return try run.finish()
     }
 }

@@ -33,8 +33,10 @@ package final class ViewSnapshot: Sendable {
     /// The runs, from the oldest to the newest.
     package let runs: [ViewRun]
 
-    /// The stored identity of each run, if the snapshot was loaded from a checkpoint.
-    package let runIDs: [String]
+    let draft: RunDraft
+
+    /// The parts of the runs and of the draft by their stored identities, if they were loaded from a checkpoint.
+    let pieces: [String: ViewRun]
 
     package let rowCount: Int64
 
@@ -43,31 +45,49 @@ package final class ViewSnapshot: Sendable {
 
     /// For each run, its deletions by each newer run.
     let deletions: [[Deletions]]
+
+    /// For each part of the draft, the deletions that it will make in each older run.
+    private let draftDeletions: [[Deletions]]
     let space: RunSpace
 
-    /// Creates a snapshot, and reuses the work for the oldest runs if `previous` has them too.
-    package init(
+    package convenience init(_ layout: ViewLayout, runs: [ViewRun], in space: RunSpace = RunSpace()) throws(QueryError)
+    {
+        try self.init(layout, runs: runs, draft: RunDraft(), in: space, after: nil)
+    }
+
+    /// Creates a snapshot, and reuses the work for the oldest runs and for the draft if `previous` has them too.
+    init(
         _ layout: ViewLayout,
         runs: [ViewRun],
-        ids: [String] = [],
-        in space: RunSpace = RunSpace(),
-        after previous: ViewSnapshot? = nil
+        draft: RunDraft,
+        pieces: [String: ViewRun] = [:],
+        in space: RunSpace,
+        after previous: ViewSnapshot?
     ) throws(QueryError) {
         let byteCount = runs.reduce(0) { $0 + $1.netBytes }
         guard runs.count <= Self.runLimit, byteCount <= Self.byteLimit,
-            runs.allSatisfy({ $0.weights.lowerBound >= -Self.byteLimit && $0.weights.upperBound <= Self.byteLimit })
+            (runs + draft.parts).allSatisfy({
+                $0.weights.lowerBound >= -Self.byteLimit && $0.weights.upperBound <= Self.byteLimit
+            })
         else { throw .damagedView("it has too many rows") }
         let sharedCount = Array(zip(runs, previous?.runs ?? [])).prefix { $0.0 === $0.1 }.count
-        var deletions = (previous?.deletions ?? []).prefix(sharedCount).enumerated().map { index, lists in
-            Array(lists.prefix(sharedCount - 1 - index))
-        }
-        for run in runs[sharedCount...] {
-            for (index, list) in try Self.match(run, with: runs, deletions, layout, space).enumerated() {
-                deletions[index].append(list)
+        var deletions = Self.deletions(previous?.deletions ?? [], amongFirst: sharedCount)
+        func match(_ part: ViewRun, at position: Int) throws(QueryError) -> [Deletions] {
+            if let previous, previous.draft.position == position, position <= sharedCount,
+                let index = previous.draft.parts.firstIndex(where: { $0 === part })
+            {
+                return previous.draftDeletions[index]
             }
+            return try Self.match(part, with: runs, Self.deletions(deletions, amongFirst: position), layout, space)
+        }
+        for position in sharedCount..<runs.count {
+            let lists = try runs[position].parts.map { part throws(QueryError) in try match(part, at: position) }
+            for older in 0..<position { deletions[older].append(try Self.join(lists.map { $0[older] }, in: space)) }
             deletions.append([])
         }
-        (self.layout, self.runs, self.runIDs, self.deletions) = (layout, runs, ids, deletions)
+        self.draftDeletions = try draft.parts.map { part throws(QueryError) in try match(part, at: draft.position) }
+        (self.layout, self.runs, self.deletions) = (layout, runs, deletions)
+        (self.draft, self.pieces) = (draft, pieces)
         self.rowCount = Int64(runs.reduce(0) { $0 + $1.netCount })
         (self.byteCount, self.space) = (Int64(byteCount), space)
     }
@@ -75,6 +95,24 @@ package final class ViewSnapshot: Sendable {
     /// Returns the changes since a snapshot with the same columns, or all rows if there is none.
     package func changes(since old: ViewSnapshot?) throws(QueryError) -> ViewDifference {
         try ViewDifference(from: old, to: self)
+    }
+
+    private static func deletions(_ all: [[Deletions]], amongFirst count: Int) -> [[Deletions]] {
+        all.prefix(count).enumerated().map { index, lists in Array(lists.prefix(count - 1 - index)) }
+    }
+
+    /// Concatenates the deletions that the parts of a run make in one older run.
+    private static func join(_ lists: [Deletions], in space: RunSpace) throws(QueryError) -> Deletions {
+        let buffers = lists.compactMap(\.buffer)
+        guard buffers.count > 1 else { return Deletions(buffer: buffers.first) }
+        defer { extendLifetime(buffers) }
+        var joined = SpillingBuffer(capacity: buffers.reduce(0) { $0 + $1.byteCount }, in: space)
+        for buffer in buffers {
+            for start in stride(from: 0, to: buffer.byteCount, by: RunSpace.smallBytes) {
+                try joined.append(buffer.bytes[start..<min(start + RunSpace.smallBytes, buffer.byteCount)])
+            }
+        }
+        return Deletions(buffer: try joined.finish())
     }
 
     /// Returns the rows that a run deletes from each of the older runs, whose earlier deletions are given.

@@ -7,5 +7,6 @@ package enum CheckpointFormats {
     /// Makes the process write what the previous release reads, because its cluster is being upgraded.
     package static func restrict() { self.isRestricted.store(true, ordering: .relaxed) }
 
+    package static var hasDividedRuns: Bool { !self.isRestricted.load(ordering: .relaxed) }
     static var hasSettledSplits: Bool { !self.isRestricted.load(ordering: .relaxed) }
 }

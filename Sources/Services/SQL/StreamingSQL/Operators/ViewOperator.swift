@@ -49,6 +49,7 @@ final class ViewOperator: StreamOperator, MemoryHolder {
         self.writer = try ViewWriter(
             stage.layout,
             in: space,
+            format: .current,
             limitBytes: stage.job.maxBytes,
             error: stage.job.sizeError
         )
@@ -92,7 +93,10 @@ final class ViewOperator: StreamOperator, MemoryHolder {
     func restore(_ chunk: [UInt8], piece: String) throws(QueryError) { try self.writer?.restore(chunk, piece: piece) }
 
     func finishRestoring(keeping pieces: [RowStatePiece]) throws(QueryError) {
-        try self.writer?.finishRestoring(keeping: pieces.map { ($0.name, $0.checkpoint, $0.index) })
+        let kept = pieces.map {
+            ViewPiece(name: $0.name, checkpoint: $0.checkpoint, index: $0.index, rowCount: $0.keyCount)
+        }
+        try self.writer?.finishRestoring(keeping: kept)
     }
 
     var metrics: OperatorMetrics {

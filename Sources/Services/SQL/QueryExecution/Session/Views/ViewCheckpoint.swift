@@ -9,8 +9,9 @@ package struct ViewCheckpoint: Sendable {
     private let summary: ViewSummary
     private let input: ViewInput
 
-    /// The blob and the index of each run, and its identity, which is derived from the blob's hash.
-    private var runs: [(id: String, blob: CheckpointManifest.Blob, index: Int)] = []
+    /// The blob and the index of each piece, and its identity, which is derived from the blob's hash.
+    private var pieces: [(id: String, blob: CheckpointManifest.Blob, index: Int)] = []
+    private var runs = StoredRuns()
 
     /// Returns nil unless the manifest belongs to a view.
     package init?(_ manifest: CheckpointManifest) {
@@ -19,10 +20,12 @@ package struct ViewCheckpoint: Sendable {
         else { return nil }
         (self.manifest, self.summary, self.input) = (manifest, summary, manifest.viewInput)
         for piece in manifest.pieces where piece.owner == first.owner && piece != first {
-            guard self.runs.count < ViewSnapshot.runLimit,
+            guard self.pieces.count < StoredRuns.pieceLimit,
                 let blob = manifest.blobs.first(where: { $0.owner == piece.owner && $0.checkpoint == piece.checkpoint })
             else { return nil }
-            self.runs.append(("\(blob.file)/\(piece.index)", blob, piece.index))
+            let id = "\(blob.file)/\(piece.index)"
+            self.pieces.append((id, blob, piece.index))
+            self.runs.append(name: piece.name, id: id)
         }
     }
 
@@ -49,14 +52,9 @@ package struct ViewCheckpoint: Sendable {
 
     /// Returns the blobs that ``load(_:after:in:open:)`` reads.
     package func missingBlobs(after previous: ViewSnapshot?) -> [CheckpointManifest.Blob] {
-        let known = self.runs(of: previous)
+        let missing = self.runs.missingIDs(after: previous?.layout.key == self.order ? previous : nil)
         var seen: Set<String> = []
-        return self.runs.filter { known[$0.id] == nil && seen.insert($0.blob.file).inserted }.map(\.blob)
-    }
-
-    private func runs(of previous: ViewSnapshot?) -> [String: ViewRun] {
-        guard let previous, previous.layout.key == self.order else { return [:] }
-        return Dictionary(zip(previous.runIDs, previous.runs)) { first, _ in first }
+        return self.pieces.filter { missing.contains($0.id) && seen.insert($0.blob.file).inserted }.map(\.blob)
     }
 
     /// Returns the view's rows, and reads only the runs that `previous` lacks.
@@ -68,9 +66,10 @@ package struct ViewCheckpoint: Sendable {
     ) throws(QueryError) -> ViewSnapshot {
         let layout = try ViewLayout(fields.map(\.type.storage), key: self.order)
         let previous = previous?.layout == layout ? previous : nil
-        var known = self.runs(of: previous)
+        let missing = self.runs.missingIDs(after: previous)
+        var decoded: [String: ViewRun] = [:]
         for blob in self.missingBlobs(after: previous) {
-            let wanted = self.runs.filter { $0.blob.file == blob.file && known[$0.id] == nil }
+            let wanted = self.pieces.filter { $0.blob.file == blob.file && missing.contains($0.id) }
             var decoders = Dictionary(wanted.map { ($0.index, RunDecoder(layout, in: space)) }) { $1 }
             do {
                 var reader = try open(blob)
@@ -78,11 +77,9 @@ package struct ViewCheckpoint: Sendable {
             } catch {
                 throw error as? QueryError ?? QueryError("input", "\(error)", cause: .transient)
             }
-            for run in wanted { known[run.id] = try decoders[run.index]?.finish() }
+            for piece in wanted { decoded[piece.id] = try decoders[piece.index]?.finish() }
         }
-        let ids = self.runs.map(\.id)
-        let runs = ids.compactMap { known[$0] }
-        let snapshot = try ViewSnapshot(layout, runs: runs, ids: ids, in: space, after: previous)
+        let snapshot = try self.runs.snapshot(layout, decoded: decoded, after: previous, in: space)
         guard ViewSummary(snapshot) == self.summary else { throw .damagedView("its size differs from its manifest") }
         return snapshot
     }

@@ -8,7 +8,12 @@ package import QueryPlan
 internal import SQLBinder
 internal import Storage
 internal import Synchronization
-internal import ViewSnapshots
+package import ViewSnapshots
+
+extension ViewFormat {
+    /// The newest format that all nodes of this worker's cluster can read.
+    package static var current: ViewFormat { CheckpointFormats.hasDividedRuns ? .divided : .whole }
+}
 
 extension QueryOptions {
     /// Sets the function that returns the rows of the materialized view with the given name and columns.
@@ -81,7 +86,9 @@ struct ViewQueryRunner: StatementComponent {
         let layout = try ViewLayout(query.fields.map(\.type.storage), key: key)
         let memoryBytes = options.plannerOptions(processCount: 1).memoryBytes / 4
         let space = RunSpace(memoryBytes: memoryBytes, spillDirectory: options.spillDirectory)
-        let writer = Mutex(try ViewWriter(layout, in: space, limitBytes: view.maxBytes, error: view.sizeError))
+        let writer = Mutex(
+            try ViewWriter(layout, in: space, format: .current, limitBytes: view.maxBytes, error: view.sizeError)
+        )
         // The previous worker may have been lost after its commit.
         let existing = try store?.list()
         guard existing?.numbers.isEmpty != false else { return }
