@@ -111,6 +111,34 @@ import Testing
         #expect(run.writtenBytes < 300)
     }
 
+    @Test(arguments: 1...4)
+    func `only the fourth attempt in a row rewrites the waiting rows`(abortCount: Int) throws {
+        let run = try TestStage(Self.window(1_000, 1_000))
+        try run.send((0..<2_000).map { Scenario.row("k\($0)", 5) })
+        try run.checkpoint()
+
+        for attempt in 0..<abortCount {
+            try run.send([Scenario.row("new\(attempt)", 6)])
+            try run.checkpoint(isStored: false)
+        }
+        try run.restart(parallelism: 2)
+        try run.advance(to: .max)
+
+        #expect((run.writtenBytes > 1_000) == (abortCount == 3) && run.rows.count == 2_000 + abortCount)
+    }
+
+    @Test func `a restart keeps the pieces of waiting rows, and their removed rows stay removed`() throws {
+        let run = try TestStage(Self.window(1_000, 1_000))
+        try run.send((0..<2_000).map { Scenario.row("k\($0)", $0 < 500 ? 5 : 5_000_000) })
+        try run.checkpoint()
+        try run.advance(to: 2_000)
+
+        try run.restart(parallelism: 1)
+        try run.restart(parallelism: 1)
+
+        #expect(run.writtenBytes < 300 && run.keyCount == 1_500)
+    }
+
     @Test func `a hot key is joined in bounded batches, and a semi join reads each row about once`() throws {
         let rows = (0..<150).map { _ in Scenario.row("a", 5) }
         for (kind, range, count) in [

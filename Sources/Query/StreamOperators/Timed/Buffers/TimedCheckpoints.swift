@@ -16,9 +16,17 @@ final class TimedCheckpoints {
     private let name: String
     private let keys: [Int]
 
-    /// The earlier increments that the next checkpoint may reuse, each with its latest timestamp, or nil if a full
-    /// checkpoint is required.
-    private var pieces: [(piece: PieceChain.Link, lastTime: Int64)]?
+    /// A piece and the latest time of its rows.
+    private typealias Increment = (piece: PieceChain.Link, lastTime: Int64)
+
+    /// The increments of the last completed checkpoint.
+    private var pieces: [Increment] = []
+    /// The checkpoint in progress, and the increments that replace `pieces` if it completes.
+    private var open: (checkpoint: Int64, pieces: [Increment])?
+    /// The number of checkpoints that have been started since the last completed one.
+    private var attemptCount = 0
+    /// The chunks that have been read, until the restore ends.
+    private var restoredChunks: [(rowCount: Int, lastTime: Int64)] = []
 
     /// For each key group, the time up to which rows had been removed, or nil if no header has been restored for it.
     private var removedThrough = [Int64?](repeating: nil, count: KeyGroups.count)
@@ -43,18 +51,21 @@ final class TimedCheckpoints {
     ///
     /// The new pieces are numbered `firstIndex` and `firstIndex + 1`.
     func freeze(_ checkpoint: Int64, watermark: Int64, firstIndex: Int) -> [RowStatePiece] {
-        var kept = self.pieces?.filter { $0.lastTime > self.rows.removedThrough } ?? []
+        var kept = self.pieces.filter { $0.lastTime > self.rows.removedThrough }
         let storedCount = kept.reduce(0) { $0 + $1.piece.keyCount }
-        let isFull = self.pieces == nil || storedCount > Self.growthLimit * self.rows.count
+        let isFull =
+            PieceChain.rewrites(afterAborts: self.attemptCount) || storedCount > Self.growthLimit * self.rows.count
         if isFull { kept = [] }
+        self.attemptCount += 1
+        self.rows.move(from: TimedRows.unwritten, to: TimedRows.frozen)
         let context = self.rows.context
         let groups = KeyGroups.groups(of: context.subtask, parallelism: context.parallelism)
         let header = [watermark, self.rows.removedThrough, Int64(groups.lowerBound), Int64(groups.upperBound)]
         var result = [RowStatePiece(self.headerName, checkpoint, index: firstIndex, numbers: header)]
         result += kept.map { RowStatePiece(name: self.name, $0.piece) }
-        let changed = self.rows.buckets.filter { isFull ? $0.count > 0 : $0.lists[TimedRows.unwritten].count > 0 }
+        let changed = self.rows.buckets.filter { isFull ? $0.count > 0 : $0.lists[TimedRows.frozen].count > 0 }
         if let lastTime = changed.last?.bounds?.upperBound {
-            let parts = changed.flatMap { isFull ? $0.rows : [$0.lists[TimedRows.unwritten].rows] }
+            let parts = changed.flatMap { isFull ? $0.rows : [$0.lists[TimedRows.frozen].rows] }
             let added = HeldRows(self.rows.storages, joining: parts)
             let rowBytes = (self.rows.memoryBytes + self.rows.diskBytes) / max(self.rows.count, 1) + 1
             let count = PieceChain.absorbedCount(
@@ -76,13 +87,37 @@ final class TimedCheckpoints {
             )
             kept = kept.dropLast(count) + [(link, absorbed.reduce(lastTime) { max($0, $1.lastTime) })]
         }
-        self.rows.markWritten()
-        self.pieces = kept
+        self.open = (checkpoint, kept)
         return result
     }
 
-    /// Forces the next checkpoint to be a full checkpoint.
-    func forgetPieces() { self.pieces = nil }
+    /// Ends a checkpoint; the rows of an aborted one stay frozen, so the next one writes them too.
+    func settle(_ checkpoint: Int64, isStored: Bool) {
+        guard let open = self.open, open.checkpoint == checkpoint else { return }
+        self.open = nil
+        guard isStored else { return }
+        (self.pieces, self.attemptCount) = (open.pieces, 0)
+        self.rows.move(from: TimedRows.frozen, to: TimedRows.written)
+    }
+
+    /// Lets later checkpoints reuse the given pieces, if they account for exactly the chunks that were restored.
+    func finishRestoring(keeping pieces: [RowStatePiece]) throws(QueryError) {
+        var chunks = exchange(&self.restoredChunks, with: [])[...]
+        var kept: [Increment] = []
+        for piece in pieces where piece.name == self.name {
+            var (rowCount, lastTime) = (0, Int64.min)
+            while rowCount < piece.keyCount, let chunk = chunks.popFirst() {
+                (rowCount, lastTime) = (rowCount + chunk.rowCount, max(lastTime, chunk.lastTime))
+            }
+            guard rowCount == piece.keyCount else { return }
+            kept.append((.init(checkpoint: piece.checkpoint, index: piece.index, keyCount: rowCount), lastTime))
+        }
+        guard !kept.isEmpty, chunks.isEmpty, let removed = self.removedThrough.compactMap({ $0 }).min() else { return }
+        // The pieces still contain removed rows, which later headers must exclude too.
+        try self.rows.remove(through: removed)
+        self.rows.move(from: TimedRows.unwritten, to: TimedRows.written)
+        self.pieces = kept
+    }
 
     func restore(_ chunk: [UInt8], piece: String) throws(QueryError) {
         guard self.owns(piece: piece) else {
@@ -90,6 +125,7 @@ final class TimedCheckpoints {
         }
         guard piece == self.name else { return try self.restoreHeader(FrozenBatches.numbers(in: chunk, count: 4)) }
         let batch = try FrozenBatches.decode(chunk, as: self.rows.storages)
+        self.restoredChunks.append((batch.count, batch.columns[self.rows.time].bounds.upperBound))
         let hashes = StreamKeys.hashes(
             of: batch.selecting(columns: self.keys),
             types: self.keys.map { self.rows.types[$0] }

@@ -14,7 +14,8 @@ final class TimedRows: MemoryHolder {
 
     /// A bucket of rows, covering the time range from its start to the next bucket's start.
     final class Bucket {
-        /// The bucket's rows in two lists: those already written to a checkpoint, and those not yet written.
+        /// The bucket's rows in three lists: those in a completed checkpoint, those that an incomplete or aborted
+        /// checkpoint has frozen, and newer ones.
         var lists: [RowBlocks]
 
         /// The earliest and latest time of the rows, or nil if there are no rows.
@@ -23,18 +24,19 @@ final class TimedRows: MemoryHolder {
         /// The number of rows in memory after the bucket was last compacted by the combiner.
         var combinedCount = 0
 
-        init(_ storages: [Storage]) { self.lists = [RowBlocks(storages), RowBlocks(storages)] }
+        init(_ storages: [Storage]) { self.lists = (0...TimedRows.unwritten).map { _ in RowBlocks(storages) } }
 
-        var count: Int { self.lists[0].count + self.lists[1].count }
-        var memoryCount: Int { self.lists[0].memoryCount + self.lists[1].memoryCount }
-        var memoryBytes: Int { self.lists[0].memoryBytes + self.lists[1].memoryBytes }
-        var diskBytes: Int { self.lists[0].diskBytes + self.lists[1].diskBytes }
+        var count: Int { self.lists[0].count + self.lists[1].count + self.lists[2].count }
+        var memoryCount: Int { self.lists[0].memoryCount + self.lists[1].memoryCount + self.lists[2].memoryCount }
+        var memoryBytes: Int { self.lists[0].memoryBytes + self.lists[1].memoryBytes + self.lists[2].memoryBytes }
+        var diskBytes: Int { self.lists[0].diskBytes + self.lists[1].diskBytes + self.lists[2].diskBytes }
         var rows: [HeldRows] { self.lists.filter { $0.count > 0 }.map(\.rows) }
     }
 
     /// The indexes into ``Bucket/lists``.
     static let written = 0
-    static let unwritten = 1
+    static let frozen = 1
+    static let unwritten = 2
 
     /// The row count above which a bucket with more than one distinct timestamp is split.
     private static let mixedRowLimit = 2 * ColumnBatch.rowLimit
@@ -134,7 +136,7 @@ final class TimedRows: MemoryHolder {
         self.account(old, sign: -1)
         self.buckets[0] = Bucket(self.storages)
         guard time < bounds.upperBound else { return }
-        for list in old.lists.indices {
+        for list in old.lists.indices where old.lists[list].count > 0 {
             try self.select(time + 1...Int64.max, from: [old.lists[list].rows]) {
                 self.append($0, $1, to: 0, list: list)
             }
@@ -149,13 +151,17 @@ final class TimedRows: MemoryHolder {
         }
     }
 
-    /// Records that all rows have been written to a checkpoint.
-    func markWritten() {
-        for bucket in self.buckets where bucket.lists[Self.unwritten].count > 0 {
+    /// Moves the rows of one list of each bucket to an earlier list.
+    func move(from source: Int, to target: Int) {
+        for bucket in self.buckets where bucket.lists[source].count > 0 {
+            guard bucket.lists[target].count > 0 else {
+                bucket.lists.swapAt(source, target)
+                continue
+            }
             self.account(bucket, sign: -1)
-            var unwritten = bucket.lists.removeLast()
-            bucket.lists[Self.written].absorb(&unwritten)
-            bucket.lists.append(unwritten)
+            var moved = bucket.lists.remove(at: source)
+            bucket.lists[target].absorb(&moved)
+            bucket.lists.insert(moved, at: source)
             self.account(bucket, sign: 1)
         }
     }
@@ -224,7 +230,7 @@ final class TimedRows: MemoryHolder {
     private func split(_ index: Int) throws(QueryError) {
         let old = self.buckets[index]
         var (batches, times) = ([(list: Int, rows: ColumnBatch)](), ColumnBuilder(.int64, capacity: old.count))
-        for list in old.lists.indices {
+        for list in old.lists.indices where old.lists[list].count > 0 {
             let cursor = old.lists[list].rows.makeCursor()
             while let batch = try cursor.next() {
                 batches.append((list, batch))

@@ -71,7 +71,7 @@ final class TimedState {
 
     func settle(_ checkpoint: Int64, isStored: Bool) {
         self.keyed?.store.settle(checkpoint, isStored: isStored)
-        if !isStored { for buffer in self.buffers { buffer.checkpoints.forgetPieces() } }
+        for buffer in self.buffers { buffer.checkpoints.settle(checkpoint, isStored: isStored) }
     }
 
     func restore(_ chunk: [UInt8], piece: String) throws(QueryError) {
@@ -89,6 +89,7 @@ final class TimedState {
 
     func finishRestoring(keeping pieces: [RowStatePiece]) throws(QueryError) {
         do { try self.keyed?.store.finishRestoring(keeping: pieces) } catch { throw .init(error) }
+        for buffer in self.buffers { try buffer.checkpoints.finishRestoring(keeping: pieces) }
     }
 }
 

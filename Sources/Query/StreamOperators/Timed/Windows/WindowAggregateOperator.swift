@@ -92,6 +92,7 @@ final class WindowAggregateOperator: TimedOperator {
     }
 
     func finishRestoring(keeping pieces: [RowStatePiece]) throws(QueryError) {
+        try self.state.finishRestoring(keeping: pieces)
         let windows = self.checkpoints.restoredWatermarks.map { $0.map(self.grid.firstOpenWindow(at:)) }
         let open = self.grid.firstOpenWindow(at: self.state.watermark)
         self.nextWindow = windows.reduce(open) { min($0, $1 ?? open) }
