@@ -69,6 +69,27 @@ class IncrementalCheckpoints(harness.WithDirectory):
         rows = self.update(f'(window (tumbling-window "1000 d") {COUNT})', sink=OUTPUT)
         self.assert_rows(rows, "n", self.counts.items())
 
+    def test_a_large_window_is_swept_across_a_crash(self):
+        program = f'(window (tumbling-window "1000 d") {COUNT})'
+        chance, keys = random.Random(1), range(2 * KEYS)
+        self.change(keys)
+        self.finish(program, "--parallelism", "1", sink=OUTPUT)
+        options = ["--parallelism", "1", "--checkpoint-interval", "100ms"]
+        self.trickle.start(program, *options, sink=OUTPUT)
+        self.change([0])
+        first = self.trickle.settle()
+        for step in range(32):
+            self.change(chance.sample(keys, len(keys) // 20))
+            blobs = self.trickle.settle().blobs
+            # A sweep starts after 20 steps, and takes five.
+            if step == 22:
+                self.trickle.kill()
+                self.trickle.start(program, *options, sink=OUTPUT)
+        self.assertGreater(min(blobs)[0], first.number)
+        self.trickle.kill()
+        self.finish(program, "--parallelism", "3", "--drain", sink=OUTPUT)
+        self.assert_rows(self.output(), "n", self.counts.items())
+
     def test_keyed_state(self):
         count = "(set-state (+ (or state 0) 1)) (emit {:k (get event :k) :n state})"
         rows = self.update(f"(process :k (on-event (lambda (event) {count})))", sink=OUTPUT)

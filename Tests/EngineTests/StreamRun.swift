@@ -435,8 +435,9 @@ final class StreamRun {
                 if !piece.isNew { written = self.storedPieces[subtask][piece.id] ?? [] }
                 #expect(!written.isEmpty, "piece \(piece.name) is stored")
                 if isStored { self.storedPieces[subtask][piece.id] = written }
-                chunks += written.map { (piece.name, $0) }
+                if piece.name != StatePiece.pendingName { chunks += written.map { (piece.name, $0) } }
             }
+            snapshot.pieces[subtask].removeAll { $0.name == StatePiece.pendingName }
             snapshot.states.append(chunks)
         }
         snapshot.storedPieces = self.storedPieces

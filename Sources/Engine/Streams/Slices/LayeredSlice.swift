@@ -22,13 +22,10 @@ struct LayeredSlice: HasStartTime {
 
         fileprivate(set) var content: Content
 
-        /// The checkpointed state pieces from which this layer can be restored.
-        ///
-        /// The array is empty if the layer has not been checkpointed.
-        fileprivate(set) var pieces: [StoredPiece] = []
+        fileprivate(set) var pieces = LayerPieces()
 
-        /// The ID of the state piece that this layer is being written to, or nil if it is not being checkpointed.
-        fileprivate(set) var writing: PieceID?
+        /// The checkpoint that is reading the layer, and the pieces that the layer has if it completes.
+        fileprivate(set) var writing: (checkpoint: Int64, pieces: LayerPieces)?
 
         /// Whether the layer is still being restored from a checkpoint, during which its table must not be accessed.
         fileprivate(set) var isRestoring = false
@@ -50,7 +47,7 @@ struct LayeredSlice: HasStartTime {
         /// During a restore, this is the key count of the largest state piece, because pieces often share keys.
         var keyCount: Int {
             switch self.content {
-            case .table where self.isRestoring: self.pieces.reduce(0) { max($0, $1.keyCount) }
+            case .table where self.isRestoring: self.pieces.listed.reduce(0) { max($0, $1.keyCount) }
             case .table(let box): box.table.keyCount
             case .spilled(let table): table.keyCount
             }
@@ -61,20 +58,16 @@ struct LayeredSlice: HasStartTime {
 
         /// Whether the layer accepts more data.
         fileprivate var isOpen: Bool { self.pieces.isEmpty && self.writing == nil && self.isComplete }
-    }
 
-    /// The ID and key count of a state piece in a completed checkpoint.
-    struct StoredPiece {
-        let id: PieceID
-        let keyCount: Int
-        /// The memory that the piece's table used, or an estimate for a restored piece.
-        let byteCount: Int
-
-        init(id: PieceID, keyCount: Int, byteCount: Int = 0) {
-            let keyBytes = min(keyCount, 1 << 40) * 24
-            (self.id, self.keyCount, self.byteCount) = (id, keyCount, max(byteCount, keyBytes))
+        /// The layer's memory use, now or before it was spilled.
+        fileprivate var liveBytes: Int {
+            if case .spilled(let table) = self.content { table.memoryBytes } else { self.bytes }
         }
+
+        fileprivate var load: Double { self.pieces.load(keyCount: self.keyCount, bytes: self.bytes) }
     }
+
+    typealias StoredPiece = LayerPieces.Piece
 
     let start: Int64
     private(set) var layers: [Layer]
@@ -89,8 +82,10 @@ struct LayeredSlice: HasStartTime {
     ///
     /// The states of keys that have already been merged are zeroed in the source layer.
     private var moving: (source: Int, cursor: TableCursor)?
-    /// The piece into which the checkpoint in progress concatenates stored pieces.
-    private var concatenation: (piece: StoredPiece, absorbed: [PieceID])?
+    /// The concatenations of the checkpoint in progress.
+    private var concatenations: [LayerPieces.Concatenation] = []
+    /// The fraction of a partition that is due to be swept, after the last stored checkpoint and the one in progress.
+    private var sweepRemainder = (stored: 0.0, open: 0.0)
     /// The number of checkpoints that have frozen the slice since the last one that was stored.
     private var attemptCount = 0
 
@@ -99,8 +94,12 @@ struct LayeredSlice: HasStartTime {
     /// Once it is reached, new tables are always merged into an existing layer.
     private static let layerLimit = 16
 
-    /// The maximum ratio of the size of a layer's pieces to that of the layer, which a few large states can reach.
-    private static let garbageLimit = 4
+    /// The size from which a layer is swept instead of being rewritten in one checkpoint.
+    private static let sweptBytesLeast = 1 << 20
+    /// The ratio of the swept state to the changes of a checkpoint.
+    private static let sweepRatio = 4.0
+    /// The load at which a large layer is rewritten too, because restarts have kept its sweeps from ending.
+    private static let sweptLoadLimit = 2.0
 
     init(start: Int64, _ box: SliceBox) {
         self.start = start
@@ -133,7 +132,7 @@ struct LayeredSlice: HasStartTime {
     /// Creates a slice whose oldest layer will be restored from the given pieces of a completed checkpoint.
     init(start: Int64, restoring pieces: [StoredPiece], into box: SliceBox) {
         self.init(start: start, box)
-        self.layers[0].pieces = pieces
+        self.layers[0].pieces.listed = pieces
         self.layers[0].isRestoring = true
     }
 
@@ -149,15 +148,15 @@ struct LayeredSlice: HasStartTime {
     /// layer after it.
     mutating func endRestoring(_ piece: PieceID, continuingIn box: SliceBox?) {
         guard let index = self.layers.firstIndex(where: \.isRestoring),
-            let place = self.layers[index].pieces.firstIndex(where: { $0.id == piece })
+            let place = self.layers[index].pieces.listed.firstIndex(where: { $0.id == piece })
         else { return }
-        let rest = self.layers[index].pieces[(place + 1)...]
+        let rest = self.layers[index].pieces.listed[(place + 1)...]
         guard !rest.isEmpty else { return self.layers[index].isRestoring = false }
         guard let box else { return }
         var next = Layer(box)
-        next.pieces = Array(rest)
+        next.pieces.listed = Array(rest)
         next.isRestoring = true
-        self.layers[index].pieces.removeLast(rest.count)
+        self.layers[index].pieces.listed.removeLast(rest.count)
         self.layers[index].isRestoring = false
         self.layers.insert(next, at: index + 1)
     }
@@ -168,7 +167,7 @@ struct LayeredSlice: HasStartTime {
     mutating func endRestoring(keepingPieces keepsPieces: Bool) {
         for index in self.layers.indices {
             self.layers[index].isRestoring = false
-            if !keepsPieces { self.layers[index].pieces = [] }
+            if !keepsPieces { self.layers[index].pieces = LayerPieces() }
         }
     }
 
@@ -263,7 +262,7 @@ struct LayeredSlice: HasStartTime {
         guard let from = self.layers[source].box, let into = self.layers[source - 1].box else { return false }
         for _ in 0..<limit {
             guard let row = from.table.next(&cursor) else {
-                self.layers[source - 1].pieces += self.layers[source].pieces
+                self.layers[source - 1].pieces.merge(self.layers[source].pieces)
                 self.layers.remove(at: source)
                 self.moving = nil
                 return true
@@ -283,7 +282,7 @@ struct LayeredSlice: HasStartTime {
             let (left, right) = (self.layers[source - 1], self.layers[source])
             guard left.writing == nil, right.writing == nil, left.isComplete, right.isComplete else { continue }
             guard !left.isRestoring, !right.isRestoring else { continue }
-            if left.pieces.isEmpty == right.pieces.isEmpty { return (source, TableCursor()) }
+            if left.pieces.canMerge(right.pieces) { return (source, TableCursor()) }
         }
         return nil
     }
@@ -313,7 +312,9 @@ struct LayeredSlice: HasStartTime {
     /// Adds this slice's key counts to `counts`, grouped by the checkpoint that stores each referenced state piece.
     func countPieces(into counts: inout [Int64: Int]) {
         for layer in self.layers {
-            for piece in layer.pieces { counts[piece.id.checkpoint, default: 0] += piece.keyCount }
+            for piece in layer.pieces.listed + layer.pieces.pending {
+                counts[piece.id.checkpoint, default: 0] += piece.keyCount
+            }
         }
     }
 
@@ -327,51 +328,80 @@ struct LayeredSlice: HasStartTime {
         // The pieces remain until the rewrite is stored, because the disk may have room only for the changes.
         let rewrites = PieceChain.rewrites(afterAborts: self.attemptCount) && self.restoringBox == nil
         self.attemptCount += 1
-        self.concatenation = nil
+        self.concatenations = []
+        let sweep = rewrites ? (first: 0, end: LayerPieces.allPartitions.count) : self.planSweep()
+        // A lazy restore still reads the blobs of the pieces, so they are not concatenated.
+        let lastStored = self.restoringBox == nil ? self.layers.lastIndex { !$0.pieces.isEmpty } : nil
         var pieces: [StatePiece] = []
-        let name = "slice/\(self.start)"
-        let lastStored = self.layers.lastIndex { !$0.pieces.isEmpty }
         for index in self.layers.indices where self.layers[index].keyCount > 0 {
-            let layer = self.layers[index]
-            for piece in layer.pieces where !rewrites {
-                pieces.append(StatePiece(name: name, id: piece.id, keyCount: piece.keyCount, content: nil))
-            }
-            if index == lastStored, !rewrites, let (piece, absorbed) = self.concatenate(layer, next: next) {
-                self.concatenation = (piece, absorbed)
-                pieces.removeLast(absorbed.count)
-                pieces.append(
-                    StatePiece(name: name, id: piece.id, keyCount: piece.keyCount, content: nil, absorbed: absorbed)
-                )
-            }
-            guard layer.pieces.isEmpty || rewrites else { continue }
-            let id = next()
-            self.layers[index].writing = id
-            let content: any FrozenState =
-                switch layer.content {
-                case .table(let box): FrozenSlice(start: self.start, box: box)
-                case .spilled(let table): FrozenSpilledSlice(start: self.start, table: table)
-                }
-            pieces.append(StatePiece(name: name, id: id, keyCount: layer.keyCount, content: content))
+            pieces += self.freeze(
+                layer: index,
+                keeping: rewrites ? LayerPieces() : self.layers[index].pieces,
+                sweepingTo: index < sweep.first ? 0 : sweep.end,
+                concatenates: index == lastStored,
+                next: next
+            )
         }
-        return pieces
+        return pieces.sorted { $0.id < $1.id }
     }
 
-    /// Returns a piece that replaces the newest stored pieces of a layer, if they have similar sizes.
-    private func concatenate(_ layer: Layer, next: () -> PieceID) -> (piece: StoredPiece, absorbed: [PieceID])? {
-        // A lazy restore still reads the blobs of the pieces.
-        guard self.restoringBox == nil, let last = layer.pieces.last else { return nil }
-        let sizes = layer.pieces.dropLast().map(\.byteCount)
-        let count = PieceChain.absorbedCount(of: sizes, by: last.byteCount, liveBytes: layer.bytes)
-        // The newest piece is copied too, so it must itself be small.
-        guard count > 0, PieceChain.absorbedCount(of: [last.byteCount], by: last.byteCount, liveBytes: layer.bytes) > 0
-        else { return nil }
-        let absorbed = layer.pieces.suffix(count + 1)
-        let piece = StoredPiece(
-            id: next(),
-            keyCount: absorbed.reduce(0) { $0 + $1.keyCount },
-            byteCount: absorbed.reduce(0) { $0 + $1.byteCount }
-        )
-        return (piece, absorbed.map(\.id))
+    /// Returns the first layer of the sweep, and the number of partitions that it covers after this checkpoint.
+    ///
+    /// All later layers are swept together with that layer, so that the states of each key are written in order.
+    private mutating func planSweep() -> (first: Int, end: Int) {
+        let first = self.layers.firstIndex { $0.pieces.sweptCount > 0 } ?? self.layers.firstIndex { $0.load > 1 }
+        guard let first, self.restoringBox == nil else { return (0, 0) }
+        let layers = self.layers[first...]
+        func changedShare(_ size: (Layer) -> Int) -> Double {
+            let changed = layers.reduce(0) { $0 + ($1.pieces.isEmpty ? size($1) : 0) }
+            return Double(changed) / Double(max(layers.reduce(-changed) { $0 + size($1) }, 1))
+        }
+        let share = max(changedShare(\.keyCount), changedShare(\.liveBytes))
+        let count = LayerPieces.allPartitions.count
+        let due = self.sweepRemainder.stored + Self.sweepRatio * share * Double(count)
+        self.sweepRemainder.open = due - due.rounded(.down)
+        return (first, min(layers[first].pieces.sweptCount + Int(due), count))
+    }
+
+    private mutating func freeze(
+        layer index: Int,
+        keeping kept: LayerPieces,
+        sweepingTo end: Int,
+        concatenates: Bool,
+        next: () -> PieceID
+    ) -> [StatePiece] {
+        let (layer, start, all) = (self.layers[index], self.start, LayerPieces.allPartitions)
+        let stretch = kept.sweptCount..<end
+        var (pieces, contents) = (kept, [PieceID: any FrozenState]())
+        func part(of total: Int, in range: Range<Int>) -> Int { (total * range.count + all.count - 1) / all.count }
+        func write(_ range: Range<Int>) -> StoredPiece {
+            let id = next()
+            switch layer.content {
+            case .table(let box): contents[id] = FrozenSlice(start: start, box: box, partitions: range)
+            case .spilled(let table): contents[id] = FrozenSpilledSlice(start: start, table: table, partitions: range)
+            }
+            let keyCount = part(of: layer.keyCount, in: range)
+            return StoredPiece(id: id, keyCount: keyCount, byteCount: part(of: layer.bytes, in: range))
+        }
+        func concatenate(_ list: inout [StoredPiece], nextBytes: Int) {
+            guard concatenates,
+                let found = LayerPieces.Concatenation(of: list, nextBytes: nextBytes, liveBytes: layer.bytes, id: next)
+            else { return }
+            found.apply(to: &list)
+            self.concatenations.append(found)
+        }
+        if end < all.count {
+            if kept.isEmpty { pieces.listed = [write(all)] } else { concatenate(&pieces.listed, nextBytes: 0) }
+        }
+        // Small pieces are concatenated before a stretch, because they are no longer the newest ones after it.
+        concatenate(&pieces.pending, nextBytes: part(of: layer.liveBytes, in: stretch))
+        if !stretch.isEmpty { pieces.sweep(write(stretch), upTo: end) }
+        if let id = contents.keys.min() { self.layers[index].writing = (id.checkpoint, pieces) }
+        let named = pieces.listed.map { ("slice/\(start)", $0) } + pieces.pending.map { (StatePiece.pendingName, $0) }
+        return named.map { name, piece in
+            let (id, absorbed) = (piece.id, self.concatenations.first { $0.piece.id == piece.id }?.absorbed ?? [])
+            return StatePiece(name: name, id: id, keyCount: piece.keyCount, content: contents[id], absorbed: absorbed)
+        }
     }
 
     /// Drops the references to checkpointed pieces for layers that the next checkpoint should rewrite.
@@ -382,37 +412,32 @@ struct LayeredSlice: HasStartTime {
         // Layers up to and including the one that is still being restored are left unchanged.
         let begin = self.layers.firstIndex(where: \.isRestoring).map { $0 + 1 } ?? 0
         let first = self.layers[begin...].firstIndex { layer in
-            let keyCount = layer.pieces.reduce(0) { $0 + $1.keyCount }
-            let byteCount = layer.pieces.reduce(0) { $0 + $1.byteCount }
-            let isSwollen = layer.pieces.count > 1 && layer.box != nil && byteCount > Self.garbageLimit * layer.bytes
             // A large layer is not worth rewriting to release a small blob.
-            let holdsGarbage = layer.pieces.contains {
+            let holdsGarbage = layer.pieces.listed.contains {
                 sparse[$0.id.checkpoint].map { 4 * $0 >= layer.keyCount } ?? false
             }
-            return keyCount > 2 * layer.keyCount || isSwollen || holdsGarbage
+            return holdsGarbage || layer.load > (layer.liveBytes < Self.sweptBytesLeast ? 1 : Self.sweptLoadLimit)
         }
         guard let first else { return }
-        for index in self.layers.indices.dropFirst(first) { self.layers[index].pieces = [] }
+        for index in self.layers.indices.dropFirst(first) { self.layers[index].pieces = LayerPieces() }
     }
 
     /// Unfreezes the layers after the last checkpoint has completed or been aborted.
     mutating func settle(_ checkpoint: Int64, isStored: Bool) {
-        if isStored { self.attemptCount = 0 }
+        if isStored { (self.attemptCount, self.sweepRemainder.stored) = (0, self.sweepRemainder.open) }
         for index in self.layers.indices {
-            guard let id = self.layers[index].writing, id.checkpoint <= checkpoint else { continue }
+            guard let writing = self.layers[index].writing, writing.checkpoint <= checkpoint else { continue }
             self.layers[index].writing = nil
-            guard isStored, id.checkpoint == checkpoint else { continue }
-            let layer = self.layers[index]
-            self.layers[index].pieces = [StoredPiece(id: id, keyCount: layer.keyCount, byteCount: layer.bytes)]
+            if isStored, writing.checkpoint == checkpoint { self.layers[index].pieces = writing.pieces }
         }
-        guard let (piece, absorbed) = self.concatenation, piece.id.checkpoint <= checkpoint else { return }
-        self.concatenation = nil
-        guard isStored, piece.id.checkpoint == checkpoint else { return }
-        // The layer may have been merged into another in the meantime, or have discarded its pieces.
-        for index in self.layers.indices {
-            guard let start = self.layers[index].pieces.firstIndex(where: { $0.id == absorbed.first }) else { continue }
-            self.layers[index].pieces.replaceSubrange(start..<start + absorbed.count, with: [piece])
+        for concatenation in self.concatenations where isStored && concatenation.piece.id.checkpoint == checkpoint {
+            // The layer may have been merged into another in the meantime, or have discarded its pieces.
+            for index in self.layers.indices {
+                concatenation.apply(to: &self.layers[index].pieces.listed)
+                concatenation.apply(to: &self.layers[index].pieces.pending)
+            }
         }
+        self.concatenations.removeAll { $0.piece.id.checkpoint <= checkpoint }
     }
 
     /// Records that a restored state piece already exists in a completed checkpoint.
@@ -421,71 +446,6 @@ struct LayeredSlice: HasStartTime {
     /// checkpoint rewrites it.
     mutating func noteStored(_ piece: StoredPiece) {
         guard !self.isSpilled else { return }
-        self.layers[0].pieces.append(piece)
-    }
-}
-
-/// An immutable layer of a time slice, which the checkpoint writer encodes.
-///
-/// | bytes    | field of a chunk                                     |
-/// | -------- | ---------------------------------------------------- |
-/// | u32, u32 | ``magic``, ``version``                               |
-/// | i64, u32 | slice start, number of rows                          |
-/// | –        | rows in ``SnapshotFormat``                           |
-// SAFETY: a slice does not modify a frozen layer until the checkpoint has completed or been aborted, after which this
-// value is never read.
-struct FrozenSlice: FrozenState, @unchecked Sendable {
-    /// The bytes `WSLC` as a little-endian integer.
-    static let magic: UInt32 = 0x434C_5357
-    static let version: UInt32 = 1
-
-    let start: Int64
-    let box: SliceBox
-
-    func encode(_ write: ([UInt8]) throws -> Void) throws {
-        var chunks = SliceChunks(start: self.start)
-        var cursor = TableCursor()
-        while let row = self.box.table.next(&cursor) {
-            try chunks.append(write) { buffer in SnapshotFormat.append(row, of: self.box.table, to: &buffer) }
-        }
-        try chunks.flush(write)
-    }
-}
-
-/// A writer that groups the rows of a slice into chunks, each of which becomes one frame of a blob.
-struct SliceChunks: ~Copyable {
-    private let start: Int64
-    private var buffer = ByteBuffer(capacity: 2 * Self.chunkBytes)
-    private var count: UInt32 = 0
-
-    private static let chunkBytes = 960 << 10
-    private static let countOffset = 16
-
-    init(start: Int64) {
-        self.start = start
-    }
-
-    /// Adds the row that `body` appends, and writes the chunk if it is full.
-    mutating func append(_ write: ([UInt8]) throws -> Void, _ body: (inout ByteBuffer) -> Void) throws {
-        if self.count == 0 { self.begin() }
-        body(&self.buffer)
-        self.count += 1
-        if self.buffer.count >= Self.chunkBytes { try self.flush(write) }
-    }
-
-    /// Writes the last, partial chunk.
-    mutating func flush(_ write: ([UInt8]) throws -> Void) throws {
-        guard self.count > 0 else { return }
-        self.buffer.replace(at: Self.countOffset, littleEndian: self.count)
-        self.count = 0
-        try write(self.buffer.bytes.array)
-    }
-
-    private mutating func begin() {
-        self.buffer.removeAll()
-        self.buffer.append(littleEndian: FrozenSlice.magic)
-        self.buffer.append(littleEndian: FrozenSlice.version)
-        self.buffer.append(littleEndian: self.start)
-        self.buffer.append(littleEndian: UInt32(0))
+        self.layers[0].pieces.listed.append(piece)
     }
 }

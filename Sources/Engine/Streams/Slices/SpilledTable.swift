@@ -9,6 +9,9 @@ internal import WireFormat
 struct SpilledTable: Sendable {
     let keyCount: Int
 
+    /// The memory that the table used before it was spilled.
+    let memoryBytes: Int
+
     /// The size on disk in bytes.
     let storedBytes: Int64
 
@@ -24,7 +27,7 @@ struct SpilledTable: Sendable {
     ///
     /// To avoid clustering, it uses hash bits that are not used to select table slots or subtasks.
     @inline(__always)
-    private static func partition(_ hash: UInt64) -> Int { Int(hash &>> 32) & (Self.partitionCount - 1) }
+    static func partition(_ hash: UInt64) -> Int { Int(hash &>> 32) & (Self.partitionCount - 1) }
 
     /// A placeholder routing configuration with a single partition, which suffices because the rows are unordered.
     private static let routing = Routing(keyGroupCount: 1, partitionCount: 1, subtaskCount: 1)
@@ -45,6 +48,7 @@ struct SpilledTable: Sendable {
             try unsafe writer.pointee?.append(buffer.bytes, of: row)
         }
         self.keyCount = table.keyCount
+        self.memoryBytes = table.bytes
         var runs: [SortedRun?] = []
         for partition in 0..<Self.partitionCount { runs.append(try unsafe writers[partition].take()?.finish()) }
         self.runs = runs
@@ -124,10 +128,11 @@ extension KeyedRow {
 struct FrozenSpilledSlice: FrozenState {
     let start: Int64
     let table: SpilledTable
+    let partitions: Range<Int>
 
     func encode(_ write: ([UInt8]) throws -> Void) throws {
         var chunks = SliceChunks(start: self.start)
-        for partition in 0..<SpilledTable.partitionCount {
+        for partition in self.partitions {
             try self.table.forEachRow(ofPartition: partition) { row, states in
                 try chunks.append(write) { buffer in SnapshotFormat.append(row, states, to: &buffer) }
             }

@@ -45,6 +45,11 @@ package struct EncodedState: FrozenState {
 /// The stage chooses the name. Pieces with the same name are restored in order, and each contains the data added since
 /// the previous piece.
 package struct StatePiece: Sendable {
+    /// The name of a piece that is stored for a later checkpoint, and must not be restored from this one.
+    ///
+    /// The manifest lists its blob, but not the piece itself.
+    package static let pendingName = "(pending)"
+
     package let name: String
     package let id: PieceID
     package let keyCount: Int

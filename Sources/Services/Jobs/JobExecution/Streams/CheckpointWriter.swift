@@ -93,7 +93,7 @@ final class CheckpointWriter: Sendable {
         let known = Dictionary(grouping: self.known.withLock { $0.last?.blobs ?? [] }, by: \.owner)
         var manifest = draft.manifest
         for (owner, snapshot) in draft.states {
-            for piece in snapshot.pieces {
+            for piece in snapshot.pieces where piece.name != StatePiece.pendingName {
                 manifest.pieces.append(
                     CheckpointManifest.Piece(
                         owner: owner,

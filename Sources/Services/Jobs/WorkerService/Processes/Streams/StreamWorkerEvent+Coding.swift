@@ -16,7 +16,8 @@ extension StreamWorkerEvent {
         switch self {
         case .opened: writer.write(Tag.opened.rawValue)
         case .snapshot(let snapshot):
-            let isAbsorbing = snapshot.pieces.contains { !$0.absorbed.isEmpty }
+            // An earlier release must refuse pending pieces too, because it would list them in its manifest.
+            let isAbsorbing = snapshot.pieces.contains { !$0.absorbed.isEmpty || $0.name == StatePiece.pendingName }
             writer.write((isAbsorbing ? Tag.absorbingSnapshot : .snapshot).rawValue)
             snapshot.write(to: &writer)
             for piece in snapshot.pieces where isAbsorbing {

@@ -1,0 +1,157 @@
+import ConnectorKit
+import CoreTypes
+import JobPlan
+import SeedKit
+import Testing
+
+@testable import Engine
+
+/// Tests the checkpoints of a slice that is too large to be rewritten in one of them.
+@Suite struct SliceSweepTests {
+    @Test(arguments: Seeds.first(1))
+    func `steady updates never rewrite a slice, across aborted checkpoints and restores`(seed: UInt64) throws {
+        var stream = try SweptStream(seed: seed)
+
+        try stream.update { $0.pendingKeyCount > SweptStream.keyCount / 3 }
+        try stream.restart(seed % 2 == 0 ? .lazily : .keepingPieces)
+        try stream.finishSweep()
+        try stream.restart(seed % 2 == 0 ? .keepingPieces : .lazily)
+        try stream.finishSweep()
+
+        #expect(stream.largestShare < 0.2 && stream.largestPieceCount < 64, "seed \(seed)")
+        #expect(try stream.restoresModel(parallelism: 3), "seed \(seed)")
+    }
+
+    @Test(arguments: [false, true])
+    func `a full checkpoint during a sweep loses nothing, whether or not it is stored`(isStored: Bool) throws {
+        var stream = try SweptStream(seed: 1)
+        try stream.update { $0.pendingKeyCount > SweptStream.keyCount / 3 }
+
+        for _ in 0..<(isStored ? 3 : 4) { try stream.checkpoint(isStored: false) }
+        try stream.checkpoint(isStored: true)
+        let hasEnded = stream.pendingKeyCount == 0
+        try stream.finishSweep()
+
+        #expect(hasEnded == isStored)
+        #expect(try stream.restoresModel(parallelism: 2))
+    }
+
+    @Test func `a sweep continues after its slice has spilled`() throws {
+        var stream = try SweptStream(seed: 2)
+        try stream.update { $0.pendingKeyCount > SweptStream.keyCount / 3 }
+
+        try stream.run.keepers[0].stage.sliced.spill(windowEnding: SweptStream.end)
+        try stream.finishSweep()
+
+        #expect(stream.largestShare < 0.2)
+        #expect(try stream.restoresModel(parallelism: 2))
+    }
+
+    @Test func `partitions without keys are written as a chunk that restores`() throws {
+        let keeper = try StreamRun(SweptStream.shape, parallelism: 1).keepers[0]
+        var chunks: [[UInt8]] = []
+
+        try FrozenSlice(start: 0, box: keeper.stage.sliced.makeBox(), partitions: 0..<1).encode { chunks.append($0) }
+        for chunk in chunks { try keeper.stage.restore(chunk, of: "slice/0") }
+
+        #expect(chunks.count == 1)
+    }
+}
+
+/// A stream with one long window, and a model of its records.
+private struct SweptStream {
+    static let keyCount = 8_000
+    static let end: Int64 = 1_000_000
+    static let shape = StreamShape(window: .tumbling(size: Self.end, offset: 0))
+
+    private(set) var run: StreamRun
+    private var random: SplitMix64
+    private var events: [StreamEvent]
+    private var stored: (snapshot: StreamRun.Snapshot, eventCount: Int, ids: Set<PieceID>)
+    private(set) var pendingKeyCount = 0
+    private(set) var largestPieceCount = 0
+    /// The most bytes that a checkpoint has encoded, relative to the first one, which is full.
+    private(set) var largestShare = 0.0
+    private let fullBytes: Int
+
+    init(seed: UInt64) throws {
+        self.random = SplitMix64(seed: seed)
+        self.run = try StreamRun(Self.shape, parallelism: 1)
+        self.events = (0..<Self.keyCount).map { Self.event(key: $0, value: $0) }
+        try self.run.read(self.events)
+        let snapshot = try self.run.snapshot()
+        self.stored = (snapshot, self.events.count, Set(snapshot.pieces[0].map(\.id)))
+        self.fullBytes = snapshot.states[0].reduce(0) { $0 + $1.chunk.count }
+    }
+
+    private static func event(key: Int, value: Int) -> StreamEvent {
+        StreamEvent(key: key % 50 == 0 ? "a key that is not inline \(key)" : "k\(key)", value: Int64(value), time: 5)
+    }
+
+    private mutating func change() throws {
+        let added = (0..<self.random.next(in: 1..<(self.random.chance(percent: 30) ? 3 : 50))).map {
+            Self.event(key: self.random.next(in: 0..<Self.keyCount + 100), value: self.events.count + $0)
+        }
+        self.events += added
+        try self.run.read(added)
+        self.run.ship()
+        try self.run.deliverAll()
+        while self.random.chance(percent: 70), try self.run.keepers[0].stage.tidy() {}
+    }
+
+    mutating func checkpoint(isStored: Bool) throws {
+        try self.change()
+        let (frozen, eventCount) = (try self.run.freeze(), self.events.count)
+        let pieces = frozen.pieces[0]
+        try self.change()
+        var byteCount = 0
+        for piece in pieces { try piece.content?.encode { byteCount += $0.count } }
+        let snapshot = try self.run.settle(frozen, isStored: isStored)
+        try #require(self.stored.ids.isSuperset(of: pieces.flatMap { $0.isNew ? $0.absorbed : [$0.id] }))
+        guard isStored else { return }
+        self.stored = (snapshot, eventCount, Set(pieces.map(\.id)))
+        self.pendingKeyCount = pieces.reduce(0) { $0 + ($1.name == StatePiece.pendingName ? $1.keyCount : 0) }
+        self.largestPieceCount = max(self.largestPieceCount, pieces.count)
+        self.largestShare = max(self.largestShare, Double(byteCount) / Double(self.fullBytes))
+    }
+
+    mutating func update(until isDone: (SweptStream) -> Bool) throws {
+        while !isDone(self) {
+            try #require(self.events.count < 5 * Self.keyCount, "a sweep has not started or ended")
+            if self.random.chance(percent: 15) { try self.checkpoint(isStored: false) }
+            try self.checkpoint(isStored: true)
+        }
+    }
+
+    mutating func finishSweep() throws {
+        try self.update { $0.pendingKeyCount > 0 }
+        try self.update { $0.pendingKeyCount == 0 }
+        #expect(self.stored.snapshot.pieces[0].reduce(0) { $0 + $1.keyCount } < Self.keyCount * 3 / 2)
+    }
+
+    mutating func restart(_ restoring: StreamRun.Restoring) throws {
+        self.run = try StreamRun(Self.shape, parallelism: 1, from: self.stored.snapshot, restoring: restoring)
+        self.events.removeSubrange(self.stored.eventCount...)
+        try self.checkpoint(isStored: true)
+        // Pieces are not concatenated during a lazy restore, so a slow one would exceed the bound on their number.
+        try self.run.keepers[0].stage.finishRestoring()
+    }
+
+    /// Returns whether the last stored checkpoint has exactly the values of each key, in their order of arrival.
+    func restoresModel(parallelism: Int) throws -> Bool {
+        let expected = Dictionary(grouping: self.events.prefix(self.stored.eventCount), by: \.key)
+        var found: [String: [Int64]] = [:]
+        for keeper in try StreamRun(Self.shape, parallelism: parallelism, from: self.stored.snapshot).keepers {
+            keeper.stage.advance(to: Self.end)
+            while try keeper.stage.step() {}
+            for index in 0..<keeper.stage.output.count {
+                unsafe keeper.stage.output.withRecord(index) { key, value, _ in
+                    let name = unsafe key.map { unsafe String(decoding: $0, as: UTF8.self) } ?? ""
+                    let text = unsafe value.map { unsafe String(decoding: $0, as: UTF8.self) } ?? ""
+                    found[name, default: []] += text.split { !$0.isNumber }.dropFirst(2).compactMap { Int64($0) }
+                }
+            }
+        }
+        return found == expected.mapValues { $0.map(\.value) }
+    }
+}
