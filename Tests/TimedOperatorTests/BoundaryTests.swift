@@ -1,4 +1,5 @@
 import Columns
+import CoreTypes
 import Expressions
 import StreamQuery
 import Testing
@@ -125,6 +126,30 @@ import Testing
         try run.advance(to: .max)
 
         #expect((run.writtenBytes > 1_000) == (abortCount == 3) && run.rows.count == 2_000 + abortCount)
+    }
+
+    @Test(arguments: 0..<UInt64(2))
+    func `a large window is swept in small steps, across aborted checkpoints and a restart`(seed: UInt64) throws {
+        var random = SplitMix64(seed: seed)
+        let (run, keyCount, roundCount) = (try TestStage(Self.window(1_000, 1_000)), 20_000, 9)
+        let rows = (0..<keyCount).map { Scenario.row("k\($0)", 5) }
+        try run.send(rows)
+        try run.checkpoint()
+        var (fullBytes, worstBytes, hasRestarted) = (run.writtenBytes, 0, seed == 0)
+
+        for step in 0..<40 * (roundCount - 1) {
+            try run.send(Array(rows[(step % 40 * 500)...].prefix(500)))
+            try run.checkpoint(isStored: step % 2 == 0 || random.chance(percent: 80))
+            worstBytes = max(worstBytes, run.writtenBytes)
+            guard run.pendingCount > 2, !exchange(&hasRestarted, with: true) else { continue }
+            try run.restart(parallelism: 1)
+        }
+        let storedCount = run.storedCount
+        try run.restart(parallelism: 2)
+        try run.advance(to: .max)
+
+        #expect(hasRestarted && worstBytes < fullBytes / 2 && storedCount < (roundCount - 2) * keyCount)
+        #expect(run.rows.count == keyCount && run.rows.allSatisfy { $0[3] == .int64(Int64(roundCount)) })
     }
 
     @Test func `a restart keeps the pieces of waiting rows, and their removed rows stay removed`() throws {

@@ -26,6 +26,7 @@ final class TestStage {
 
     /// The size of the pieces that the last checkpoint wrote.
     private(set) var writtenBytes = 0
+    private(set) var pendingCount = 0
     private(set) var stepCount = 0
     private(set) var hasSpilled = false
 
@@ -36,6 +37,7 @@ final class TestStage {
     }
 
     var rows: [Row] { self.output.map(\.row) }
+    var storedCount: Int { self.manifest.joined().reduce(0) { $0 + $1.keyCount } }
     var lateCount: Int { self.operators.reduce(self.earlierLateCount) { $0 + $1.metrics.lateCount } }
     var keyCount: Int { self.operators.reduce(0) { $0 + $1.metrics.keyCount } }
 
@@ -86,6 +88,7 @@ final class TestStage {
             try subtask.flush()
             try self.drain(index)
             let pieces = try subtask.freeze(self.checkpointNumber)
+            self.pendingCount = pieces.count { $0.name == PieceChain.pendingName }
             for piece in pieces where piece.content != nil && isStored {
                 var chunks: [[UInt8]] = []
                 try piece.content?.encode { chunks.append($0) }
@@ -97,7 +100,7 @@ final class TestStage {
             }
             subtask.settle(self.checkpointNumber, isStored: isStored)
             manifest.append(
-                pieces.map {
+                pieces.filter { $0.name != PieceChain.pendingName }.map {
                     RowStatePiece(
                         name: $0.name,
                         checkpoint: $0.checkpoint,

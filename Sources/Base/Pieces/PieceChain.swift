@@ -5,6 +5,9 @@
 /// unchanged state, and the pieces before the sweep are dropped when it ends.
 /// `docs/decisions/0171-checkpoints-concatenate-pieces-and-sweep-state.md` gives the reasons for the limits.
 package struct PieceChain {
+    /// The name of a piece that a sweep stores for a later checkpoint.
+    package static let pendingName = "(pending)"
+
     package struct Link: Hashable, Sendable {
         package let checkpoint: Int64
         package let index: Int

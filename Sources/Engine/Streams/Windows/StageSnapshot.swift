@@ -1,3 +1,5 @@
+internal import Pieces
+
 /// The identifier of a state piece, which is the unit of incremental checkpointing.
 ///
 /// A piece is written once and is referenced by every later checkpoint that includes it.
@@ -48,7 +50,7 @@ package struct StatePiece: Sendable {
     /// The name of a piece that is stored for a later checkpoint, and must not be restored from this one.
     ///
     /// The manifest lists its blob, but not the piece itself.
-    package static let pendingName = "(pending)"
+    package static let pendingName = PieceChain.pendingName
 
     package let name: String
     package let id: PieceID

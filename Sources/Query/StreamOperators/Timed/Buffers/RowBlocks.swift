@@ -22,9 +22,12 @@ struct RowBlocks {
     /// The number of rows that are in memory.
     var memoryCount: Int { self.batches.reduce(self.tail?.count ?? 0) { $0 + $1.count } }
 
+    /// The rows that are in memory, which later changes do not affect.
+    var memory: [ColumnBatch] { self.batches + (self.tail.map { [$0.batch] } ?? []) }
+
     /// A snapshot of the current rows, which later changes do not affect.
     var rows: HeldRows {
-        let memory = HeldRows(self.storages, batches: self.batches + (self.tail.map { [$0.batch] } ?? []))
+        let memory = HeldRows(self.storages, batches: self.memory)
         return self.spilled.isEmpty ? memory : HeldRows(self.storages, joining: self.spilled + [memory])
     }
 

@@ -9,20 +9,24 @@ internal import RowState
 /// been removed. A header precedes the pieces and records the time up to which rows have been removed, so that a
 /// restore can skip them. Each chunk is a version byte followed by a batch encoded with `BatchCodec`.
 final class TimedCheckpoints {
-    /// The maximum ratio of checkpointed rows to live rows, above which a full checkpoint is written.
+    /// The maximum ratio of checkpointed rows to live rows, above which the rows are written again.
     private static let growthLimit = 4
+
+    /// The number of indexes for the header, the step of a sweep and the new rows.
+    static let indexCount = 3
 
     private let rows: TimedRows
     private let name: String
     private let keys: [Int]
 
     /// A piece and the latest time of its rows.
-    private typealias Increment = (piece: PieceChain.Link, lastTime: Int64)
+    typealias Increment = (piece: PieceChain.Link, lastTime: Int64)
 
     /// The increments of the last completed checkpoint.
     private var pieces: [Increment] = []
     /// The checkpoint in progress, and the increments that replace `pieces` if it completes.
-    private var open: (checkpoint: Int64, pieces: [Increment])?
+    private var open: (checkpoint: Int64, pieces: [Increment], step: Increment?, endsSweep: Bool)?
+    private var sweep: TimedSweep?
     /// The number of checkpoints that have been started since the last completed one.
     private var attemptCount = 0
     /// The chunks that have been read, until the restore ends.
@@ -49,46 +53,79 @@ final class TimedCheckpoints {
 
     /// Takes a snapshot for a checkpoint and returns its pieces.
     ///
-    /// The new pieces are numbered `firstIndex` and `firstIndex + 1`.
+    /// The new pieces are numbered from `firstIndex`, and there are at most ``indexCount``.
     func freeze(_ checkpoint: Int64, watermark: Int64, firstIndex: Int) -> [RowStatePiece] {
-        var kept = self.pieces.filter { $0.lastTime > self.rows.removedThrough }
-        let storedCount = kept.reduce(0) { $0 + $1.piece.keyCount }
-        let isFull =
-            PieceChain.rewrites(afterAborts: self.attemptCount) || storedCount > Self.growthLimit * self.rows.count
-        if isFull { kept = [] }
-        self.attemptCount += 1
         self.rows.move(from: TimedRows.unwritten, to: TimedRows.frozen)
+        let isFull = self.planRewrite()
+        self.attemptCount += 1
         let context = self.rows.context
         let groups = KeyGroups.groups(of: context.subtask, parallelism: context.parallelism)
         let header = [watermark, self.rows.removedThrough, Int64(groups.lowerBound), Int64(groups.upperBound)]
         var result = [RowStatePiece(self.headerName, checkpoint, index: firstIndex, numbers: header)]
-        result += kept.map { RowStatePiece(name: self.name, $0.piece) }
         let changed = self.rows.buckets.filter { isFull ? $0.count > 0 : $0.lists[TimedRows.frozen].count > 0 }
-        if let lastTime = changed.last?.bounds?.upperBound {
-            let parts = changed.flatMap { isFull ? $0.rows : [$0.lists[TimedRows.frozen].rows] }
-            let added = HeldRows(self.rows.storages, joining: parts)
-            let rowBytes = (self.rows.memoryBytes + self.rows.diskBytes) / max(self.rows.count, 1) + 1
-            let count = PieceChain.absorbedCount(
-                of: kept.map { $0.piece.keyCount * rowBytes },
-                by: added.rowCount * rowBytes,
-                liveBytes: self.rows.count * rowBytes
-            )
-            let absorbed = kept.suffix(count)
-            let rowCount = absorbed.reduce(added.rowCount) { $0 + $1.piece.keyCount }
-            let link = PieceChain.Link(checkpoint: checkpoint, index: firstIndex + 1, keyCount: rowCount)
-            result.removeLast(count)
-            result.append(
-                RowStatePiece(
-                    name: self.name,
-                    link,
-                    content: FrozenBatches(rows: added),
-                    absorbed: absorbed.map(\.piece)
-                )
-            )
-            kept = kept.dropLast(count) + [(link, absorbed.reduce(lastTime) { max($0, $1.lastTime) })]
+        let parts = changed.flatMap { isFull ? $0.rows : [$0.lists[TimedRows.frozen].rows] }
+        let added = HeldRows(self.rows.storages, joining: parts)
+        let (swept, endsSweep) = self.sweep?.nextStep(addedCount: added.rowCount) ?? ([], false)
+        var pending = self.live(self.sweep?.pieces ?? [])
+        let sweptName = endsSweep ? self.name : PieceChain.pendingName
+        result += pending.map { RowStatePiece(name: sweptName, $0.piece) }
+        if let lastTime = swept.map({ $0.columns[self.rows.time].bounds.upperBound }).max() {
+            let rows = HeldRows(self.rows.storages, batches: swept)
+            let link = PieceChain.Link(checkpoint: checkpoint, index: firstIndex + 1, keyCount: rows.rowCount)
+            result.append(RowStatePiece(name: sweptName, link, content: FrozenBatches(rows: rows)))
+            pending.append((link, lastTime))
         }
-        self.open = (checkpoint, kept)
+        var kept = isFull || endsSweep ? [] : self.live(self.pieces)
+        let new = changed.last?.bounds.map { bounds in
+            self.append(added, lastTime: bounds.upperBound, to: &kept, checkpoint, index: firstIndex + 2)
+        }
+        result += kept.map { RowStatePiece(name: self.name, $0.piece) }
+        if let new { result[result.count - 1] = new }
+        self.open = (checkpoint, endsSweep ? pending + kept : kept, swept.isEmpty ? nil : pending.last, endsSweep)
         return result
+    }
+
+    private func live(_ pieces: [Increment]) -> [Increment] { pieces.filter { $0.lastTime > self.rows.removedThrough } }
+
+    private func batches(in list: Int) -> [ColumnBatch] { self.rows.buckets.flatMap { $0.lists[list].memory } }
+
+    /// Starts or cancels a sweep, and returns whether this checkpoint must write all rows instead.
+    private func planRewrite() -> Bool {
+        let (storedCount, count) = (self.live(self.pieces).reduce(0) { $0 + $1.piece.keyCount }, self.rows.count)
+        // Restarts can keep sweeps from ending.
+        let isForced = PieceChain.rewrites(afterAborts: self.attemptCount) || storedCount > 2 * Self.growthLimit * count
+        // A sweep must not keep rows in memory that have been spilled or removed.
+        let maySweep = !isForced && self.rows.diskBytes == 0 && count >= TimedSweep.rowMinimum
+        if !maySweep || self.sweep?.rowCount ?? 0 > 2 * count { self.sweep = nil }
+        guard self.sweep == nil, storedCount > Self.growthLimit * count else { return isForced }
+        if maySweep { self.sweep = TimedSweep(self.batches(in: TimedRows.written), self.rows.storages) }
+        return !maySweep
+    }
+
+    /// Adds a piece to a list, in place of the newest ones of a similar size.
+    private func append(
+        _ added: HeldRows,
+        lastTime: Int64,
+        to kept: inout [Increment],
+        _ checkpoint: Int64,
+        index: Int
+    ) -> RowStatePiece {
+        let rowBytes = (self.rows.memoryBytes + self.rows.diskBytes) / max(self.rows.count, 1) + 1
+        let count = PieceChain.absorbedCount(
+            of: kept.map { $0.piece.keyCount * rowBytes },
+            by: added.rowCount * rowBytes,
+            liveBytes: self.rows.count * rowBytes
+        )
+        let absorbed = kept.suffix(count)
+        let rowCount = absorbed.reduce(added.rowCount) { $0 + $1.piece.keyCount }
+        let link = PieceChain.Link(checkpoint: checkpoint, index: index, keyCount: rowCount)
+        kept = kept.dropLast(count) + [(link, absorbed.reduce(lastTime) { max($0, $1.lastTime) })]
+        return RowStatePiece(
+            name: self.name,
+            link,
+            content: FrozenBatches(rows: added),
+            absorbed: absorbed.map(\.piece)
+        )
     }
 
     /// Ends a checkpoint; the rows of an aborted one stay frozen, so the next one writes them too.
@@ -97,6 +134,8 @@ final class TimedCheckpoints {
         self.open = nil
         guard isStored else { return }
         (self.pieces, self.attemptCount) = (open.pieces, 0)
+        if open.endsSweep || self.rows.diskBytes > 0 { self.sweep = nil }
+        self.sweep?.advance(adding: self.batches(in: TimedRows.frozen), step: open.step)
         self.rows.move(from: TimedRows.frozen, to: TimedRows.written)
     }
 

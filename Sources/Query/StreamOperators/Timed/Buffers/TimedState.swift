@@ -63,7 +63,7 @@ final class TimedState {
             pieces += buffer.checkpoints.freeze(
                 checkpoint,
                 watermark: self.watermark,
-                firstIndex: index + 1 + 2 * position
+                firstIndex: index + 1 + TimedCheckpoints.indexCount * position
             )
         }
         return pieces
