@@ -32,14 +32,23 @@ enum ConsumerProperties {
     /// The memory of the messages after which a reader makes an older library recheck its queue.
     static let refillBytes = prefetchBytesRange.lowerBound / 8
 
+    /// The properties with which a user asks for other sizes, and which a small `fetch.max.bytes` would contradict.
+    private static let sizeNames: [String] = [
+        "message.max.bytes", "fetch.message.max.bytes", "max.partition.fetch.bytes", "queued.max.messages.kbytes",
+    ]
+
     /// Returns the defaults of a reader that may prefetch about `memoryBytes`.
     ///
     /// `freshness` is that of a view, because some brokers delay a fetch even if records arrive meanwhile.
-    static func preset(freshness: Int64?, memoryBytes: Int) -> [String: String] {
+    static func preset(freshness: Int64?, memoryBytes: Int, _ configuration: KafkaConfiguration) -> [String: String] {
         let limit = min(max(memoryBytes, self.prefetchBytesRange.lowerBound), self.prefetchBytesRange.upperBound)
         var properties = self.preset
         properties["queued.max.messages.kbytes"] = String(limit / 2 / 1_024)
         properties["queued.min.messages"] = String(limit / 2 / self.messageOverheadBytes)
+        // A whole response joins the queue, where small messages take ten times their size.
+        if self.sizeNames.allSatisfy({ configuration.value(of: $0) == nil }) {
+            properties["fetch.max.bytes"] = String(max(limit / 16, 1 << 20))
+        }
         if let freshness, freshness < 500 { properties["fetch.wait.max.ms"] = String(freshness / 2) }
         return properties
     }

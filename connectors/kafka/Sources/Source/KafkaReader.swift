@@ -78,7 +78,8 @@ final class KafkaReader: LogReader {
         let properties = configuration.properties(
             preset: ConsumerProperties.preset(
                 freshness: monitor.freshness,
-                memoryBytes: ReadAhead.current?.byteLimit ?? .max
+                memoryBytes: ReadAhead.current?.byteLimit ?? .max,
+                configuration
             ),
             required: ConsumerProperties.reader(group: configuration.group)
         )
