@@ -71,6 +71,28 @@ import Testing
         #expect(operation > 10)
     }
 
+    @Test(arguments: 0..<UInt64(8))
+    func `the checkpoint in a cluster's log survives a power loss at any operation`(seed: UInt64) throws {
+        var random = SplitMix64(seed: seed)
+        let states = TestState.series(4, &random)
+        for operation in 1... {
+            let world = try StoreWorld([states[0]])
+            let store = AgreedCheckpointStore(world.store) { _ in }
+            var logged = states[0]
+            world.disk.arm(.crash(operation: operation))
+
+            for state in states.dropFirst() where (try? state.write(to: store)) != nil {
+                store.remove(exchange(&logged, with: state).number)
+            }
+            let isDone = world.disk.operationCount < operation
+            world.disk.restart(losing: &random)
+            try world.store.removeAll(but: [logged.number: try world.store.manifest(logged.number).digest])
+
+            #expect(try store.list().numbers == [logged.number] && logged.isWhole(in: world.store), "\(operation)")
+            if isDone { break }
+        }
+    }
+
     /// The next attempt has a new number, whatever the previous attempt left on disk.
     @Test func `a later checkpoint can be written after any failure`() throws {
         var random = SplitMix64(seed: 4)

@@ -81,7 +81,7 @@ struct TestState {
 
     private static func owner(_ subtask: Int) -> StateOwner { StateOwner(operatorID: "window", subtask: subtask) }
 
-    func write(to store: DiskCheckpointStore) throws {
+    func write(to store: some CheckpointStore) throws {
         var manifest = CheckpointManifest(number: self.number, job: "job", parallelism: 1, createdAt: 0, watermark: 0)
         manifest.isSavepoint = self.isSavepoint
         for (subtask, pieces) in self.parts.enumerated() {
