@@ -21,7 +21,7 @@ struct ScanBudgetTests {
         #expect(budget.allowsScan(now: 3_000))
     }
 
-    @Test func `scans without input take a hundredth of the time, until input arrives`() {
+    @Test func `scans without input take at most a hundredth of the time, until input arrives`() {
         var budget = ScanBudget()
 
         for start in stride(from: Int64(0), to: 500, by: 100) { budget.noteScan(from: start, to: start + 10) }

@@ -3,11 +3,13 @@ import Synchronization
 
 /// A timer that refreshes the progress display and samples memory use while a program runs.
 struct RunTicker: Sendable {
-    /// The interval between memory samples.
     private static let milliseconds: Int32 = 20
     private static let ticksPerBar = 5
     private static let ticksPerPlainLine = 250
     private static let ticksPerStatus = 50
+
+    /// The number of ticks that each sample the memory; later samples are rarer, so that an idle stream stays cheap.
+    private static let sampledTickCount = 500
 
     let console: Console
     let style: RunStyle
@@ -24,8 +26,8 @@ struct RunTicker: Sendable {
         let ticks = TickCount()
         self.memory.sample()
         let outcome = TickingThread.during(every: Self.milliseconds) {
-            self.memory.sample()
             let count = ticks.next()
+            if count < Self.sampledTickCount || count.isMultiple(of: Self.ticksPerBar) { self.memory.sample() }
             if count.isMultiple(of: Self.ticksPerBar) {
                 self.drawOrFlush()
                 if self.console.outputFailure != nil, ticks.isFirstFailure() { onOutputFailure() }

@@ -12,7 +12,7 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
 
         /// The offset of the last delivered record plus one.
         var position: Int64
-        var finishedAt: ContinuousClock.Instant?
+        var finishedAt: Duration?
         var isPaused = false
     }
 
@@ -37,7 +37,10 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
     /// The part of `bytes` that the cutter has not received.
     private var unread = 0..<0
     private var isAtEnd = false
-    private var confirmedAt: ContinuousClock.Instant?
+    private var confirmedAt: Duration?
+
+    /// The origin of the reader's times, which as instants would make each access to a split several times slower.
+    private let start = ContinuousClock.now
 
     init(_ source: FollowedObjects, wake: @escaping @Sendable () -> Void) {
         self.source = source
@@ -61,7 +64,12 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
             if !isDone { self.queue.append(self.splits.count) }
             let names = (split.name, bookmark.name)
             self.splits.append(
-                Progress(bookmark: bookmark, names: names, position: split.position, finishedAt: isDone ? .now : nil)
+                Progress(
+                    bookmark: bookmark,
+                    names: names,
+                    position: split.position,
+                    finishedAt: isDone ? .now - self.start : nil
+                )
             )
         }
     }
@@ -80,7 +88,7 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
             self.cutter.cut(into: block, split: index, isAtEnd: self.isAtEnd, isLast: self.isAtEnd)
             if block.count > 0 { self.splits[index].position = block[block.count - 1].position + 1 }
             if self.isAtEnd, block.count == 0 || !self.cutter.hasRest {
-                self.splits[index].finishedAt = .now
+                self.splits[index].finishedAt = .now - self.start
                 if self.queue.first == index { self.queue.removeFirst() } else { self.queue.removeAll { $0 == index } }
                 self.current.take()?.reader?.close()
             } else if block.count == 0, self.unread.isEmpty {
@@ -168,7 +176,9 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
 
     var expectsSplit: Bool { false }
 
-    func endPosition(of split: Int) -> Int64? { self.splits[split].finishedAt.map { _ in self.splits[split].position } }
+    func endPosition(of split: Int) -> Int64? {
+        self.splits[split].finishedAt == nil ? nil : self.splits[split].position
+    }
 
     /// Reports an object as caught up only after a later listing, so that an idle timeout cannot miss its successor.
     func advance(of split: Int) -> SplitAdvance {
@@ -179,8 +189,8 @@ final class FollowedObjectReader: FileStreamReader, RemoteStreamReader {
     }
 
     func confirmEnds() -> Int64? {
-        self.confirmedAt = self.source.confirmation()
-        return self.confirmedAt.map { Int64((.now - $0) / .milliseconds(1)) }
+        self.confirmedAt = self.source.confirmation().map { $0 - self.start }
+        return self.confirmedAt.map { Int64((.now - self.start - $0) / .milliseconds(1)) }
     }
 
     func gap(of split: Int) -> Int64 { 0 }

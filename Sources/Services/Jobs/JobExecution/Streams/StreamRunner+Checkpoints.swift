@@ -272,6 +272,8 @@ extension StreamRunner {
     /// Returns the positions at which the sources resume, keyed by source number and using each source's own split
     /// names.
     private func positions(of splits: [SplitProgress]) -> [Int: [StreamSplit]] {
+        // Followed files can be many, and their positions are neither verified nor acknowledged.
+        if self.job.endpoints.sources.parts.allSatisfy(\.source.capabilities.followsFiles) { return [:] }
         var positions: [Int: [StreamSplit]] = [:]
         for split in splits {
             guard let place = self.knownSplits[split.name] else { continue }

@@ -16,6 +16,9 @@ package struct SettledSplits {
     private static let chunkLineLimit = 4_096
 
     private var stored: [String: SplitProgress] = [:]
+
+    /// The stored splits that the last manifest had, in its order, which the next one usually repeats.
+    private var order: [SplitProgress] = []
     private var totals = CheckpointManifest.SettledTotals()
     private var chain = PieceChain()
 
@@ -32,6 +35,7 @@ package struct SettledSplits {
         self.open = nil
         guard !self.stored.isEmpty || manifest.splits.count >= Self.inlineLimit else { return [] }
         let (kept, inline, added, removed) = self.classify(manifest.splits, isEligible)
+        self.order = kept
         var (totals, chain) = (self.totals, self.chain)
         totals.update(adding: added, removing: removed)
         var lines =
@@ -72,6 +76,32 @@ package struct SettledSplits {
         _ splits: [SplitProgress],
         _ isEligible: (SplitProgress) -> Bool
     ) -> (kept: [SplitProgress], inline: [SplitProgress], added: [SplitProgress], removed: [SplitProgress]) {
+        let (kept, others, removed) = self.matchInOrder(splits) ?? self.matchByName(splits)
+        let removedNames = Set(removed.map(\.name))
+        var (inline, added, names) = ([SplitProgress](), [SplitProgress](), Set<String>())
+        for split in others {
+            let isKept = self.stored[split.name] != nil && !removedNames.contains(split.name)
+            if !isKept, isEligible(split), names.insert(split.name).inserted {
+                added.append(split)
+            } else {
+                inline.append(split)
+            }
+        }
+        return added.count < Self.inlineLimit ? (kept, others, [], removed) : (kept, inline, added, removed)
+    }
+
+    private typealias Match = (kept: [SplitProgress], others: [SplitProgress], removed: [SplitProgress])
+
+    /// Finds the stored splits without hashing their names, or returns nil if any has changed or moved.
+    private func matchInOrder(_ splits: [SplitProgress]) -> Match? {
+        var (count, others) = (0, [SplitProgress]())
+        for split in splits {
+            if count < self.order.count, self.order[count] == split { count += 1 } else { others.append(split) }
+        }
+        return count == self.stored.count ? (self.order, others, []) : nil
+    }
+
+    private func matchByName(_ splits: [SplitProgress]) -> Match {
         var (kept, others) = ([SplitProgress](), [SplitProgress]())
         var found = Set<[String: SplitProgress].Index>(minimumCapacity: self.stored.count)
         for split in splits {
@@ -84,17 +114,7 @@ package struct SettledSplits {
             }
         }
         let missing = found.count == self.stored.count ? [] : self.stored.indices.filter { !found.contains($0) }
-        let removed = missing.map { self.stored[$0].value }.sorted { $0.name < $1.name }
-        var (inline, added, names) = ([SplitProgress](), [SplitProgress](), Set<String>())
-        for split in others {
-            let isKept = self.stored.index(forKey: split.name).map(found.contains) ?? false
-            if !isKept, isEligible(split), names.insert(split.name).inserted {
-                added.append(split)
-            } else {
-                inline.append(split)
-            }
-        }
-        return added.count < Self.inlineLimit ? (kept, others, [], removed) : (kept, inline, added, removed)
+        return (kept, others, missing.map { self.stored[$0].value }.sorted { $0.name < $1.name })
     }
 
     /// Records the outcome of a checkpoint.

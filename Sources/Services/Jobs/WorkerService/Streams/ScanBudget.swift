@@ -1,5 +1,5 @@
-/// A state machine that limits the periodic scans of a subtask's splits to a fifth of its time, or a hundredth
-/// while it has no input.
+/// A state machine that limits the periodic scans of a subtask's splits to a fifth of its time, or at most a
+/// hundredth while it has no input.
 ///
 /// A scan of tens of thousands of splits can outlast the interval between ticks. Times are in milliseconds.
 struct ScanBudget {
@@ -24,7 +24,8 @@ struct ScanBudget {
     mutating func noteScan(from start: Int64, to end: Int64) {
         let duration = min(exchange(&self.lastDuration, with: end - start), end - start)
         self.dueAt.busy = end + min(duration * Self.pauseFactors.busy, Self.pauseLimit)
-        self.dueAt.idle = end + min(duration * Self.pauseFactors.idle, Self.pauseLimit)
+        // Long scans get a smaller share, because most of their splits are finished files.
+        self.dueAt.idle = end + min(duration * duration * Self.pauseFactors.idle, Self.pauseLimit)
         self.busyCount = max(self.busyCount - 1, 0)
     }
 }

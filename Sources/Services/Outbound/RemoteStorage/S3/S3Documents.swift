@@ -41,15 +41,19 @@ extension ObjectPage {
 package enum ISOTime {
     /// Returns the milliseconds since 1970 of a time such as `2024-03-05T10:00:00.000Z`, without its fraction.
     package static func milliseconds(_ text: String) -> Int64? {
-        func numbers(_ text: Substring) -> [Int64] {
-            text.split { !$0.isNumber }.compactMap { UInt16($0) }.map { Int64($0) }
+        func isDigit(_ byte: UInt8) -> Bool { byte &- UInt8(ascii: "0") < 10 }
+        func numbers(_ bytes: ArraySlice<UInt8>) -> [Int64] {
+            bytes.split { !isDigit($0) }.filter { $0.count <= 4 }.map { $0.reduce(0) { 10 * $0 + Int64($1 & 15) } }
         }
-        let (parts, zone) = (numbers(text.prefix(19)), text.dropFirst(19).drop { $0 == "." || $0.isNumber })
+        let bytes = Array(text.utf8)
+        let (parts, zone) = (
+            numbers(bytes.prefix(19)), bytes.dropFirst(19).drop { $0 == UInt8(ascii: ".") || isDigit($0) }
+        )
         guard parts.count == 6 else { return nil }
         let (date, offset) = (CivilDate(year: parts[0], month: parts[1], day: parts[2]), numbers(zone))
         guard date.isValid else { return nil }
         var minutes: Int64 = date.days * 1_440 + parts[3] * 60 + parts[4]
-        if offset.count == 2 { minutes += (zone.first == "-" ? 1 : -1) * (offset[0] * 60 + offset[1]) }
+        if offset.count == 2 { minutes += (zone.first == UInt8(ascii: "-") ? 1 : -1) * (offset[0] * 60 + offset[1]) }
         return (minutes * 60 + parts[5]) * 1_000
     }
 }
