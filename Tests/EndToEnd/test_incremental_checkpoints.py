@@ -6,6 +6,8 @@ import pathlib
 import random
 import resource
 import signal
+import subprocess
+import tarfile
 import tempfile
 import time
 
@@ -18,6 +20,14 @@ from trickle import Trickle
 KEYS = 20_000
 OUTPUT = """:sink (distributed-path "out" :format 'json)"""
 COUNT = "(group-by :k (aggregate :n (count)))"
+ARCHIVE = harness.ROOT / "Tests/Released/firing-counts/data.tar.xz"
+FIRING_KEYS = 4_200
+# The paths are relative, so that the archive resumes in any directory.
+FIRING = """(define-streaming-job job
+  :input (distributed-files "a/*.jsonl" :format 'json :follow true) :output (distributed-path "out" :format 'json)
+  :window (tumbling-window "1000 d") :time (lambda (row) (get row :ts)) :trigger (trigger :early-count 1)
+  :map (lambda (row) (emit (get row :k) 1))
+  :reduce (lambda (k ones) (emit k {:k k :n (count ones) :pane (pane)})))"""
 
 
 class IncrementalCheckpoints(harness.WithDirectory):
@@ -89,6 +99,45 @@ class IncrementalCheckpoints(harness.WithDirectory):
         self.trickle.kill()
         self.finish(program, "--parallelism", "3", "--drain", sink=OUTPUT)
         self.assert_rows(self.output(), "n", self.counts.items())
+
+    def fire_until_killed(self, *changes, parallelism=1):
+        """Makes the changes one at a time, checks all results, and returns the last manifest."""
+        folder = self.trickle.directory
+        (folder / "job.fl").write_text(FIRING)
+        self.change([])
+        command = [harness.WEIR, "run", "job.fl", "--state", "state", "--resume", "--checkpoint-interval", "100ms"]
+        with (folder / "log").open("ab") as log:
+            self.trickle.process = subprocess.Popen([*command, "--parallelism", str(parallelism)], cwd=folder, stdout=log, stderr=log)
+        for keys in changes:
+            self.change(keys)
+            nodes.wait_until(lambda: len(self.output()) >= sum(self.counts.values()), "each record has fired its window")
+        self.trickle.kill()
+        rows = [row["value"] for row in self.output()]
+        self.assertCountEqual([(row["k"], row["n"], -row["pane"]) for row in rows], [(k, n, n) for k, n in self.running_counts()])
+        return next(folder.glob(f"state/*/checkpoint-{self.trickle.newest().number}/manifest")).read_text()
+
+    def test_firing_counts_continue_after_a_crash(self):
+        self.fire_until_killed(range(KEYS), [1])
+        first = self.trickle.newest()
+        manifest = self.fire_until_killed([1, 2], [2, 3], [KEYS])
+        later = sum(size for number, size in self.trickle.newest().blobs if number > first.number)
+        self.fire_until_killed(range(0, KEYS + 1, 2), parallelism=3)
+        self.assertIn("early/", manifest)
+        self.assertLess(later, first.stored_bytes / 10)
+
+    def test_released_firing_counts_resume(self):
+        changes = [range(FIRING_KEYS), [1, 2]]
+        if os.environ.get("WEIR_RECORD") == "firing-counts":
+            self.assertIn("early/", self.fire_until_killed(*changes))
+            ARCHIVE.parent.mkdir(exist_ok=True)
+            with tarfile.open(ARCHIVE, "w:xz") as archive:
+                for name in ["a", "out", "state"]:
+                    archive.add(self.trickle.directory / name, name)
+            return
+        with tarfile.open(ARCHIVE) as archive:
+            archive.extractall(self.trickle.directory)
+        self.counts.update(key for keys in changes for key in keys)
+        self.fire_until_killed([2, 3, FIRING_KEYS])
 
     def test_keyed_state(self):
         count = "(set-state (+ (or state 0) 1)) (emit {:k (get event :k) :n state})"

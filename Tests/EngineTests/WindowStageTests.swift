@@ -298,8 +298,8 @@ extension StreamRun {
     fileprivate var latePanes: [Int64: [String: Int64]] {
         var panes: [Int64: [String: Int64]] = [:]
         for keeper in self.keepers {
-            for (end, box) in keeper.stage.sliced.latePanes {
-                box.table.forEachRow { row in
+            for (end, counts) in keeper.stage.sliced.latePanes {
+                counts.box.table.forEachRow { row in
                     var arena = Arena(limitBytes: 1 << 12)
                     // A short key needs 16 bytes of the arena, so this cannot fail.
                     let key = (try? row.bytes(in: &arena).string) ?? "none"

@@ -1,6 +1,6 @@
 internal import Pieces
 
-/// A store whose keys are checkpointed incrementally, in the format of a ``ProcessSnapshot``.
+/// A store whose keys are checkpointed incrementally.
 package protocol CheckpointedKeys: ~Copyable {
     /// Returns a full snapshot, and starts tracking changes.
     mutating func freeze() throws(SpillError) -> any FrozenState
@@ -46,7 +46,7 @@ package struct FrozenStretch {
 
 /// The incremental checkpoints of a keyed store, as planned by a `PieceChain`.
 struct KeyedPieces {
-    /// The name under which every piece in the chain is stored in a checkpoint.
+    /// The name of the pieces in the format of a ``ProcessSnapshot``.
     static let name = "keys"
 
     private var stored = PieceChain()
@@ -63,7 +63,8 @@ struct KeyedPieces {
     mutating func freeze<Store: CheckpointedKeys & ~Copyable>(
         _ store: inout Store,
         _ checkpoint: Int64,
-        firstIndex: Int
+        firstIndex: Int,
+        name: String = KeyedPieces.name
     ) throws(SpillError) -> [StatePiece] {
         if let open = self.open { self.settle(open.checkpoint, isStored: false) }
         var (plan, keepsPieces) = (PieceChain.Plan.whole, false)
@@ -78,7 +79,7 @@ struct KeyedPieces {
         switch plan {
         case .nothing:
             self.open = (checkpoint, self.stored)
-            return self.stored.links.map { Self.piece($0) }
+            return self.stored.links.map { Self.piece(name, $0) }
         case .changes: break
         case .sweep(let cursor, let byteCount):
             let stretch = try store.freezeStretch(byteCount, from: cursor)
@@ -101,16 +102,19 @@ struct KeyedPieces {
         let absorbed = chain.append(link, sweep: sweep, liveBytes: store.encodedBytes)
         self.open = (checkpoint, chain)
         let content = FrozenSequence(parts: parts.map(\.content))
-        return chain.links.map { $0.checkpoint == checkpoint ? Self.piece($0, content, absorbed) : Self.piece($0) }
+        return chain.links.map {
+            $0.checkpoint == checkpoint ? Self.piece(name, $0, content, absorbed) : Self.piece(name, $0)
+        }
     }
 
     private static func piece(
+        _ name: String,
         _ link: PieceChain.Link,
         _ content: (any FrozenState)? = nil,
         _ absorbed: [PieceChain.Link] = []
     ) -> StatePiece {
         StatePiece(
-            name: Self.name,
+            name: name,
             id: PieceID(checkpoint: link.checkpoint, index: link.index),
             keyCount: link.keyCount,
             content: content,

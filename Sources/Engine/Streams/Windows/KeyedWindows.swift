@@ -277,8 +277,8 @@ struct KeyedWindows: ~Copyable {
     func nextEarly(_ cursor: inout Int, limit: Int) -> Int? {
         let end = cursor + min(limit, self.store.segments.count - cursor)
         while cursor < end {
-            let number = cursor
-            cursor += 1
+            let number = min(self.store.firstFresh(from: cursor), end - 1)
+            cursor = number + 1
             let segment = self.store[number]
             if segment.isLive, segment.freshCount > 0, self.mayFireEarly(number) { return number }
         }

@@ -1,36 +1,25 @@
 /// The firing counters of each key in each window, indexed by window end.
-///
-/// | word | content                                                     |
-/// | ---: | ----------------------------------------------------------- |
-/// |    0 | the number of times its window has fired                    |
-/// |    1 | the number of records or pre-aggregated rows since then     |
 struct PaneTable {
     private static let layout = WindowLayout([.records, .records])
 
-    private(set) var windows: [Int64: SliceBox] = [:]
+    private(set) var windows: [Int64: PaneCounts] = [:]
 
     /// The end times of the windows that may have new data for some key.
     private var changedEnds: Set<Int64> = []
 
     var isEmpty: Bool { self.windows.isEmpty }
 
-    var bytes: Int { self.windows.values.reduce(0) { $0 + $1.table.bytes } }
+    var bytes: Int { self.windows.values.reduce(0) { $0 + $1.bytes } }
 
     /// Increments a key's update count, and returns the number of updates since its window last fired.
     mutating func note(_ key: KeyWords, longKey: UnsafeRawPointer?, end: Int64) -> Int64 {
-        let states = unsafe self.box(end).table.states(of: key, longKey: longKey)
-        unsafe states[1] &+= 1
         self.changedEnds.insert(end)
-        return unsafe Int64(bitPattern: states[1])
+        return unsafe self.counts(end).note(key, longKey: longKey)
     }
 
     /// Records that a key's window has fired and returns its total number of firings.
     func noteFired(_ key: KeyWords, longKey: UnsafeRawPointer?, end: Int64) -> Int64 {
-        guard let box = self.windows[end] else { return 0 }
-        let states = unsafe box.table.states(of: key, longKey: longKey)
-        unsafe states[0] &+= 1
-        unsafe states[1] = 0
-        return unsafe Int64(bitPattern: states[0])
+        unsafe self.windows[end]?.noteFired(key, longKey: longKey) ?? 0
     }
 
     /// Returns the end times of the windows that may have changed since the last call, latest first.
@@ -48,16 +37,16 @@ struct PaneTable {
     }
 
     /// Returns the table into which a window's counters are restored from a checkpoint.
-    mutating func restore(_ end: Int64) -> SliceBox {
+    mutating func restore(_ end: Int64) -> PaneCounts {
         self.changedEnds.insert(end)
-        return self.box(end)
+        return self.counts(end)
     }
 
-    private mutating func box(_ end: Int64) -> SliceBox {
+    private mutating func counts(_ end: Int64) -> PaneCounts {
         if let known = self.windows[end] { return known }
-        let box = SliceBox(Self.layout)
-        self.windows[end] = box
-        return box
+        let counts = PaneCounts(Self.layout)
+        self.windows[end] = counts
+        return counts
     }
 }
 

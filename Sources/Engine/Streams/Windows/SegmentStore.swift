@@ -43,6 +43,8 @@ struct SegmentStore: ~Copyable {
     let layout: WindowLayout
     var segments: [Segment] = []
     private var free: [Int] = []
+    /// One bit for each segment with a positive `freshCount`, so that an early firing skips the others.
+    private var freshBits: [UInt64] = []
     private(set) var liveCount = 0
     private var nextSerial: Int64 = 1
 
@@ -72,8 +74,10 @@ struct SegmentStore: ~Copyable {
     var bytes: Int {
         self.segments.capacity * MemoryLayout<Segment>.stride + self.free.capacity * MemoryLayout<Int>.stride
             + self.short.bytes + self.long.bytes + self.keys.usedBytes + self.states.table.bytes
-            + (self.changes?.bytes ?? 0)
+            + (self.changes?.bytes ?? 0) + self.freshBytes
     }
+
+    private var freshBytes: Int { self.freshBits.capacity * MemoryLayout<UInt64>.stride }
 
     /// The additional memory, in bytes, that the store will need for its next resize.
     var growthBytes: Int {
@@ -87,9 +91,28 @@ struct SegmentStore: ~Copyable {
     subscript(number: Int) -> Segment {
         get { self.segments[number] }
         set {
+            let isFresh = newValue.freshCount > 0
+            if isFresh != (self.segments[number].freshCount > 0) { self.setFresh(number, isFresh) }
             self.segments[number] = newValue
             self.note(number)
         }
+    }
+
+    private mutating func setFresh(_ number: Int, _ isFresh: Bool) {
+        while self.freshBits.count <= number / 64 { self.freshBits.append(0) }
+        let bit: UInt64 = 1 << UInt64(number % 64)
+        if isFresh { self.freshBits[number / 64] |= bit } else { self.freshBits[number / 64] &= ~bit }
+    }
+
+    /// Returns the first segment at or after `start` that has new records, or the number of segments if there is none.
+    func firstFresh(from start: Int) -> Int {
+        var number = start
+        while number / 64 < self.freshBits.count {
+            let bits: UInt64 = self.freshBits[number / 64] >> UInt64(number % 64)
+            if bits != 0 { return number + bits.trailingZeroBitCount }
+            number += 64 - number % 64
+        }
+        return self.segments.count
     }
 
     private mutating func head(of key: KeyWords, longKey: UnsafeRawPointer?) -> UnsafeMutablePointer<UInt64> {
@@ -157,6 +180,7 @@ struct SegmentStore: ~Copyable {
             self.segments[position].next = segment.next
         }
         self.segments[number].isLive = false
+        self.setFresh(number, false)
         self.free.append(number)
         self.liveCount -= 1
         self.noteRemoved(segment)
@@ -209,7 +233,7 @@ struct SegmentStore: ~Copyable {
             fresh.segments[new].count = segment.count
             fresh.segments[new].pane = segment.pane
             fresh.segments[new].earlyCount = segment.earlyCount
-            fresh.segments[new].freshCount = segment.freshCount
+            fresh[new].freshCount = segment.freshCount
             fresh.segments[new].isFired = segment.isFired
             fresh.segments[new].isNoted = segment.isNoted
             fresh.segments[new].storedBytes = segment.storedBytes

@@ -45,7 +45,7 @@ struct SlicedWindows: ~Copyable {
     private(set) var firedEnd = WatermarkTracker.none
 
     /// The number of late firings of each key, by window end.
-    private(set) var latePanes: [Int64: SliceBox] = [:]
+    private(set) var latePanes: [Int64: PaneCounts] = [:]
     var arena = Arena(limitBytes: Self.arenaBytes)
     static let arenaBytes = 64 << 20
 
@@ -413,11 +413,7 @@ struct SlicedWindows: ~Copyable {
 
     /// Records a late firing for the given key and returns its pane index, starting at 1.
     mutating func nextLatePane(of key: KeyWords, longKey: UnsafeRawPointer?, end: Int64) -> Int64 {
-        let box = self.latePanes[end] ?? SliceBox(Self.paneLayout)
-        self.latePanes[end] = box
-        let states = unsafe box.table.states(of: key, longKey: longKey)
-        unsafe states[0] &+= 1
-        return unsafe Int64(bitPattern: states[0])
+        unsafe self.lateCounts(of: end).noteFired(key, longKey: longKey)
     }
 
     // MARK: Snapshots
@@ -482,9 +478,9 @@ struct SlicedWindows: ~Copyable {
             && (!self.grid.isEven || self.grid.windowEnd(after: end - 1) == end)
     }
 
-    mutating func restoreLatePanes(of end: Int64) -> SliceBox {
-        let box = self.latePanes[end] ?? SliceBox(Self.paneLayout)
-        self.latePanes[end] = box
-        return box
+    mutating func lateCounts(of end: Int64) -> PaneCounts {
+        let counts = self.latePanes[end] ?? PaneCounts(Self.paneLayout)
+        self.latePanes[end] = counts
+        return counts
     }
 }

@@ -104,9 +104,9 @@ extension WindowStage {
             return
         }
         let isLate = if case .late = walk.target { true } else { false }
-        let box = isLate ? self.gathered.windows[end] : self.early.windows[end]
+        let counts = isLate ? self.gathered.windows[end] : self.early.windows[end]
         for _ in 0..<Self.keysPerStep {
-            guard let row = box?.table.next(&walk.cursor) else {
+            guard let row = counts?.nextDue(&walk.cursor) else {
                 walk.ends.removeLast()
                 walk.cursor = TableCursor()
                 if isLate { self.gathered.remove(end) }
@@ -127,6 +127,7 @@ extension WindowStage {
     ///
     /// Returns false when no windows remain.
     private mutating func stepKeyedWalk(_ walk: inout PaneWalk) throws(EngineError) -> Bool {
+        walk.segmentCursor = self.keyed.store.firstFresh(from: walk.segmentCursor)
         let limit = walk.segmentCursor + Self.keysPerStep
         while let number = self.keyed.nextEarly(&walk.segmentCursor, limit: limit - walk.segmentCursor) {
             try self.fireKeyedEarly(number)

@@ -104,14 +104,19 @@ extension WindowStage {
     ) throws(EngineError) -> Bool {
         guard !self.isKeyed else { return false }
         var slices: [Int64: [LayeredSlice.StoredPiece]] = [:]
-        for piece in pieces where piece.name != Self.restName {
+        let isEager: (String) -> Bool = { $0 == Self.restName || PanePiece.named($0) != nil }
+        for piece in pieces where !isEager(piece.name) {
             guard let start = Self.sliceStart(piece.name), self.sliced.isSlice(start) else { return false }
             slices[start, default: []].append(.init(id: piece.id, keyCount: piece.keyCount))
         }
         let keyCounts = slices.values.map { $0.reduce(0) { max($0, $1.keyCount) } }
         guard self.sliced.hasCapacity(forTables: keyCounts) else { return false }
         var rest = state
-        while let next = try rest.next({ $0 == Self.restName }) { try self.restore(next.chunk, of: Self.restName) }
+        let names: [PieceID: String] = pieces.reduce(into: [:]) { $0[$1.id] = $1.name }
+        while let next = try rest.next(isEager) { try self.restore(next.chunk, of: names[next.piece] ?? Self.restName) }
+        for piece in pieces where isShared && isEager(piece.name) {
+            try self.noteStored(piece.id, name: piece.name, keyCount: piece.keyCount)
+        }
         guard !slices.isEmpty else { return true }
         for (start, pieces) in slices { self.sliced.beginRestoring(pieces, slice: start) }
         self.restoring = RestoringSlices(state, isShared: isShared)

@@ -3,7 +3,7 @@ internal import WireFormat
 
 /// The checkpoint format of a window subtask's state, except for slices, which are separate ``FrozenSlice`` pieces.
 ///
-/// Numbers are little-endian.
+/// Large tables of firing counts are also separate (``PanePiece``). Numbers are little-endian.
 ///
 /// | bytes                 | field                                                                                     |
 /// | --------------------- | ----------------------------------------------------------------------------------------- |
@@ -92,20 +92,20 @@ extension WindowStage {
     /// - Important: The next snapshot must not be taken until this checkpoint has completed or been aborted.
     package mutating func freeze(_ checkpoint: Int64) throws(EngineError) -> StageSnapshot {
         if self.restoring?.isShared == false { try self.finishRestoring() }
-        var chunk: [UInt8] = []
-        self.writeRest { chunk += $0.array }
         var index = 0
         let rest = StatePiece(
             name: Self.restName,
             id: PieceID(checkpoint: checkpoint, index: index),
             keyCount: 0,
-            content: EncodedState([chunk])
+            content: EncodedState([self.encodeRest()])
         )
+        // A lazy restore reads the counts first, so they precede the slices in the blob.
+        let panes = try self.freezePanes(checkpoint, index: &index)
         let slices = try self.sliced.freeze(checkpoint) {
             index += 1
             return PieceID(checkpoint: checkpoint, index: index)
         }
-        var pieces = [rest] + slices
+        var pieces = [rest] + panes + slices
         if let stored = self.stored {
             pieces += try stored.freeze(checkpoint, firstIndex: index + 1)
         } else if self.isKeyed {
@@ -119,6 +119,7 @@ extension WindowStage {
     /// Releases the snapshot of a checkpoint that has completed or been aborted.
     package mutating func settle(_ checkpoint: Int64, isStored: Bool) {
         self.sliced.settle(checkpoint, isStored: isStored)
+        self.settlePanes(checkpoint, isStored: isStored)
         self.stored?.settle(checkpoint, isStored: isStored)
         self.pieces.settle(checkpoint, isStored: isStored)
     }
@@ -140,20 +141,16 @@ extension WindowStage {
         if let stored = self.stored { try stored.shrink() } else { try self.spillIfLarge() }
     }
 
-    /// The name of the piece that holds all state other than slices and per-key windows.
+    /// The name of the piece that holds all state other than slices, per-key windows and large tables of counts.
     static var restName: String { "windows" }
 
-    private mutating func writeRest<Failure: Error>(_ write: (Bytes) throws(Failure) -> Void) throws(Failure) {
-        var buffer = ByteBuffer(capacity: 2 * Self.chunkBytes)
+    private func encodeRest() -> [UInt8] {
+        var buffer = ByteBuffer()
         buffer.append(littleEndian: SnapshotFormat.magic)
         buffer.append(littleEndian: SnapshotFormat.version)
         buffer.append(littleEndian: self.watermark)
         buffer.append(littleEndian: self.sliced.firedEnd)
-        buffer.append(littleEndian: UInt32(self.sliced.latePanes.count))
-        for (end, box) in self.sliced.latePanes.sorted(by: { $0.key < $1.key }) {
-            buffer.append(littleEndian: end)
-            try Self.write(box.table, &buffer, write)
-        }
+        self.appendPanes(.late, to: &buffer)
         let groupEnds = self.sliced.furtherGroupEnds
         buffer.append(littleEndian: UInt32(groupEnds.count))
         for (group, end) in groupEnds {
@@ -161,32 +158,9 @@ extension WindowStage {
             buffer.append(littleEndian: end)
         }
         buffer.append(littleEndian: UInt32(0))
-        for panes in [self.early, self.gathered] {
-            buffer.append(littleEndian: UInt32(panes.windows.count))
-            for (end, box) in panes.windows.sorted(by: { $0.key < $1.key }) {
-                buffer.append(littleEndian: end)
-                try Self.write(box.table, &buffer, write)
-            }
-        }
-        try write(buffer.bytes)
-    }
-
-    private static var chunkBytes: Int { 1 << 20 }
-
-    private static func write<Failure: Error>(
-        _ table: borrowing SliceTable,
-        _ buffer: inout ByteBuffer,
-        _ write: (Bytes) throws(Failure) -> Void
-    ) throws(Failure) {
-        buffer.append(littleEndian: UInt32(table.keyCount))
-        var cursor = TableCursor()
-        while let row = table.next(&cursor) {
-            SnapshotFormat.append(row, of: table, to: &buffer)
-            if buffer.count >= Self.chunkBytes {
-                try write(buffer.bytes)
-                buffer.removeAll()
-            }
-        }
+        self.appendPanes(.early, to: &buffer)
+        self.appendPanes(.gathered, to: &buffer)
+        return buffer.bytes.array
     }
 
     /// Restores this subtask's keys from a chunk, which may have been written by any subtask at any parallelism.
@@ -196,6 +170,7 @@ extension WindowStage {
     /// - Throws: An error if the chunk does not match this layout.
     package mutating func restore(_ chunk: [UInt8], of piece: String) throws(EngineError) {
         try StateReader.read(chunk, of: "windows") { bytes in
+            if let panes = PanePiece.named(piece) { return try self.readPanes(bytes, of: panes) }
             switch piece {
             case Self.restName: try self.readRest(bytes)
             case KeyedPieces.name: try self.readKeys(bytes)
@@ -220,6 +195,7 @@ extension WindowStage {
     ///
     /// This subtask must have been the only one to restore the piece, and must have restored it in full.
     package mutating func noteStored(_ id: PieceID, name: String, keyCount: Int) throws(EngineError) {
+        if let panes = PanePiece.named(name) { return try self.noteStored(id, of: panes, keyCount: keyCount) }
         if name == KeyedPieces.name, let stored = self.stored {
             try stored.noteStored(id, keyCount: keyCount, restoredBytes: self.pieces.restoredBytes)
         } else if name == KeyedPieces.name, self.isKeyed {
@@ -260,11 +236,7 @@ extension WindowStage {
         }
         self.sliced.restore(watermark: watermark, firedEnd: firedEnd)
         self.keyed.restore(watermark: watermark)
-        for _ in 0..<(try reader.number(UInt32.self)) {
-            let end = try reader.number(Int64.self)
-            guard self.sliced.isWindowEnd(end) else { throw ValueDecodingError.impossible(offset: reader.offset) }
-            try self.readRows(&reader, firedEnd: firedEnd) { stage in stage.sliced.restoreLatePanes(of: end) }
-        }
+        try self.readPanes(.late, &reader, firedEnd: firedEnd)
         for _ in 0..<(try reader.number(UInt32.self)) {
             let group = Int(try reader.number(UInt32.self))
             let end = try reader.number(Int64.self)
@@ -274,19 +246,16 @@ extension WindowStage {
             self.sliced.noteRestored(group, firedEnd: end)
         }
         for _ in 0..<(try reader.number(UInt32.self)) { try self.readKeyed(&reader) }
-        try self.readPanes(&reader, firedEnd: firedEnd)
+        try self.readPanes(.early, &reader, firedEnd: firedEnd)
+        try self.readPanes(.gathered, &reader, firedEnd: firedEnd)
         try reader.end()
     }
 
-    private mutating func readPanes(_ reader: inout StateReader, firedEnd: Int64) throws {
-        for isEarly in [true, false] {
-            for _ in 0..<(try reader.number(UInt32.self)) {
-                let end = try reader.number(Int64.self)
-                guard self.sliced.isWindowEnd(end) else { throw ValueDecodingError.impossible(offset: reader.offset) }
-                try self.readRows(&reader, firedEnd: firedEnd) { stage in
-                    isEarly ? stage.early.restore(end) : stage.gathered.restore(end)
-                }
-            }
+    private mutating func readPanes(_ kind: PanePiece.Kind, _ reader: inout StateReader, firedEnd: Int64) throws {
+        for _ in 0..<(try reader.number(UInt32.self)) {
+            let end = try reader.number(Int64.self)
+            guard self.sliced.isWindowEnd(end) else { throw ValueDecodingError.impossible(offset: reader.offset) }
+            try self.readRows(&reader, firedEnd: firedEnd) { stage in stage.restoredPanes(kind, end: end).box }
         }
     }
 

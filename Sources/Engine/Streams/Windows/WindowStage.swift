@@ -34,6 +34,7 @@ package struct WindowStage: ~Copyable {
 
     /// The keys that late records have updated in windows that have already fired.
     var gathered = PaneTable()
+    var writesPanePieces: Bool = PanePiece.isEnabled
 
     /// The early or late firing that is in progress.
     var walk: PaneWalk?
