@@ -323,7 +323,7 @@ struct PlanTests {
     ])
     func `generation 5 removes a cross product below another operator, and generation 4 keeps it`(from: String) throws {
         let stored = try StreamScript.plan("SELECT * FROM " + from, generation: 4)
-        let connected = try StreamScript.plan("SELECT * FROM " + from, generation: StreamPlanner.connectingGeneration)
+        let connected = try StreamScript.plan("SELECT * FROM " + from, generation: 5)
 
         #expect(stored.hasAvoidableProduct && stored.stages.contains { $0.historyCost != nil })
         #expect(connected.stages.allSatisfy { $0.historyCost == nil })

@@ -40,11 +40,10 @@ package struct DataflowQueries: Sendable {
             generation: generation
         )
         // Another order may lack a key or an event time that a query needs, and then the written one remains.
-        if generation == nil, planner.query.hasAvoidableProduct,
-            case let connecting = StreamPlanner.connectingGeneration,
+        for connecting in StreamPlanner.connectingGenerations
+        where generation == nil && planner.query.hasAvoidableProduct {
             let connected = try? self.plan(dataflow, program: program, parameters: parameters, generation: connecting)
-        {
-            return connected
+            if let connected { return connected }
         }
         if generation == nil, case let needed = planner.lowering.identifiers.neededGeneration, needed > 1 {
             return try self.plan(dataflow, program: program, parameters: parameters, generation: needed)

@@ -41,11 +41,10 @@ struct PlannedStreamQuery: PlannedStream {
         var generation = StreamPlanner.Options(generation: draft.generation).generation
         var query = try Self.plan(draft, accepting: accepting, generation: generation)
         let identifiers = draft.identifiers
-        if query.hasAvoidableProduct, identifiers.storedGeneration == nil,
-            generation < StreamPlanner.connectingGeneration
-        {
+        for connecting in StreamPlanner.connectingGenerations
+        where query.hasAvoidableProduct && identifiers.storedGeneration == nil && generation < connecting {
             // Another order may lack a key or an event time that the query needs, and then the written one remains.
-            let written = exchange(&identifiers.neededGeneration, with: StreamPlanner.connectingGeneration)
+            let written = exchange(&identifiers.neededGeneration, with: connecting)
             if let connected = try? Self.plan(draft, accepting: accepting, generation: identifiers.generation) {
                 (query, generation) = (connected, identifiers.generation)
             } else {
