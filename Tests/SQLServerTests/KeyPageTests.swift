@@ -18,7 +18,7 @@ private struct PagedView {
     init(seed: UInt64) throws {
         self.random = SplitMix64(seed: seed)
         let layout = try ViewLayout(Self.fields.map(\.type.storage), key: Self.key)
-        self.writer = try ViewWriter(layout, in: RunSpace(), limitBytes: 1 << 30, error: .cancelled)
+        self.writer = try ViewWriter(layout, in: RunSpace(), format: .divided, limitBytes: 1 << 30, error: .cancelled)
         for counts in [[1_500, 1_500], [150], [10]] {
             let removed = (0..<min(counts[0], self.rows.count)).map { _ in self.rows.removeLast() }
             if !removed.isEmpty { try self.write(removed, weight: -1) }

@@ -81,7 +81,7 @@ extension SlicedWindows {
 
     /// Creates a slice that will be restored from the given pieces of a completed checkpoint.
     mutating func beginRestoring(_ pieces: [LayeredSlice.StoredPiece], slice start: Int64) {
-        self.expect(pieces.reduce(0) { max($0, $1.keyCount) }, slice: start)
+        self.expect(StatePiece.distinctKeyCount(of: pieces.map(\.keyCount)), slice: start)
         for piece in pieces { self.writtenKeys[piece.id.checkpoint, default: 0] += piece.keyCount }
         let slice = LayeredSlice(start: start, restoring: pieces, into: self.makeBox())
         self.slices.insert(slice, at: self.slices.position(of: start))

@@ -52,6 +52,11 @@ package struct StatePiece: Sendable {
     /// The manifest lists its blob, but not the piece itself.
     package static let pendingName = PieceChain.pendingName
 
+    /// Estimates the distinct keys of some pieces with the same name.
+    ///
+    /// Pieces often repeat keys, but those of a sweep are disjoint, and a sweep starts at about twice the keys.
+    package static func distinctKeyCount(of counts: [Int]) -> Int { max(counts.max() ?? 0, counts.reduce(0, &+) / 2) }
+
     package let name: String
     package let id: PieceID
     package let keyCount: Int

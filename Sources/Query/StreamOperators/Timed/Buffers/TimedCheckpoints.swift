@@ -26,7 +26,6 @@ final class TimedCheckpoints {
     private var pieces: [Increment] = []
     /// The checkpoint in progress, and the increments that replace `pieces` if it completes.
     private var open: (checkpoint: Int64, pieces: [Increment], step: Increment?, endsSweep: Bool)?
-    private var sweep: TimedSweep?
     /// The number of checkpoints that have been started since the last completed one.
     private var attemptCount = 0
     /// The chunks that have been read, until the restore ends.
@@ -65,8 +64,8 @@ final class TimedCheckpoints {
         let changed = self.rows.buckets.filter { isFull ? $0.count > 0 : $0.lists[TimedRows.frozen].count > 0 }
         let parts = changed.flatMap { isFull ? $0.rows : [$0.lists[TimedRows.frozen].rows] }
         let added = HeldRows(self.rows.storages, joining: parts)
-        let (swept, endsSweep) = self.sweep?.nextStep(addedCount: added.rowCount) ?? ([], false)
-        var pending = self.live(self.sweep?.pieces ?? [])
+        let (swept, endsSweep) = self.rows.sweep?.nextStep(addedCount: added.rowCount) ?? ([], false)
+        var pending = self.live(self.rows.sweep?.pieces ?? [])
         let sweptName = endsSweep ? self.name : PieceChain.pendingName
         result += pending.map { RowStatePiece(name: sweptName, $0.piece) }
         if let lastTime = swept.map({ $0.columns[self.rows.time].bounds.upperBound }).max() {
@@ -96,9 +95,9 @@ final class TimedCheckpoints {
         let isForced = PieceChain.rewrites(afterAborts: self.attemptCount) || storedCount > 2 * Self.growthLimit * count
         // A sweep must not keep rows in memory that have been spilled or removed.
         let maySweep = !isForced && self.rows.diskBytes == 0 && count >= TimedSweep.rowMinimum
-        if !maySweep || self.sweep?.rowCount ?? 0 > 2 * count { self.sweep = nil }
-        guard self.sweep == nil, storedCount > Self.growthLimit * count else { return isForced }
-        if maySweep { self.sweep = TimedSweep(self.batches(in: TimedRows.written), self.rows.storages) }
+        if !maySweep || self.rows.sweep?.rowCount ?? 0 > 2 * count { self.rows.sweep = nil }
+        guard self.rows.sweep == nil, storedCount > Self.growthLimit * count else { return isForced }
+        if maySweep { self.rows.sweep = TimedSweep(self.batches(in: TimedRows.written), self.rows.storages) }
         return !maySweep
     }
 
@@ -134,8 +133,8 @@ final class TimedCheckpoints {
         self.open = nil
         guard isStored else { return }
         (self.pieces, self.attemptCount) = (open.pieces, 0)
-        if open.endsSweep || self.rows.diskBytes > 0 { self.sweep = nil }
-        self.sweep?.advance(adding: self.batches(in: TimedRows.frozen), step: open.step)
+        if open.endsSweep { self.rows.sweep = nil }
+        self.rows.sweep?.advance(adding: self.batches(in: TimedRows.frozen), step: open.step)
         self.rows.move(from: TimedRows.frozen, to: TimedRows.written)
     }
 

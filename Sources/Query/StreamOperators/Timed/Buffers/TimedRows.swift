@@ -61,6 +61,9 @@ final class TimedRows: MemoryHolder {
     private(set) var memoryBytes = 0
     private(set) var diskBytes = 0
 
+    /// The sweep of the checkpoints, which a spill cancels because it keeps rows in memory.
+    var sweep: TimedSweep?
+
     /// The time up to which rows have been removed, inclusive.
     private(set) var removedThrough = Int64.min
 
@@ -285,6 +288,7 @@ final class TimedRows: MemoryHolder {
     /// Spills the largest buckets until half of the memory budget is free, if it is exceeded.
     func shrink() throws(QueryError) {
         guard self.memoryBytes > self.budgetBytes else { return }
+        self.sweep = nil
         for bucket in self.buckets.filter({ $0.memoryBytes > 0 }).sorted(by: { $0.memoryBytes > $1.memoryBytes }) {
             guard self.memoryBytes > self.budgetBytes / 2 else { return }
             self.account(bucket, sign: -1)

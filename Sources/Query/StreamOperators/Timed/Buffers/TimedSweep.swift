@@ -1,4 +1,5 @@
 internal import Columns
+internal import Pieces
 
 /// The rows that several checkpoints write again, because their pieces have become much larger than the state.
 ///

@@ -336,6 +336,8 @@ struct StreamRunner {
             guard let staleAt, self.discovery.hasListed(self.job, after: staleAt) else { return }
             let assignedAt = self.job.now
             self.view?.schedule.noteListed(now: assignedAt)
+            // Even an empty assignment ends the long pause between the scans of a subtask with many idle splits.
+            self.post(.add([]))
         } catch {
             self.job.fail(JobFailure(error))
         }

@@ -39,20 +39,17 @@ package struct RestoredState: Sendable {
     package var base: CheckpointManifest? { self.keepsPieces ? self.manifest : nil }
 
     /// Estimates a subtask's key count for each named piece of state, and returns the estimates sorted by name.
-    ///
-    /// Pieces are incremental and often repeat the same keys, so the largest piece with each name gives the estimate.
     func expectedKeys(_ operatorID: String, subtask: Int, parallelism: Int) -> [(piece: String, keyCount: Int)] {
         guard !self.lost.contains(operatorID) else { return [] }
         let isOwn = self.manifest.parallelism == parallelism
-        var largest: [String: [StateOwner: Int64]] = [:]
+        var counts: [String: [StateOwner: [Int]]] = [:]
         for piece in self.manifest.pieces where piece.owner.operatorID == operatorID {
             guard !isOwn || piece.owner.subtask == subtask else { continue }
-            let known = largest[piece.name]?[piece.owner] ?? 0
-            largest[piece.name, default: [:]][piece.owner] = max(known, piece.keyCount)
+            counts[piece.name, default: [:]][piece.owner, default: []].append(Int(piece.keyCount))
         }
-        return largest.sorted { $0.key < $1.key }.map { name, owners in
-            let keyCount = owners.values.reduce(0) { $0 &+ $1 }
-            return (name, Int(isOwn ? keyCount : keyCount / Int64(parallelism)))
+        return counts.sorted { $0.key < $1.key }.map { name, owners in
+            let keyCount = owners.values.reduce(0) { $0 &+ StatePiece.distinctKeyCount(of: $1) }
+            return (name, isOwn ? keyCount : keyCount / parallelism)
         }
     }
 

@@ -170,7 +170,7 @@ final class StreamSourceSubtask: StreamSubtask {
                 self.openTicks += 1
                 self.findEarly(now)
             case .add(let splits):
-                for feed in self.feeds { try feed.add(splits) }
+                for feed in self.feeds where !splits.isEmpty || !self.isAssigned { try feed.add(splits) }
                 self.isAssigned = true
                 self.scans.noteInput()
             case .noMoreSplits:
