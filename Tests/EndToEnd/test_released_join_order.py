@@ -1,4 +1,4 @@
-"""Resumes checkpoints from before and after planner generation 4, which running this file with a name recorded."""
+"""Resumes checkpoints of planner generations 1, 4 and 5, which running this file with a name recorded."""
 
 import json
 import pathlib
@@ -12,8 +12,8 @@ import test_released_state as released
 
 ARCHIVES = harness.ROOT / "Tests/Released/join-order"
 SCRIPT = """CREATE TABLE t (id INT, customer INT, product INT) WITH (path = 'input.jsonl', follow = true);
-COPY (SELECT s.id, c.id AS buyer, p.id AS item FROM t c, t p, t s WHERE s.customer = c.id AND s.product = p.id)
-TO 'out' (format = 'json');
+COPY (SELECT s.id, buyer, item FROM (SELECT c.id + 0 AS buyer, p.id + 0 AS item FROM t c, t p) pairs
+  JOIN t s ON s.customer = buyer AND s.product = item) TO 'out' (format = 'json');
 """
 
 
@@ -44,17 +44,7 @@ class JoinOrder(harness.WithDirectory):
         self.check("connected", 4)
 
     def test_a_stream_that_avoids_a_product_below_a_computed_column_resumes(self):
-        pairs = "(SELECT c.id + 0 AS buyer, p.id + 0 AS item FROM t c, t p) pairs"
-        query = f"SELECT s.id, buyer, item FROM {pairs} JOIN t s ON s.customer = buyer AND s.product = item"
-        (self.directory / "job.sql").write_text(f"{SCRIPT.splitlines()[0]} COPY ({query}) TO 'out' (format = 'json');")
-
-        for number in [1, 2, 3]:
-            append(self.directory, number)
-            errors = released.run(self.directory, "job.sql")
-
-        rows = sorted(tuple(row.values()) for row in released.records(self.directory, "out/part-*"))
-        self.assertEqual(rows, [(1, 1, 1), (2, 1, 1), (3, 1, 2)])
-        self.assertNotRegex(errors, "changed since checkpoint|has no state for|it has no equality")
+        self.check("assembled", 5)
 
     def explain_flow(self, query):
         path = self.directory / "flow.fl"
