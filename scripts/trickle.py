@@ -94,8 +94,10 @@ class Trickle:
         return f"CREATE TABLE {table} (k BIGINT, v BIGINT, ts TIMESTAMP, WATERMARK FOR ts AS ts) WITH ({options});"
 
     def start(self, program: str, *options: str, sink: str = "") -> None:
-        """Starts or resumes a stream, which is a query of three integers or the stages of a stream processor."""
-        if program.startswith("("):
+        """Starts or resumes a stream, which is a definition, the stages of a stream processor or a query of three integers."""
+        if program.startswith("(define-"):
+            name, text = "job.fl", program
+        elif program.startswith("("):
             source = f"""(distributed-files "{self.directory}/a/*.jsonl" :format 'json :follow true)"""
             name, text = "job.fl", f"(define-stream-processor job :source {source} :time :ts {sink} {program})"
         else:
