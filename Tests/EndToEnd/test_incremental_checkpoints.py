@@ -139,6 +139,24 @@ class IncrementalCheckpoints(harness.WithDirectory):
         self.counts.update(key for keys in changes for key in keys)
         self.fire_until_killed([2, 3, FIRING_KEYS])
 
+    def test_a_spilled_window_over_the_same_keys_levels_off(self):
+        program, keys = f'(window (tumbling-window "1000 d") {COUNT})', range(60_000)
+        options = ["--parallelism", "1", "--checkpoint-interval", "100ms", "--table-memory", "4MiB"]
+        self.change(keys)
+        self.trickle.start(program, *options, sink=OUTPUT)
+        sizes = []
+        for step in range(14):
+            sizes.append(self.trickle.settle().stored_bytes)
+            if step == 9:
+                self.trickle.kill()
+                self.trickle.start(program, *options, sink=OUTPUT)
+            self.change(keys)
+        self.trickle.settle()
+        self.trickle.kill()
+        self.finish(program, "--parallelism", "2", "--drain", sink=OUTPUT)
+        self.assertLess(max(sizes), 7 * sizes[0])
+        self.assert_rows(self.output(), "n", self.counts.items())
+
     def test_keyed_state(self):
         count = "(set-state (+ (or state 0) 1)) (emit {:k (get event :k) :n state})"
         rows = self.update(f"(process :k (on-event (lambda (event) {count})))", sink=OUTPUT)

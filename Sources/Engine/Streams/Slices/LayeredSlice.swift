@@ -64,6 +64,11 @@ struct LayeredSlice: HasStartTime {
             if case .spilled(let table) = self.content { table.memoryBytes } else { self.bytes }
         }
 
+        /// The spilled table, unless a checkpoint is reading it.
+        fileprivate var idleTable: SpilledTable? {
+            if case .spilled(let table) = self.content, self.writing == nil { table } else { nil }
+        }
+
         fileprivate var load: Double { self.pieces.load(keyCount: self.keyCount, bytes: self.bytes) }
     }
 
@@ -88,6 +93,8 @@ struct LayeredSlice: HasStartTime {
     private var sweepRemainder = (stored: 0.0, open: 0.0)
     /// The number of checkpoints that have frozen the slice since the last one that was stored.
     private var attemptCount = 0
+    /// The number of spilled rows after they were last examined for repeated keys.
+    private var examinedKeyCount = 0
 
     /// The maximum number of layers.
     ///
@@ -305,6 +312,27 @@ struct LayeredSlice: HasStartTime {
             tables.append(table)
         }
         return tables
+    }
+
+    /// Replaces adjacent spilled layers with the table that `merge` returns, if they have grown by a quarter.
+    mutating func mergeSpilled(_ merge: ([SpilledTable]) throws(EngineError) -> SpilledTable?) throws(EngineError) {
+        func keyCount(_ layers: [Layer]) -> Int { layers.reduce(0) { $0 + ($1.idleTable?.keyCount ?? 0) } }
+        guard self.moving == nil, keyCount(self.layers) >= self.examinedKeyCount / 4 * 5 else { return }
+        var start = 0
+        while start < self.layers.count {
+            defer { start += 1 }
+            let first = self.layers[start]
+            let group = self.layers[start...].prefix { $0.idleTable != nil && first.pieces.canMerge($0.pieces) }
+            guard group.count > 1 else { continue }
+            guard let table = try merge(group.compactMap(\.idleTable)) else {
+                start = group.endIndex - 1
+                continue
+            }
+            self.layers[start].content = .spilled(table)
+            for layer in group.dropFirst() { self.layers[start].pieces.merge(layer.pieces) }
+            self.layers.removeSubrange(group.indices.dropFirst())
+        }
+        self.examinedKeyCount = keyCount(self.layers)
     }
 
     // MARK: Checkpoints

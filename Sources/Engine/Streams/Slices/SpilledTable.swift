@@ -55,6 +55,49 @@ struct SpilledTable: Sendable {
         self.storedBytes = runs.reduce(0) { $0 + ($1?.run.storedBytes ?? 0) }
     }
 
+    /// Merges tables, oldest first, one partition at a time.
+    init(
+        merging tables: [SpilledTable],
+        _ layout: WindowLayout,
+        to store: any SpillStore,
+        arena: inout Arena
+    ) throws(EngineError) {
+        var (runs, keyCount, memoryBytes) = ([SortedRun?](), 0, 0)
+        for partition in 0..<Self.partitionCount {
+            let box = SliceBox(layout)
+            for table in tables { try table.merge(partition: partition, into: &box.table, arena: &arena) }
+            do { runs.append(try SpilledTable(box.table, to: store).runs[partition]) } catch { throw .spill(error) }
+            keyCount += box.table.keyCount
+            memoryBytes += box.table.bytes
+        }
+        (self.runs, self.keyCount, self.memoryBytes) = (runs, keyCount, memoryBytes)
+        self.storedBytes = runs.reduce(0) { $0 + ($1?.run.storedBytes ?? 0) }
+    }
+
+    /// Estimates from one partition how many times smaller the states of some tables would be after a merge.
+    static func redundancy(
+        of tables: [SpilledTable],
+        _ layout: WindowLayout,
+        arena: inout Arena
+    ) throws(EngineError) -> Double {
+        guard let partition = tables.first?.runs.firstIndex(where: { $0 != nil }) else { return 1 }
+        let (box, keyBytes) = (SliceBox(layout), MemoryLayout<KeyWords>.size)
+        var (before, after, cursor) = (0, 0, TableCursor())
+        var buffer = ByteBuffer()
+        for table in tables {
+            try table.merge(partition: partition, into: &box.table, arena: &arena)
+            do { try table.forEachRow(ofPartition: partition) { before += keyBytes + $1.count } } catch {
+                throw Self.failure(error)
+            }
+        }
+        while let row = box.table.next(&cursor) {
+            buffer.removeAll()
+            unsafe box.table.encode(row.payload.assumingMemoryBound(to: UInt64.self), into: &buffer)
+            after += keyBytes + buffer.count
+        }
+        return Double(before) / Double(after)
+    }
+
     func hasKeys(inPartition partition: Int) -> Bool { self.runs[partition] != nil }
 
     /// Calls `body` with the key and encoded states of each row in the given partition.

@@ -48,7 +48,27 @@ extension SlicedWindows {
         for (position, size) in self.slices.largestToSpill where bytes > limit / 2 {
             bytes -= size
             try self.spill(position, to: spill.store, all: false)
+            try self.mergeSpilled(position, in: spill.store)
         }
+    }
+
+    /// The factor by which a merge must shrink spilled layers; it also makes their pieces due for a sweep.
+    private static var redundancyLimit: Double { 2.5 }
+
+    /// Merges the spilled layers of a slice that repeat the same keys, which would otherwise grow with the input.
+    private mutating func mergeSpilled(_ position: CountedSlices.Index, in store: any SpillStore) throws(EngineError) {
+        let layout = self.layout
+        var arena = Arena(limitBytes: Self.arenaBytes)
+        var writtenBytes: Int64 = 0
+        try self.slices[position].mergeSpilled { tables throws(EngineError) in
+            guard try SpilledTable.redundancy(of: tables, layout, arena: &arena) >= Self.redundancyLimit else {
+                return nil
+            }
+            let merged = try SpilledTable(merging: tables, layout, to: store, arena: &arena)
+            writtenBytes += merged.storedBytes
+            return merged
+        }
+        self.spills.bytes += writtenBytes
     }
 
     /// The number of memory checks per `bytesLimit` bytes of input.

@@ -12,6 +12,9 @@ final class TimedCheckpoints {
     /// The maximum ratio of checkpointed rows to live rows, above which the rows are written again.
     private static let growthLimit = 4
 
+    /// The ratio at which restarts must have kept sweeps from ending; combining the rows can alone quadruple a ratio.
+    private static let sweptGrowthLimit = 20
+
     /// The number of indexes for the header, the step of a sweep and the new rows.
     static let indexCount = 3
 
@@ -91,8 +94,8 @@ final class TimedCheckpoints {
     /// Starts or cancels a sweep, and returns whether this checkpoint must write all rows instead.
     private func planRewrite() -> Bool {
         let (storedCount, count) = (self.live(self.pieces).reduce(0) { $0 + $1.piece.keyCount }, self.rows.count)
-        // Restarts can keep sweeps from ending.
-        let isForced = PieceChain.rewrites(afterAborts: self.attemptCount) || storedCount > 2 * Self.growthLimit * count
+        let isForced =
+            PieceChain.rewrites(afterAborts: self.attemptCount) || storedCount > Self.sweptGrowthLimit * count
         // A sweep must not keep rows in memory that have been spilled or removed.
         let maySweep = !isForced && self.rows.diskBytes == 0 && count >= TimedSweep.rowMinimum
         if !maySweep || self.rows.sweep?.rowCount ?? 0 > 2 * count { self.rows.sweep = nil }
