@@ -306,6 +306,13 @@ struct PlanTests {
         #expect(connected.flatMap(\.stages).allSatisfy { $0.historyCost == nil })
     }
 
+    @Test(arguments: ["10 / p.k AS j FROM a, plain p", "p.k + 1 AS j FROM a, plain p WHERE p.k < a.v"])
+    func `a key is not computed for rows that its product would have removed`(rest: String) throws {
+        let query = try StreamScript.plan("SELECT * FROM (SELECT a.k, \(rest)) a \(Self.link) j", generation: 5)
+
+        #expect(!query.hasAvoidableProduct)
+    }
+
     private static let link = "JOIN log ON log.k = a.k AND log.v ="
 
     @Test(arguments: [
@@ -315,7 +322,7 @@ struct PlanTests {
         "a CROSS JOIN plain p LEFT JOIN cdc ON cdc.k = a.k WHERE coalesce(cdc.v, 0) = p.k",
         "a CROSS JOIN plain p LEFT JOIN cdc ON cdc.k = a.k AND cdc.v = p.k JOIN log ON log.k = cdc.k",
         "(SELECT a.k, p.k AS j, a.v + p.v AS v FROM a, plain p) a \(link) j",
-        "(SELECT a.k + 1 AS k, 10 / p.k AS j, a.v / p.v AS v FROM a, plain p) a \(link) j",
+        "(SELECT a.k + 1 AS k, 10 * p.k AS j, a.v / p.v AS v FROM a, plain p) a \(link) j",
         "(SELECT a.k, p.k AS j FROM a, plain p WHERE a.v / p.v > 1) a \(link) j",
         "(SELECT a.k, p.k AS j FROM a, plain p WHERE EXISTS (FROM cdc WHERE cdc.k = a.k)) a \(link) j",
         "(SELECT a.k, p.k AS j, (SELECT max(v) FROM cdc WHERE cdc.k = a.k) FROM a, plain p) a \(link) j",

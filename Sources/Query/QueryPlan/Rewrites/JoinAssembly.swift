@@ -104,9 +104,11 @@ struct JoinAssembly {
             let outputs = zip(plan.addedColumns, values).map { (column: $0, value: $1) }
             let keys = outputs.filter { keyIDs.contains($0.column.id) }
             self.add(plan.input, under: conditions, keyIDs: keyIDs.union(keys.flatMap(\.value.columnIDs)))
-            let filters = self.filters(from: start)
+            let (filters, all) = (self.filters(from: start), Set(start..<self.parts.count))
             for key in keys {
-                self.addStep(plan.input.extended([key]).placed(like: plan), after: key.value.needsGuard ? filters : [])
+                // An empty table also removes the rows for which a key would fail.
+                let guards: Set<Int> = key.value.needsGuard ? all : key.value.canFail ? filters : []
+                self.addStep(plan.input.extended([key]).placed(like: plan), after: guards)
             }
             guard case let rest = outputs.filter({ !keyIDs.contains($0.column.id) }), !rest.isEmpty else { return }
             self.addStep(plan.input.extended(rest).placed(like: plan), after: Set(start..<self.parts.count))
