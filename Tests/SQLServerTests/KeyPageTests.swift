@@ -62,7 +62,7 @@ private struct PagedView {
             let operands = [Self.column(field), .literal(self.value(of: field), Self.fields[field].type)]
             return { (comparison: Expression.Comparison) in Expression(.compare(comparison), operands, type: .boolean) }
         }
-        let form = self.pick([0, 1, 2, 3, 4])
+        let form = self.pick([0, 1, 2, 3, 4, 5])
         return tests.dropLast().reversed().reduce(tests[tests.count - 1](comparison)) { rest, test in
             let differs = Expression(.isSame, [test(.equal), .always], type: .boolean).negated
             return switch form {
@@ -70,6 +70,7 @@ private struct PagedView {
             case 1: .any([test(.greater), .all([test(.equal), rest])])
             case 2: .all([test(.lessOrEqual), .any([test(.less), rest])])
             case 3: .any([test(.less), test(.equal).arguments[0].isNullTest, .all([test(.equal), rest])])
+            case 4: .all([Expression(.inList, test(.equal).arguments, type: .boolean), rest])
             default: .all([test(.equal), rest])
             }
         }

@@ -27,6 +27,9 @@ package struct PageRequest: Sendable {
     /// Returns the constants with which the condition compares a field.
     package func constants(of field: Int) -> Set<Scalar> {
         func collect(_ node: Expression) -> [Scalar] {
+            if node.kind == .inList, node.arguments[0].columnID == field {
+                return node.arguments.compactMap(\.literalValue)
+            }
             guard let (column, _, value) = node.columnComparison else { return node.arguments.flatMap(collect) }
             return column == field ? [value] : []
         }
@@ -57,6 +60,9 @@ package struct PageRequest: Sendable {
         case .compare:
             guard let (field, comparison, limit) = node.columnComparison, let value = values[field] else { break }
             return value == .null || limit == .null ? .null ... .null : exactly(self.holds(value, comparison, limit))
+        case .inList:
+            let tests = arguments.dropFirst().map { Expression(.compare(.equal), [arguments[0], $0], type: .boolean) }
+            return self.results(Expression(.or, tests, type: .boolean), values)
         case .isNull:
             if let value = arguments[0].columnID.flatMap({ values[$0] }) { return exactly(value == .null) }
         case .not:
