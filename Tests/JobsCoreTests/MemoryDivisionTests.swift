@@ -79,6 +79,15 @@ private struct Node {
         #expect(node.usedBytes <= Node.budget)
     }
 
+    @Test func `small workers are admitted only while all of them could spill`() {
+        var division = Node().division
+        let samples = (0..<56).map { MemoryDivision.Sample(id: $0, usedBytes: 5 << 20) }
+
+        let decisions = [0, 5].map { division.step(samples, otherBytes: 0, now: .seconds($0)) }
+
+        #expect(decisions[1].spareWorkers == 0)
+    }
+
     @Test func `an exceeded budget is reported every ten minutes`() {
         var division = Node().division
 

@@ -84,7 +84,9 @@ package struct MemoryDivision: Sendable {
             if !sample.isFixed { self.update(&worker, sample, shareBytes: decision.shareBytes, now) }
             (self.workers[sample.id], decision.parts[sample.id]) = (worker, worker.part)
         }
-        let needed = claims.reduce(0) { $0 + max($1.heldBytes, min($1.startingBytes, Self.workerBytes)) }
+        // A worker that is still small needs twice the least share once it spills.
+        let grownBytes = 2 * Self.crowded.shareBytes
+        let needed = claims.reduce(0) { $0 + max($1.heldBytes, grownBytes, min($1.startingBytes, Self.workerBytes)) }
         // A node without workers always accepts one, so that no job waits for ever.
         decision.spareWorkers = Int(max((room - needed) / Self.workerBytes, samples.isEmpty ? 1 : 0))
         let usedBytes = samples.reduce(otherBytes) { $0 + $1.usedBytes }
