@@ -51,9 +51,9 @@ final class MessageStreamInput: StreamInput {
     /// The time of the last scan for idle splits.
     ///
     /// Scanning is rate-limited to an average of `splitsPerMillisecond` splits per millisecond, which keeps the cost
-    /// low if there are many inactive splits.
+    /// low if there are many inactive splits. The rate is lower once all splits have been read.
     private var lastScanAt: Int64?
-    private static let splitsPerMillisecond = 100
+    private static let splitsPerMillisecond: (reading: Int, read: Int) = (100, 25)
 
     /// The maximum number of messages per poll.
     private static let blockCapacity = 4_096
@@ -192,7 +192,8 @@ final class MessageStreamInput: StreamInput {
 
     func findIdle(_ stage: any SourceStage, now: Int64, idleAfter: Int64) {
         self.idleness.tick(now)
-        if let last = self.lastScanAt, now - last < Int64(self.splits.count / Self.splitsPerMillisecond) { return }
+        let rate = self.unreadSplits.isEmpty ? Self.splitsPerMillisecond.read : Self.splitsPerMillisecond.reading
+        if let last = self.lastScanAt, now - last < Int64(self.splits.count / rate) { return }
         self.lastScanAt = now
         self.removeForgotten(stage.clock)
         self.awaitsPartition = self.remoteReader?.checkForNewSplits() ?? false
