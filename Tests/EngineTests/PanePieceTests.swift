@@ -64,7 +64,7 @@ import Testing
         #expect(Self.pieces(try run.snapshot()).isEmpty)
     }
 
-    @Test func `small changes are swept without a full write, even if the table grows`() throws {
+    @Test func `small changes are swept without a full write, even if the table grows or checkpoints abort`() throws {
         var random = SplitMix64(seed: 1)
         var run = try StreamRun(Self.shape(), parallelism: 1)
         var firings: [String: Int64] = [:]
@@ -84,6 +84,7 @@ import Testing
         for step in 0..<40 {
             let added = (0..<25).map { 5 * (Self.keyCount + 25 * step + $0) }
             try fire(Set(added + (0..<175).map { _ in random.next(in: 0..<Self.keyCount) }), at: step + 2)
+            if random.chance(percent: 30) { _ = try run.settle(try run.freeze(), isStored: false) }
             let frozen = try run.freeze()
             var byteCount = 0
             for piece in frozen.pieces[0].prefix(1) + Self.pieces(frozen) {

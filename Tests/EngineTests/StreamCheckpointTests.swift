@@ -171,15 +171,15 @@ import Testing
         #expect(written <= 100 * share * 4 + 200 * 100 / 8, "seed \(seed)")
     }
 
-    @Test(arguments: Seeds.first(3))
-    func `sessions are checkpointed incrementally, and restore after aborted checkpoints`(seed: UInt64) throws {
+    @Test(arguments: Seeds.first(3).map { ($0, false) } + Seeds.first(1).map { ($0, true) })
+    func `sessions are swept, and restore after aborted checkpoints`(seed: UInt64, isOnDisk: Bool) throws {
         var random = SplitMix64(seed: seed)
-        let shape = StreamShape(window: .session(gap: 400))
+        let shape = StreamShape(window: .session(gap: 400), tableBytes: isOnDisk ? 16_384 : nil)
         let run = try StreamRun(shape, parallelism: 1)
         try run.read((0..<300).map { StreamEvent(key: "key \($0)", value: 1, time: Int64($0)) })
         var snapshot = try run.snapshot()
         var largest = 0
-        for time in stride(from: Int64(300), to: 1_200, by: 3) {
+        for time in stride(from: Int64(300), to: isOnDisk ? 540 : 1_200, by: 3) {
             try run.read((0..<4).map { _ in StreamEvent(key: "key \(random.next(in: 0..<300))", value: 1, time: time) })
             try run.deliverAll()
             // A third abort in a row would lead to a full checkpoint.
@@ -190,6 +190,7 @@ import Testing
             largest = max(largest, written)
         }
         _ = run.takeResults()
+        let wasOnDisk: Bool = run.keepers[0].stage.stored != nil
 
         let again = try StreamRun(shape, parallelism: 2, from: snapshot)
         for stream in [run, again] {
@@ -199,6 +200,7 @@ import Testing
 
         let results = run.takeResults()
         #expect(results.count > 200 && again.takeResults() == results, "seed \(seed)")
+        #expect(wasOnDisk == isOnDisk && snapshot.pieces[0].allSatisfy { $0.id.checkpoint > 1 }, "seed \(seed)")
         #expect(largest * 4 < snapshot.states.joined().reduce(0) { $0 + $1.chunk.count }, "seed \(seed)")
     }
 
