@@ -1,10 +1,11 @@
 import Columns
-import Expressions
 import QueryPlan
 import RowState
 import StreamOperators
 import StreamQuery
 import Testing
+
+@testable import Expressions
 
 @Suite struct EdgeOperatorTests {
     private static func stage(
@@ -62,6 +63,35 @@ import Testing
         }
         #expect(areRouted && output.count >= 3)
         #expect(output.allSatisfy { $0.changes.count >= 1_024 && $0.changes.rows.byteCount < 1 << 20 })
+    }
+
+    /// Returns the batches in which an edge sends `count` numbered rows twice, after it has computed text for each.
+    private static func widened(count: Int, textBytes: Int64) throws -> [ColumnBatch] {
+        let arguments: [Expression] = [.column(1, .text), .literal(.int64(textBytes / 10), .bigint)]
+        let values: [Expression] = [.column(0, .bigint), try ScalarFunctions.resolve("repeat", arguments, at: nil)]
+        let stage = Self.stage([.project(values)], keys: [], updates: false, types: [.bigint, .text])
+        let edge = try EdgeOperator(stage.edges[0], into: stage, StreamContext(subtask: 0, of: 1))
+        let rows = ColumnBatch((0..<Int64(count)).map { [.int64($0), .text("0123456789")] }, [.bigint, .text])
+        return try (0..<2).flatMap { _ in
+            try edge.take(ChangeBatch(rows))
+            let output = try Self.output(of: edge)
+            try edge.flush()
+            return try (output + Self.output(of: edge)).map(\.changes.rows)
+        }
+    }
+
+    @Test func `wide computed rows are sent in order in batches of a bounded size`() throws {
+        let batches = try Self.widened(count: 300, textBytes: 50_000)
+
+        let numbers: [Scalar] = (0..<300).map(Scalar.int64)
+        #expect(batches.flatMap { $0.columns[0].scalars } == numbers + numbers)
+        #expect(batches.allSatisfy { $0.byteCount < 5 << 20 })
+    }
+
+    @Test func `narrow computed rows are sent in full batches after the first input`() throws {
+        let batches = try Self.widened(count: ColumnBatch.rowLimit, textBytes: 100)
+
+        #expect(batches.last?.count == ColumnBatch.rowLimit)
     }
 
     @Test func `a lookup with many matches for each row is output in bounded batches`() throws {

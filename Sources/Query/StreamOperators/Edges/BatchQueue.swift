@@ -30,6 +30,9 @@ final class BatchQueue: BatchConsumer {
 
     var isSatisfied: Bool { false }
 
+    /// The size of the text in the rows that are in memory.
+    var textBytes: Int { self.batches.reduce(0) { $1.columns.reduce($0) { $0 + $1.outOfLineByteCount } } }
+
     func consume(_ batch: ColumnBatch) throws(QueryError) {
         guard batch.count > 0 else { return }
         if self.byteCount > MemoryShare.scaled(self.limitBytes) {
@@ -60,19 +63,23 @@ final class BatchQueue: BatchConsumer {
     }
 }
 
-/// A batch that is fed to an operator in slices, which shrink if each input row produces many output rows.
+/// A batch that is fed to an operator in slices, which shrink if each input row produces many rows or much text.
 struct PacedInput {
     /// The target maximum number of output rows per slice.
     private static let outputRowLimit = 8 * ColumnBatch.rowLimit
 
+    /// The target maximum size of the output text per slice.
+    private static let textBytesLimit = 4 << 20
+
     private let isExpanding: Bool
+    private let computesText: Bool
     private var batch: ColumnBatch?
     private var position = 0
     private var partRowCount: Int
 
-    init(isExpanding: Bool) {
-        self.isExpanding = isExpanding
-        self.partRowCount = isExpanding ? 16 : ColumnBatch.rowLimit
+    init(isExpanding: Bool, computesText: Bool = false) {
+        (self.isExpanding, self.computesText) = (isExpanding, computesText)
+        self.partRowCount = isExpanding || computesText ? 16 : ColumnBatch.rowLimit
     }
 
     var hasRows: Bool { self.batch != nil }
@@ -92,8 +99,9 @@ struct PacedInput {
             error.row = error.row.map { $0 + part.lowerBound }
             throw error
         }
-        guard self.isExpanding else { return }
-        let fitting = Self.outputRowLimit * part.count / max(queue.totalRowCount - before, 1)
+        var fitting: Int = .max
+        if self.isExpanding { fitting = Self.outputRowLimit * part.count / max(queue.totalRowCount - before, 1) }
+        if self.computesText { fitting = min(fitting, Self.textBytesLimit * part.count / max(queue.textBytes, 1)) }
         self.partRowCount = max(min(fitting, 4 * self.partRowCount, ColumnBatch.rowLimit), 1)
     }
 }

@@ -67,7 +67,10 @@ package final class EdgeOperator {
         self.withheld = edge.updates ? context.withheld : nil
         self.results = BatchQueue(weight + inputTypes.map(\.storage), context)
         self.router = EdgeRouter(routing, self.types, carriesWeights: edge.updates, context)
-        self.input = PacedInput(isExpanding: edge.steps.contains(where: \.canMultiplyRows))
+        self.input = PacedInput(
+            isExpanding: edge.steps.contains(where: \.canMultiplyRows),
+            computesText: edge.steps.contains(where: \.computesText)
+        )
         var next: any BatchConsumer = self.results
         let located = edge.steps.firstIndex { if case .project = $0 { false } else { true } }
         for (index, step) in edge.steps.enumerated().reversed() {
@@ -189,6 +192,12 @@ extension StreamQuery.Step {
         case .filter, .project, .expand: false
         case .unnest, .transform, .lookup: true
         }
+    }
+
+    /// Whether the step computes values of variable length, which can be much larger than its input.
+    fileprivate var computesText: Bool {
+        guard case .project(let values) = self else { return false }
+        return values.contains { $0.type.storage == .bytes && !$0.arguments.isEmpty }
     }
 
     /// Returns a version of this step for rows whose first column is their weight (multiplicity).
