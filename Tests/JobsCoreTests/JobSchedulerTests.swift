@@ -61,6 +61,24 @@ import Testing
         #expect(scheduler.decide([:], nodes: Self.nodes, at: .zero).beginning.map(\.id) == [1])
     }
 
+    @Test(arguments: [("node", 1, 0), ("job-1", 1, 1), ("node", 15, 1)])
+    func `memory is reserved for a limited time until a report includes the job`(
+        holder: String,
+        seconds: Int,
+        startedCount: Int
+    ) {
+        let program = JobSubmission(name: "a.fl", source: [])
+        var scheduler = Self.scheduler(.submit(program), .submit(program))
+        for job: UInt64 in [1, 2] { scheduler.note(.streams, of: job) }
+        scheduler.note(spareWorkers: 1, of: Self.node)
+        _ = scheduler.decide([:], nodes: Self.nodes, at: .zero)
+
+        scheduler.note(spareWorkers: 1, holders: [holder], of: Self.node)
+        let decision = scheduler.decide([1: Self.run], nodes: Self.nodes, at: .seconds(seconds))
+
+        #expect(decision.beginning.count == startedCount)
+    }
+
     @Test(arguments: [0, 1, 2])
     func `a stream uses only the memory of the nodes with its labels`(spareWorkers: Int) throws {
         var program = JobSubmission(name: "a.fl", source: [])

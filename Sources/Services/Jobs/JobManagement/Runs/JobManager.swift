@@ -233,9 +233,11 @@ package final class JobManager: NodeService {
                 node.ask(NodeRequest.load.bytes, of: target, .jobs, milliseconds: Self.repeatMilliseconds) { result in
                     defer { left.countDown() }
                     guard let reply = try? result.get(), case .bytes(let text) = try? NodeReply(reply) else { return }
-                    let spare = (try? JSONDecoder().decode(NodeLoad.self, from: Data(text)))?.memory?.spareWorkers
+                    let memory = (try? JSONDecoder().decode(NodeLoad.self, from: Data(text)))?.memory
+                    let spare: Int? = memory?.spareWorkers
+                    let holders: [String] = memory?.holders.map(\.name) ?? []
                     let isAwaited = self.state.withLock { state in
-                        state.scheduler.note(spareWorkers: spare, of: target)
+                        state.scheduler.note(spareWorkers: spare, holders: Set(holders), of: target)
                         return state.scheduler.awaitsMemory && spare != 0
                     }
                     if isAwaited { self.wakeup.signal() }
@@ -257,7 +259,9 @@ package final class JobManager: NodeService {
         if isDue { self.workers.askForSlots { self.wakeup.signal() } }
         // Only the leader admits new jobs.
         if self.ledCatalog != nil {
-            let needsNewReports = !unknown.isEmpty && self.state.withLock { $0.scheduler.isMemoryScarce }
+            let needsNewReports = self.state.withLock { state in
+                unknown.isEmpty ? state.scheduler.lacksMemoryReports : state.scheduler.isMemoryScarce
+            }
             if needsNewReports { self.askForMemory().wait(milliseconds: Self.memoryMilliseconds) }
             if isDue, !needsNewReports { self.askForMemory() }
         }

@@ -46,6 +46,9 @@ package struct JobScheduler: Sendable {
     /// The number of spare workers above which a new job does not wait for new reports of the nodes' memory.
     private static let ampleWorkers = 64
 
+    /// The time after which a job that has started no worker loses the memory that was reserved for it.
+    private static let reservationLimit = Duration.seconds(15)
+
     /// The catalog and the ownership rules, or nil while this node has no leader or does not replicate the log.
     private var known: KnownJobs?
     private var isStopped = false
@@ -62,8 +65,11 @@ package struct JobScheduler: Sendable {
     /// A human-readable reason why each waiting job has not started.
     package private(set) var waiting: [UInt64: String] = [:]
 
-    /// The number of further workers for which each node had memory, less those of the jobs that have started since.
+    /// The number of further workers for which each node has reported memory.
     private var spareWorkers: [ReplicaID: Int] = [:]
+
+    /// The start time and the number of workers of each run that the nodes' reports do not include yet.
+    private var reservations: [UInt64: (startedAt: Duration, workers: Int)] = [:]
 
     /// Whether a job is waiting until the nodes report more memory.
     package private(set) var awaitsMemory = false
@@ -93,7 +99,12 @@ package struct JobScheduler: Sendable {
     package mutating func heard(of jobs: [UInt64], at now: Duration) { self.watch.heard(of: jobs, at: now) }
 
     /// Records the number of further workers for which a node has memory, or nil if the node does not report it.
-    package mutating func note(spareWorkers: Int?, of node: ReplicaID) { self.spareWorkers[node] = spareWorkers }
+    ///
+    /// `holders` has the names of the jobs whose workers the node has counted.
+    package mutating func note(spareWorkers: Int?, holders: Set<String> = [], of node: ReplicaID) {
+        self.spareWorkers[node] = spareWorkers
+        self.reservations = self.reservations.filter { !holders.contains(JobName.text(of: $0.key)) }
+    }
 
     /// Forgets the memory of all nodes but the given ones.
     package mutating func keepMemory(of nodes: [ReplicaID]) {
@@ -103,7 +114,15 @@ package struct JobScheduler: Sendable {
     // MARK: Queries
 
     /// Whether the nodes had so little spare memory that it may have been used since they reported it.
-    package var isMemoryScarce: Bool { self.spareWorkers.values.reduce(0, +) < Self.ampleWorkers }
+    package var isMemoryScarce: Bool {
+        let reserved: Int = self.reservations.values.reduce(0) { $0 + $1.workers }
+        return self.spareWorkers.values.reduce(0, +) - reserved < Self.ampleWorkers
+    }
+
+    /// Whether a job awaits admission although no node has reported its memory, as after an election.
+    package var lacksMemoryReports: Bool {
+        self.spareWorkers.isEmpty && self.known?.open.contains { $0.state != .running } == true
+    }
 
     package var hasJobs: Bool { self.known != nil }
 
@@ -151,10 +170,12 @@ package struct JobScheduler: Sendable {
             nodes: nodes
         )
         self.waiting = verdict.waiting.merging(held) { $1 }
+        self.reservations = self.reservations.filter { runs[$0] != nil && now - $1.startedAt < Self.reservationLimit }
         decision.beginning = self.fittingInMemory(
             verdict.beginning.filter { self.startedAt[$0.id] == nil },
             running: open.filter { !ids.contains($0.id) && ($0.state == .running || runs[$0.id] != nil) },
-            nodes
+            nodes,
+            at: now
         )
         for job in decision.beginning { self.startedAt[job.id] = now }
         self.contents = self.contents.filter { self.known?.catalog[$0.key]?.state.isTerminal == false }
@@ -165,7 +186,8 @@ package struct JobScheduler: Sendable {
     private mutating func fittingInMemory(
         _ jobs: [JobCatalog.Job],
         running: [JobCatalog.Job],
-        _ nodes: [SlotQueue.Node]
+        _ nodes: [SlotQueue.Node],
+        at now: Duration
     ) -> [JobCatalog.Job] {
         self.awaitsMemory = false
         guard !jobs.isEmpty else { return [] }
@@ -177,26 +199,34 @@ package struct JobScheduler: Sendable {
             nodes.filter { $0.labels.contains(job.program.labels) }.map(\.id)
         }
         var nodesOfTemporaryJobs = Set(running.filter(isTemporary).flatMap(eligibleNodes))
+        var spareWorkers = self.spareWorkers
+        func reserve(_ workers: Int, on eligible: [ReplicaID]) {
+            for _ in 0..<workers {
+                let spare: [(Int, ReplicaID)] = eligible.map { (spareWorkers[$0] ?? .max, $0) }
+                guard let (_, node) = spare.max(by: { $0 < $1 }) else { break }
+                spareWorkers[node]? -= 1
+            }
+        }
+        for job in running {
+            if let reservation = self.reservations[job.id] { reserve(reservation.workers, on: eligibleNodes(job)) }
+        }
         return jobs.filter { job in
             let eligible = eligibleNodes(job)
             let demand = SlotQueue.Demand(of: job, self.contents[job.id] ?? .batchJobs, nodeCount: eligible.count)
             // Streams do not end, so they must not hold up all batch jobs and refreshes.
             let isAlone = isTemporary(job) && nodesOfTemporaryJobs.isDisjoint(with: eligible)
             // A node that does not report its memory is assumed to have enough.
-            let fits = eligible.isEmpty || eligible.contains { self.spareWorkers[$0] ?? .max > 0 }
+            let fits = eligible.isEmpty || eligible.contains { spareWorkers[$0] ?? .max > 0 }
             guard !demand.waits || isAlone || fits else {
                 self.waiting[job.id] =
                     "is waiting for other jobs to end: they hold the memory of the nodes, as 'weir nodes --memory' "
-                    + "shows; cancel one, or start a node with more --memory"
+                    + "shows; cancel a job, drop a materialized view, or start a node with more --memory"
                 self.awaitsMemory = true
                 return false
             }
             if isTemporary(job) { nodesOfTemporaryJobs.formUnion(eligible) }
-            for _ in 0..<demand.slots {
-                let spare: [(Int, ReplicaID)] = eligible.map { (self.spareWorkers[$0] ?? .max, $0) }
-                guard let (_, node) = spare.max(by: { $0 < $1 }) else { break }
-                self.spareWorkers[node]? -= 1
-            }
+            reserve(demand.slots, on: eligible)
+            self.reservations[job.id] = (now, demand.slots)
             return true
         }
     }
