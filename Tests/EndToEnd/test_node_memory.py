@@ -73,8 +73,10 @@ class NodeMemory(WithCluster):
         for start in range(200, 3600, 200):
             self.input.append("a", range(start, start + 200))
             self.sql.run("REFRESH MATERIALIZED VIEW m")
+        self.input.append("a", range(3600, 7600))
+        self.sql.run("REFRESH MATERIALIZED VIEW m")
 
-        self.assertEqual(self.sql.value("SELECT count(*) FROM m"), "3600")
+        self.assertEqual(self.sql.value("SELECT count(*) FROM m"), "7600")
         self.assertEqual(self.sql.value("SELECT right(t, 5) FROM m WHERE k = 2047"), "x2047")
         self.assertLess(max(samples) // MIB, 256)
 
@@ -180,6 +182,18 @@ class NodeMemory(WithCluster):
 
         self.sql.results()
         self.assertEqual(self.sql.value("TABLE m"), "120000")
+
+    def test_a_restart_does_not_admit_all_waiting_streams(self):
+        self.start("--memory", "160MiB")
+        self.input.append("a", range(10))
+        jobs = [self.keyed(f"stream{number}") for number in range(7)]
+        self.until(lambda: jobs[3] in self.holders(), "four streams have started")
+
+        self.alive().stop()
+        self.nodes[0].start()
+
+        self.until(lambda: jobs[3] in self.holders(), "the streams have resumed")
+        self.until(lambda: "drop a materialized view" in self.weir("job", jobs[-1]).stdout, "the last stream still waits")
 
     @harness.long_test
     def test_ten_jobs_with_five_times_the_budget_stay_within_it(self):
