@@ -27,6 +27,8 @@ private struct ProductQueries {
             text = self.pick([
                 "SELECT x, y, v AS z \(from) \(self.pick(["LEFT", "LEFT", "FULL", ""])) JOIN \(table) ON k = \(column)",
                 "SELECT x, y, v AS z \(from) LEFT JOIN \(table) ON k = x AND v \(self.pick(["=", "<"])) y",
+                "SELECT x, y, v AS z \(from) \(self.pick(["LEFT", "FULL", ""])) JOIN \(table) ON k = z OR "
+                    + self.pick(["k IS NULL AND z IS NULL", "k IS NULL", "z = k AND v = 1"]),
                 "SELECT 2 - x AS x, coalesce(y, 1) AS y, \(column) * z AS z \(from)",
                 "SELECT x, y, 2 / z AS z \(from) WHERE z * y <> 0",
                 "SELECT * \(from) WHERE coalesce(z * y, 0) <> 0 AND 2 / z > 0",

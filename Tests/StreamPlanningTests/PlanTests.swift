@@ -313,6 +313,31 @@ struct PlanTests {
         #expect(!query.hasAvoidableProduct)
     }
 
+    @Test(arguments: [
+        "JOIN log ON a.k = log.k OR (a.k IS NULL AND log.k IS NULL)",
+        "FULL JOIN log ON (a.k IS NULL AND log.k IS NULL) OR a.k::DOUBLE = log.k",
+        "WHERE NOT EXISTS (FROM log WHERE a.k = log.k OR (a.k IS NULL AND log.k IS NULL))",
+        "LEFT JOIN log ON (a.k = log.k AND a.v = 1) OR (log.k = a.k AND log.v = 2)",
+    ])
+    func `only generation 5 joins on a key that all branches of an OR imply`(rest: String) throws {
+        let stored = try StreamScript.plan("SELECT a.v FROM a " + rest, generation: 4)
+        let keyed = try StreamScript.plan("SELECT a.v FROM a " + rest, generation: 5)
+
+        #expect(stored.hasAvoidableProduct && stored.stages.contains { $0.historyCost != nil })
+        #expect(keyed.stages.allSatisfy { $0.historyCost == nil })
+    }
+
+    @Test(arguments: [
+        "a.k = log.k OR a.k IS NULL", "a.k = log.k OR a.v = log.v",
+        "coalesce(a.k, 0) = log.k OR (a.k IS NULL AND log.k IS NULL)",
+        "(a.k < 9 AND a.k + 1 = log.k) OR (a.k IS NULL AND log.k IS NULL)",
+    ])
+    func `an OR gives no key that a branch lacks or that can fail`(condition: String) throws {
+        let query = try StreamScript.plan("SELECT a.v FROM a JOIN log ON " + condition, generation: 5)
+
+        #expect(!query.hasAvoidableProduct)
+    }
+
     private static let link = "JOIN log ON log.k = a.k AND log.v ="
 
     @Test(arguments: [

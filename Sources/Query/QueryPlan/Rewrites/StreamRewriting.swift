@@ -10,12 +10,13 @@ package struct RewrittenStream {
     /// For each shared plan, the positions of the columns that are actually used.
     package let usedPositions: [Int: [Int]]
 
-    /// Whether the written order of some joins has a cross product that another order avoids.
+    /// Whether the written joins have a cross product that another order or an implied key avoids.
     package let hasAvoidableProduct: Bool
 
     /// Rewrites bound plans, or returns nil if they are too complex.
     ///
-    /// Planner generation 4 reorders adjacent inner joins, and generation 5 also moves them across other operators.
+    /// Planner generation 4 reorders adjacent inner joins. Generation 5 also moves them across other operators, and
+    /// adds implied keys.
     package init?(_ bound: [LogicalPlan], identifiers: PlanIdentifiers, generation: Int) {
         let shared = SharedPlans(identifiers)
         let ordered = TieBreaking.rewrite(bound, identifiers: identifiers)
@@ -29,7 +30,8 @@ package struct RewrittenStream {
         shared.rewrite(&plans) { plan in
             let connected = JoinConnection.rewrite(plan, isChanged: &isChanged)
             let assembled = JoinAssembly.rewrite(connected, isChanged: &isChanged)
-            return generation >= 5 ? assembled : generation == 4 ? connected : plan
+            let keyed = ImpliedJoinKeys.rewrite(assembled, isChanged: &isChanged)
+            return generation >= 5 ? keyed : generation == 4 ? connected : plan
         }
         self.hasAvoidableProduct = isChanged
         shared.rewrite(&plans, with: MarkLowering(shared: shared).rewrite)
