@@ -29,6 +29,7 @@ private struct ProductQueries {
                 "SELECT x, y, v AS z \(from) LEFT JOIN \(table) ON k = x AND v \(self.pick(["=", "<"])) y",
                 "SELECT x, y, v AS z \(from) \(self.pick(["LEFT", "FULL", ""])) JOIN \(table) ON k = z OR "
                     + self.pick(["k IS NULL AND z IS NULL", "k IS NULL", "z = k AND v = 1"]),
+                "SELECT x, y, (z IN (SELECT v FROM \(table) WHERE k = 2))::INT AS z \(from)",
                 "SELECT 2 - x AS x, coalesce(y, 1) AS y, \(column) * z AS z \(from)",
                 "SELECT x, y, 2 / z AS z \(from) WHERE z * y <> 0",
                 "SELECT * \(from) WHERE coalesce(z * y, 0) <> 0 AND 2 / z > 0",

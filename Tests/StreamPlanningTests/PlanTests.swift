@@ -338,6 +338,14 @@ struct PlanTests {
         #expect(!query.hasAvoidableProduct)
     }
 
+    @Test(arguments: [(4, SQLType.bigint), (5, .boolean)])
+    func `NOT IN joins booleans instead of counts from generation 5 on`(generation: Int, type: SQLType) throws {
+        let query = try StreamScript.plan("SELECT v FROM a WHERE k NOT IN (SELECT v FROM log)", generation: generation)
+
+        let product = try #require(query.stages.first { $0.historyCost != nil })
+        #expect(query.hasAvoidableProduct && product.inputTypes[1] == [type, type])
+    }
+
     private static let link = "JOIN log ON log.k = a.k AND log.v ="
 
     @Test(arguments: [

@@ -10,13 +10,13 @@ package struct RewrittenStream {
     /// For each shared plan, the positions of the columns that are actually used.
     package let usedPositions: [Int: [Int]]
 
-    /// Whether the written joins have a cross product that another order or an implied key avoids.
+    /// Whether the written joins have a cross product that the newest generation avoids or recomputes less often.
     package let hasAvoidableProduct: Bool
 
     /// Rewrites bound plans, or returns nil if they are too complex.
     ///
-    /// Planner generation 4 reorders adjacent inner joins. Generation 5 also moves them across other operators, and
-    /// adds implied keys.
+    /// Planner generation 4 reorders adjacent inner joins. Generation 5 also moves them across other operators,
+    /// adds implied keys, and reduces the counts of an `IN` subquery to booleans.
     package init?(_ bound: [LogicalPlan], identifiers: PlanIdentifiers, generation: Int) {
         let shared = SharedPlans(identifiers)
         let ordered = TieBreaking.rewrite(bound, identifiers: identifiers)
@@ -33,8 +33,9 @@ package struct RewrittenStream {
             let keyed = ImpliedJoinKeys.rewrite(assembled, isChanged: &isChanged)
             return generation >= 5 ? keyed : generation == 4 ? connected : plan
         }
+        let marks = MarkLowering(shared: shared, reducesCounts: generation >= 5)
+        shared.rewrite(&plans) { marks.rewrite($0, hasCounts: &isChanged) }
         self.hasAvoidableProduct = isChanged
-        shared.rewrite(&plans, with: MarkLowering(shared: shared).rewrite)
         self.roots = plans
         self.definitions = shared.definitions
         self.usedPositions = shared.usedPositions(below: plans)
