@@ -178,6 +178,7 @@ class NodeMemory(WithCluster):
         self.until(lambda: self.sql.fill(len(self.sql.buffer) + 1) or b"weir nodes --memory" in self.sql.buffer, "a notice says why")
         job = re.search(rb"job-\d+", self.sql.buffer)[0].decode()
         self.assertIn("weir nodes --memory", self.weir("job", job).stdout)
+        self.assertIn("weir nodes --memory", self.connect().value("SELECT warnings FROM weir.views WHERE name = 'm'"))
         self.cancel(holder)
 
         self.sql.results()

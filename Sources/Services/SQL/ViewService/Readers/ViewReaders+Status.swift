@@ -77,18 +77,22 @@ extension ViewReaders {
         for warning in sample.health.warnings { warning.notice(about: view).map(warn) }
     }
 
-    /// Adds the health of a view's job to a sample, and returns the job's lag.
+    /// Adds the health of a view's job to a sample, and returns the job's lag and why it has not started.
     private func addHealth(
         to sample: inout ViewSample,
         of view: StoredObject,
         _ present: [ReplicaID],
         _ link: JobsLink
-    ) throws -> Int64? {
+    ) throws -> (lag: Int64?, wait: String?) {
         let job = try sample.job.flatMap { try link.job($0) }
-        let report = job.flatMap { $0.manager.map(present.contains) == true ? link.progress(of: $0) : nil }
+        let isWaiting: Bool = job?.state != .running
+        let report = job.flatMap {
+            isWaiting || $0.manager.map(present.contains) == true ? link.progress(of: $0, waitingOn: present) : nil
+        }
         let now = SystemWallClock().millisecondsSince1970
         sample.add(job?.health(report, now: now) ?? .unreported, freshness: view.freshness, now: now)
-        return report?.streams.first.flatMap { StreamStatus(parsing: $0) }?.lagRecords
+        let lag: Int64? = report?.streams.first.flatMap { StreamStatus(parsing: $0) }?.lagRecords
+        return (lag, isWaiting ? report?.startup?.reason : nil)
     }
 
     private func row(
@@ -98,9 +102,10 @@ extension ViewReaders {
     ) throws(QueryError) -> [Scalar] {
         var sample = self.follower.manifests.sample(of: view, in: catalog, known.jobs, known.present)
         let generation = view.current ?? view.pending
-        let lag = try self.cluster { try self.addHealth(to: &sample, of: view, known.present, $0) }
+        let (lag, wait) = try self.cluster { try self.addHealth(to: &sample, of: view, known.present, $0) }
         let errors = sample.health.warnings.filter { $0.consequence != nil }.map(\.text)
-        let warnings = sample.health.warnings.filter { $0.severity != .note }.map { "\($0.kind.rawValue): \($0.text)" }
+        var warnings = sample.health.warnings.filter { $0.severity != .note }.map { "\($0.kind.rawValue): \($0.text)" }
+        if let wait { warnings.append("\(HealthWarning.Kind.starting.rawValue): its job \(wait)") }
         let now = SystemWallClock().millisecondsSince1970
         let age = sample.checkpointAt.map { Double(max(0, now - $0)) / 1_000 }
         let text = { (value: String?) in value.map { Scalar.bytes(Array($0.utf8)) } ?? .null }
