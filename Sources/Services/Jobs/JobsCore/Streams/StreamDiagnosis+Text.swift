@@ -52,13 +52,13 @@ extension StreamDiagnosis.Verdict: CustomStringConvertible {
                 ?? "no checkpoint has completed yet: barriers are queued behind records, or parts of the checkpoint "
                 + "are missing"
         case .slowSink(let percent):
-            "the sink is slow: window operators waited for it \(percent) % of the time; the system that receives their "
+            "the sink is slow: the operators waited for it \(percent) % of the time; the system that receives their "
                 + "output is the bottleneck"
         case .slowDelivery(let milliseconds):
             "delivering the output of a checkpoint to its sink has taken \(Self.span(milliseconds)) so far; no new "
                 + "checkpoint starts until it finishes"
         case .slowWindows(let percent):
-            "window operators are slow: the source waited for them \(percent) % of the time; a higher --parallelism "
+            "the operators are slow: the source waited for them \(percent) % of the time; a higher --parallelism "
                 + "may help"
         case .slowSubtask(let name, let subtask, let count, let percent):
             "a few keys account for most of the records: subtask \(subtask) of \(name) receives \(percent) % of the "
