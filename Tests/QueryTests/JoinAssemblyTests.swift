@@ -28,7 +28,8 @@ private struct ProductQueries {
                 "SELECT x, y, v AS z \(from) \(self.pick(["LEFT", "LEFT", "FULL", ""])) JOIN \(table) ON k = \(column)",
                 "SELECT x, y, v AS z \(from) LEFT JOIN \(table) ON k = x AND v \(self.pick(["=", "<"])) y",
                 "SELECT x, y, v AS z \(from) \(self.pick(["LEFT", "FULL", ""])) JOIN \(table) ON k = z OR "
-                    + self.pick(["k IS NULL AND z IS NULL", "k IS NULL", "z = k AND v = 1"]),
+                    + self.pick(["k IS NULL AND z IS NULL", "k IS NULL", "z = k AND v = 1", "v = x", "y IN (k, v)"]),
+                "SELECT * \(from) WHERE \(self.pick(["", "NOT", "x = 1 OR"])) EXISTS (SELECT v \(matches) OR v = z)",
                 "SELECT x, y, (z IN (SELECT v FROM \(table) WHERE k = 2))::INT AS z \(from)",
                 "SELECT 2 - x AS x, coalesce(y, 1) AS y, \(column) * z AS z \(from)",
                 "SELECT x, y, 2 / z AS z \(from) WHERE z * y <> 0",
@@ -52,7 +53,8 @@ private struct ProductQueries {
             let query = RecordedQuery(text: generator.query(), catalog: catalog, expected: [])
             let identifiers = PlanIdentifiers()
             let bound = try query.bound(identifiers).plan
-            let stream = try #require(RewrittenStream([bound], identifiers: identifiers, generation: 5))
+            let rewritten = RewrittenStream([bound], identifiers: identifiers, generation: 5) { _ in true }
+            let stream = try #require(rewritten)
             changedCount += stream.hasAvoidableProduct ? 1 : 0
 
             let results = [bound, stream.roots[0]].map { plan in

@@ -318,8 +318,10 @@ struct PlanTests {
         "FULL JOIN log ON (a.k IS NULL AND log.k IS NULL) OR a.k::DOUBLE = log.k",
         "WHERE NOT EXISTS (FROM log WHERE a.k = log.k OR (a.k IS NULL AND log.k IS NULL))",
         "LEFT JOIN log ON (a.k = log.k AND a.v = 1) OR (log.k = a.k AND log.v = 2)",
+        "JOIN log ON a.k = log.k OR a.v = log.v", "FULL JOIN log ON a.k IN (log.k, log.v)",
+        "WHERE NOT EXISTS (FROM log WHERE a.k = log.k OR a.v = log.v)",
     ])
-    func `only generation 5 joins on a key that all branches of an OR imply`(rest: String) throws {
+    func `only generation 5 joins on the keys in the branches of an OR`(rest: String) throws {
         let stored = try StreamScript.plan("SELECT a.v FROM a " + rest, generation: 4)
         let keyed = try StreamScript.plan("SELECT a.v FROM a " + rest, generation: 5)
 
@@ -328,7 +330,7 @@ struct PlanTests {
     }
 
     @Test(arguments: [
-        "a.k = log.k OR a.k IS NULL", "a.k = log.k OR a.v = log.v",
+        "a.k = log.k OR a.k IS NULL", "a.k = log.k OR a.v < log.v",
         "coalesce(a.k, 0) = log.k OR (a.k IS NULL AND log.k IS NULL)",
         "(a.k < 9 AND a.k + 1 = log.k) OR (a.k IS NULL AND log.k IS NULL)",
     ])
@@ -336,6 +338,22 @@ struct PlanTests {
         let query = try StreamScript.plan("SELECT a.v FROM a JOIN log ON " + condition, generation: 5)
 
         #expect(!query.hasAvoidableProduct)
+    }
+
+    @Test(arguments: ["dim o ON a.k = o.k OR a.v = o.v", "b o ON a.k = o.k OR a.ts = o.ts"])
+    func `a lookup or a comparison of times is not split into branches`(join: String) throws {
+        #expect(try !StreamScript.plan("SELECT a.v FROM a JOIN " + join, generation: 5).hasAvoidableProduct)
+    }
+
+    @Test(arguments: [
+        ("SELECT a.v FROM a JOIN log ON a.k IN (log.k, log.v)", true),
+        ("SELECT v FROM a WHERE EXISTS (FROM log WHERE a.k IN (log.k, log.v))", false),
+        ("SELECT x.k, y.k AS other FROM cdc x JOIN cdc y ON x.k = y.v OR x.v = y.k", false),
+    ])
+    func `a plan whose output gains updates or loses its key is detected`(text: String, isKept: Bool) throws {
+        let written = try StreamScript.plan(text, generation: 4)
+
+        #expect(try StreamScript.plan(text, generation: 5).keepsSinks(of: written) == isKept)
     }
 
     @Test(arguments: [(4, SQLType.bigint), (5, .boolean)])

@@ -115,8 +115,10 @@ package enum StreamPlanner {
         options: Options = Options()
     ) throws(QueryError) -> (query: StreamQuery, results: [RootProperties]) {
         let generation = options.generation
-        guard let rewritten = RewrittenStream(roots.map(\.plan), identifiers: identifiers, generation: generation)
-        else { throw .tooComplex }
+        let rewritten = RewrittenStream(roots.map(\.plan), identifiers: identifiers, generation: generation) {
+            ($0 as? any StreamTable)?.streaming.isBounded == false
+        }
+        guard let rewritten else { throw .tooComplex }
         // Each rule changes the choice of operators, so a query that runs without it keeps its plan and state.
         var (rules, missingWatermark) = (Analyser.Rules(), QueryError?.none)
         while true {

@@ -81,6 +81,16 @@ package enum SinkMode: Hashable, Sendable {
     case changes(keys: [Int]?)
 }
 
+extension StreamQuery {
+    /// Returns whether the sinks that are append-only or have a key in another plan of the same query stay so.
+    package func keepsSinks(of other: StreamQuery) -> Bool {
+        func modes(_ query: StreamQuery) -> [SinkMode] {
+            query.stages.compactMap { if case .sink(_, let mode) = $0.operation { mode } else { nil } }
+        }
+        return zip(modes(other), modes(self)).allSatisfy { $0 == $1 || $0 != .append && $1 != .changes(keys: nil) }
+    }
+}
+
 /// An event-time column, which is a timestamp column tracked by the watermark.
 ///
 /// A row's event time is the column plus `shift`, in microseconds. The row is late if that time, rounded down to

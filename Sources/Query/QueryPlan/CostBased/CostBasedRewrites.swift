@@ -56,16 +56,6 @@ struct CostBasedRewrites {
         return reference
     }
 
-    /// Copies a plan, and returns the new column for each old column ID.
-    func copy(_ plan: LogicalPlan) -> (plan: LogicalPlan, columns: [Int: PlanColumn]) {
-        let copy = plan.copy(self.identifiers)
-        return (copy, Dictionary(zip(plan.columns.map(\.id), copy.columns)) { first, _ in first })
-    }
-
-    func named(_ values: [Expression]) -> [(column: PlanColumn, value: Expression)] {
-        values.map { (self.identifiers.makeColumn(for: $0), $0) }
-    }
-
     /// Inlines a shared join that multiplies its rows, because it is cheaper to repeat than to store.
     private func inlining(_ reference: SharedPlan, as columns: [PlanColumn]) -> LogicalPlan? {
         guard self.options.uses(.sharedPlans), reference.isMaterialised != true,
@@ -93,7 +83,7 @@ struct CostBasedRewrites {
         guard !columns.isEmpty, !isFiltered, groups * Self.groupCost < right.estimatedRows,
             columns.allSatisfy(\.type.hasCanonicalValues), self.applies(.eagerAggregation, to: plan)
         else { return nil }
-        let keys = self.named(columns.map(\.expression))
+        let keys = self.identifiers.named(columns.map(\.expression))
         let renamed = Dictionary(zip(columns.map(\.id), keys.map(\.column))) { first, _ in first }
         return plan.mapExpressions { $0.replacing(renamed) }.over([
             plan.input, self.improved(right.aggregated(by: keys)),
@@ -116,8 +106,8 @@ struct CostBasedRewrites {
         guard !specification.partition.isEmpty || plan.input.isCheapToRepeat else { return nil }
         let (extended, partition) = self.computing(specification.partition, over: plan.input)
         let input = self.reusable(extended, as: "window rows")
-        let (copy, columns) = self.copy(input)
-        let keys = self.named(partition.map { $0.replacing(columns) })
+        let (copy, columns) = self.identifiers.copy(input)
+        let keys = self.identifiers.named(partition.map { $0.replacing(columns) })
         let calls = specification.calls.map { $0.call.mapExpressions { $0.replacing(columns) } }
         let totals = self.ordering.rewrite(copy.aggregated(by: keys, Array(zip(plan.addedColumns, calls))))
         return input.joined(
@@ -129,7 +119,7 @@ struct CostBasedRewrites {
 
     /// Extends a plan so that each value is a column.
     func computing(_ values: [Expression], over plan: LogicalPlan) -> (plan: LogicalPlan, columns: [Expression]) {
-        let computed = self.named(values.filter { $0.columnID == nil }.withoutDuplicates)
+        let computed = self.identifiers.named(values.filter { $0.columnID == nil }.withoutDuplicates)
         return (
             plan.extended(computed),
             values.map { value in computed.first { $0.value == value }?.column.expression ?? value }
@@ -167,4 +157,16 @@ extension Expression {
 extension SQLType {
     /// Whether equal values are indistinguishable, unlike 0.0 and -0.0.
     var hasCanonicalValues: Bool { self != .double && self != .interval && !self.isNested }
+}
+
+extension PlanIdentifiers {
+    /// Copies a plan, and returns the new column for each old column ID.
+    func copy(_ plan: LogicalPlan) -> (plan: LogicalPlan, columns: [Int: PlanColumn]) {
+        let copy = plan.copy(self)
+        return (copy, Dictionary(zip(plan.columns.map(\.id), copy.columns)) { first, _ in first })
+    }
+
+    func named(_ values: [Expression]) -> [(column: PlanColumn, value: Expression)] {
+        values.map { (self.makeColumn(for: $0), $0) }
+    }
 }

@@ -28,8 +28,8 @@ extension CostBasedRewrites {
         // At least one branch must produce every group.
         if !plain.isEmpty || (!keys.isEmpty && sets.allSatisfy { $0.filter != nil }) { parts.append((nil, plain)) }
         let branches = parts.map { part -> LogicalPlan in
-            let (copy, renamed) = self.copy(input.filtered(part.filter ?? .always))
-            let grouping = self.named(columns.map { $0.replacing(renamed) })
+            let (copy, renamed) = self.identifiers.copy(input.filtered(part.filter ?? .always))
+            let grouping = self.identifiers.named(columns.map { $0.replacing(renamed) })
             let own: [NamedCall] = part.calls.map {
                 (self.identifiers.makeCopy(of: $0), $1.mapExpressions { $0.replacing(renamed) })
             }
@@ -38,7 +38,7 @@ extension CostBasedRewrites {
                     ?? .literal(.null, column.type)
             }
             return self.aggregatingTwice(self.ordering.rewrite(copy), by: grouping, own)
-                .projected(self.named(grouping.map(\.column.expression) + results))
+                .projected(self.identifiers.named(grouping.map(\.column.expression) + results))
         }
         let union = LogicalPlan(.unionAll, branches, columns: plan.columns.map(self.identifiers.makeCopy))
         let picks: [NamedCall] = union.columns.suffix(calls.count).map {
@@ -58,7 +58,7 @@ extension CostBasedRewrites {
         _ calls: [NamedCall]
     ) -> LogicalPlan {
         guard let distinct = calls.first(where: \.call.isDistinct) else { return input.aggregated(by: keys, calls) }
-        let grouping = self.named(
+        let grouping = self.identifiers.named(
             (keys.map(\.value) + DistinctLowering.DistinctSet(distinct.call).values).withoutDuplicates
         )
         func grouped(_ value: Expression) -> Expression {

@@ -20,7 +20,7 @@ extension CostBasedRewrites {
             let input = path.last.map({ $0.plan.inputs[$0.side] })
         else { return nil }
         var split = SplitAggregates(self.identifiers)
-        let grouping = self.named(needed.map(\.expression))
+        let grouping = self.identifiers.named(needed.map(\.expression))
         let renamed = Dictionary(zip(needed.map(\.id), grouping.map(\.column))) { first, _ in first }
         for (column, var call) in zip(plan.columns.suffix(calls.count), calls) {
             let filter = call.filter(unavailableIn: input.columnIDs)

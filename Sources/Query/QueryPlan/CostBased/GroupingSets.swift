@@ -24,7 +24,7 @@ extension CostBasedRewrites {
         for (column, call) in zip(plan.columns.suffix(calls.count), calls) {
             split.add(call.mapExpressions { $0.replacing(values[0]) }, as: column)
         }
-        let grouping = self.named(finest)
+        let grouping = self.identifiers.named(finest)
         let lower = self.improved(input.aggregated(by: grouping, split.lower))
         let renamed = Dictionary(zip(finest.compactMap(\.columnID), grouping.map(\.column))) { first, _ in first }
         let lists = sets.map { $0.map { $0.replacing(renamed) } }
@@ -42,7 +42,7 @@ extension CostBasedRewrites {
             .extended(split.results)
         }
         let partials = split.upper.map { $0.call.arguments[0] }
-        let columns = self.named(keys + partials).map(\.column)
+        let columns = self.identifiers.named(keys + partials).map(\.column)
         let merges = zip(split.upper, columns.suffix(partials.count)).map {
             ($0.column, $0.call.merging($1.expression))
         }
@@ -57,7 +57,9 @@ extension CostBasedRewrites {
         let keySets = sets.map { $0.filter { $0.columnID != nil }.withoutDuplicates }
         let all = keySets.flatMap(\.self).withoutDuplicates
         // The columns of each level are its keys followed by the partial results.
-        var levels = [(keys: all, plan: self.reusable(finest.projected(self.named(all + partials)), as: "groups"))]
+        var levels = [
+            (keys: all, plan: self.reusable(finest.projected(self.identifiers.named(all + partials)), as: "groups"))
+        ]
         func read(_ keys: [Expression]) -> (plan: LogicalPlan, keys: [Int: PlanColumn], partials: [Expression]) {
             let level = levels.last { Set(keys).isSubset(of: $0.keys) } ?? levels[0]
             let plan = level.plan.copy(self.identifiers)
@@ -68,13 +70,13 @@ extension CostBasedRewrites {
         where !levels.contains(where: { Set($0.keys) == Set(keys) }) {
             let parent = read(keys)
             // A constant key keeps the result empty if the input is empty.
-            let grouping = self.named(keys.isEmpty ? [.bigint(0)] : keys.map { $0.replacing(parent.keys) })
-            let calls = zip(self.named(parent.partials), merges).map { ($0.column, $1.merging($0.value)) }
+            let grouping = self.identifiers.named(keys.isEmpty ? [.bigint(0)] : keys.map { $0.replacing(parent.keys) })
+            let calls = zip(self.identifiers.named(parent.partials), merges).map { ($0.column, $1.merging($0.value)) }
             levels.append((keys, self.reusable(parent.plan.aggregated(by: grouping, calls), as: "groups")))
         }
         return zip(sets, keySets).map { set, keys in
             let level = read(keys)
-            return level.plan.projected(self.named(set.map { $0.replacing(level.keys) } + level.partials))
+            return level.plan.projected(self.identifiers.named(set.map { $0.replacing(level.keys) } + level.partials))
         }
     }
 }

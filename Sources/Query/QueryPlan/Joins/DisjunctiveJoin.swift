@@ -8,8 +8,48 @@ extension CostBasedRewrites {
     /// Replaces a join on an `OR` with one join for each branch, if each branch can use an index.
     func splittingDisjunction(_ plan: LogicalPlan, _ kind: JoinKind, _ condition: Expression) -> LogicalPlan? {
         guard self.options.uses(.disjunctiveJoin), !self.identifiers.isExhausted,
-            let (index, branches) = self.disjunction(in: plan, condition.conjuncts), condition.isRepeatable
+            let index = self.disjunction(in: plan, condition.conjuncts), condition.isRepeatable
         else { return nil }
+        return self.identifiers.split(plan, kind, on: condition, at: index) { self.reusable($0, as: "joined rows") }
+    }
+
+    /// Returns the position of the conjunct that is worth splitting, if there is one.
+    private func disjunction(in plan: LogicalPlan, _ conjuncts: [Expression]) -> Int? {
+        for (index, conjunct) in conjuncts.enumerated() where conjunct.kind == .or && !conjunct.needsGuard {
+            let analysis = BoundAnalysis(probe: plan.input.columnIDs, build: plan.inputs[1].columnIDs)
+            func isIndexed(_ branch: Expression) -> Bool {
+                branch.conjuncts.contains { $0.keyPair(left: analysis.probe, right: analysis.build) != nil }
+                    || !analysis.bounds(impliedBy: branch).isEmpty
+            }
+            let branches = conjunct.disjuncts
+            // Every pair that a branch without a comparison between the sides finds is a match.
+            guard branches.count <= Self.branchLimit, branches.contains(where: isIndexed), !isIndexed(conjunct),
+                branches.allSatisfy({ isIndexed($0) || $0.conjuncts.allSatisfy(analysis.isOneSided) })
+            else { continue }
+            let others = conjuncts.filter { $0.kind != .or && isIndexed($0) }
+            let pairs = self.estimator.rows(ofJoin: plan, .inner, .all(others)) * self.options.estimateScale
+            let rows = plan.input.estimatedRows + plan.inputs[1].estimatedRows
+            // Without another index, an estimate that is too low would make the join quadratic.
+            let isRisky =
+                others.isEmpty && rows >= StagePlanner.smallRowLimit && !plan.inputs.contains(where: \.hasAtMostOneRow)
+            if isRisky || pairs > rows * Double(branches.count) * Self.pairsPerRowLimit { return index }
+        }
+        return nil
+    }
+}
+
+extension PlanIdentifiers {
+    /// Replaces a join with one for each branch of the conjunct at `index`, which is an `OR`.
+    ///
+    /// The result determines the stored state of streams, so a change to it needs a new planner generation.
+    func split(
+        _ plan: LogicalPlan,
+        _ kind: JoinKind,
+        on condition: Expression,
+        at index: Int,
+        reusable: (LogicalPlan) -> LogicalPlan
+    ) -> LogicalPlan {
+        let branches: [Expression] = condition.conjuncts[index].disjuncts
         func conditions(areExclusive: Bool) -> [Expression] {
             branches.indices.map { branch in
                 var conjuncts = condition.conjuncts
@@ -20,14 +60,14 @@ extension CostBasedRewrites {
                 return .all(conjuncts)
             }
         }
-        let (right, tests) = (self.reusable(plan.inputs[1], as: "joined rows"), conditions(areExclusive: false))
+        let (right, tests) = (reusable(plan.inputs[1]), conditions(areExclusive: false))
         func chain(_ kinds: [JoinKind], _ input: LogicalPlan, _ other: LogicalPlan) -> LogicalPlan {
             zip(kinds, tests).reduce(input) { plan, step in
                 let (copy, columns) = self.copy(other)
                 return plan.joined(step.0, copy, on: step.1.replacing(columns))
             }
         }
-        let marks = tests.map { _ in self.identifiers.makeColumn("found", .boolean) }
+        let marks = tests.map { _ in self.makeColumn("found", .boolean) }
         let (antis, marking) = (tests.map { _ in JoinKind.anti }, marks.map { JoinKind.mark($0, test: .always) })
         switch kind {
         case .anti: return chain(antis, plan.input, right)
@@ -36,7 +76,7 @@ extension CostBasedRewrites {
             return chain(marking, plan.input, right).extended([(mark, .any(marks.map(\.expression)))])
         default: break
         }
-        let left = self.reusable(plan.input, as: "joined rows")
+        let left = reusable(plan.input)
         if case .single = kind {
             // The matches of the distinct left values are joined back, so that a second match is still an error.
             let read = left.columns.filter { condition.readsAny([$0.id]) }
@@ -61,29 +101,5 @@ extension CostBasedRewrites {
             return copy.projected(self.named(columns.map { renamed[$0.id]?.expression ?? .literal(.null, $0.type) }))
         }
         return LogicalPlan(.unionAll, branches, columns: columns)
-    }
-
-    /// Returns the position and the branches of the conjunct that is worth splitting, if there is one.
-    private func disjunction(in plan: LogicalPlan, _ conjuncts: [Expression]) -> (Int, [Expression])? {
-        for (index, conjunct) in conjuncts.enumerated() where conjunct.kind == .or && !conjunct.needsGuard {
-            let analysis = BoundAnalysis(probe: plan.input.columnIDs, build: plan.inputs[1].columnIDs)
-            func isIndexed(_ branch: Expression) -> Bool {
-                branch.conjuncts.contains { $0.keyPair(left: analysis.probe, right: analysis.build) != nil }
-                    || !analysis.bounds(impliedBy: branch).isEmpty
-            }
-            let branches = conjunct.disjuncts
-            // Every pair that a branch without a comparison between the sides finds is a match.
-            guard branches.count <= Self.branchLimit, branches.contains(where: isIndexed), !isIndexed(conjunct),
-                branches.allSatisfy({ isIndexed($0) || $0.conjuncts.allSatisfy(analysis.isOneSided) })
-            else { continue }
-            let others = conjuncts.filter { $0.kind != .or && isIndexed($0) }
-            let pairs = self.estimator.rows(ofJoin: plan, .inner, .all(others)) * self.options.estimateScale
-            let rows = plan.input.estimatedRows + plan.inputs[1].estimatedRows
-            // Without another index, an estimate that is too low would make the join quadratic.
-            let isRisky =
-                others.isEmpty && rows >= StagePlanner.smallRowLimit && !plan.inputs.contains(where: \.hasAtMostOneRow)
-            if isRisky || pairs > rows * Double(branches.count) * Self.pairsPerRowLimit { return (index, branches) }
-        }
-        return nil
     }
 }

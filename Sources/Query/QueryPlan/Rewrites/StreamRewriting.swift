@@ -1,3 +1,5 @@
+package import Columns
+
 /// The logical plans of a streaming query after rewriting.
 ///
 /// The rewrites use no statistics, and reorder joins only to avoid cross products.
@@ -16,8 +18,13 @@ package struct RewrittenStream {
     /// Rewrites bound plans, or returns nil if they are too complex.
     ///
     /// Planner generation 4 reorders adjacent inner joins. Generation 5 also moves them across other operators,
-    /// adds implied keys, and reduces the counts of an `IN` subquery to booleans.
-    package init?(_ bound: [LogicalPlan], identifiers: PlanIdentifiers, generation: Int) {
+    /// adds implied keys, splits joins on an `OR`, and reduces the counts of an `IN` subquery to booleans.
+    package init?(
+        _ bound: [LogicalPlan],
+        identifiers: PlanIdentifiers,
+        generation: Int,
+        isStream: @escaping (any Table) -> Bool
+    ) {
         let shared = SharedPlans(identifiers)
         let ordered = TieBreaking.rewrite(bound, identifiers: identifiers)
         var normaliser = Normaliser(ordered, shared: shared, isStream: true)
@@ -35,6 +42,8 @@ package struct RewrittenStream {
         }
         let marks = MarkLowering(shared: shared, reducesCounts: generation >= 5)
         shared.rewrite(&plans) { marks.rewrite($0, hasCounts: &isChanged) }
+        let disjunctions = StreamDisjunctions(shared: shared, isStream: isStream, splits: generation >= 5)
+        shared.rewrite(&plans) { disjunctions.rewrite($0, isFound: &isChanged) }
         self.hasAvoidableProduct = isChanged
         self.roots = plans
         self.definitions = shared.definitions

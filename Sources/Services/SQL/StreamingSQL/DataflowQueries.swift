@@ -42,8 +42,9 @@ package struct DataflowQueries: Sendable {
         // Another order may lack a key or an event time that a query needs, and then the written one remains.
         for connecting in StreamPlanner.connectingGenerations
         where generation == nil && planner.query.hasAvoidableProduct {
-            let connected = try? self.plan(dataflow, program: program, parameters: parameters, generation: connecting)
-            if let connected { return connected }
+            let connected = try? DataflowPlanner.plan(dataflow, in: environment, resources: nil, generation: connecting)
+            guard let (_, other) = connected, other.query.keepsSinks(of: planner.query) else { continue }
+            return try self.plan(dataflow, program: program, parameters: parameters, generation: connecting)
         }
         if generation == nil, case let needed = planner.lowering.identifiers.neededGeneration, needed > 1 {
             return try self.plan(dataflow, program: program, parameters: parameters, generation: needed)

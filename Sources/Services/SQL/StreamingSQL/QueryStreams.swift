@@ -45,7 +45,9 @@ struct PlannedStreamQuery: PlannedStream {
         where query.hasAvoidableProduct && identifiers.storedGeneration == nil && generation < connecting {
             // Another order may lack a key or an event time that the query needs, and then the written one remains.
             let written = exchange(&identifiers.neededGeneration, with: connecting)
-            if let connected = try? Self.plan(draft, accepting: accepting, generation: identifiers.generation) {
+            if let connected = try? Self.plan(draft, accepting: accepting, generation: identifiers.generation),
+                connected.keepsSinks(of: query)
+            {
                 (query, generation) = (connected, identifiers.generation)
             } else {
                 identifiers.neededGeneration = written
