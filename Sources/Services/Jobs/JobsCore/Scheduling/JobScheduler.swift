@@ -68,8 +68,8 @@ package struct JobScheduler: Sendable {
     /// The number of further workers for which each node has reported memory.
     private var spareWorkers: [ReplicaID: Int] = [:]
 
-    /// The start time and the number of workers of each run that the nodes' reports do not include yet.
-    private var reservations: [UInt64: (startedAt: Duration, workers: Int)] = [:]
+    /// The start time of each new run, the number of its unreported workers, and the nodes that have reported one.
+    private var reservations: [UInt64: (startedAt: Duration, workers: Int, reporters: Set<ReplicaID>)] = [:]
 
     /// Whether a job is waiting until the nodes report more memory.
     package private(set) var awaitsMemory = false
@@ -103,7 +103,10 @@ package struct JobScheduler: Sendable {
     /// `holders` has the names of the jobs whose workers the node has counted.
     package mutating func note(spareWorkers: Int?, holders: Set<String> = [], of node: ReplicaID) {
         self.spareWorkers[node] = spareWorkers
-        self.reservations = self.reservations.filter { !holders.contains(JobName.text(of: $0.key)) }
+        for (job, var reservation) in self.reservations where holders.contains(JobName.text(of: job)) {
+            if reservation.reporters.insert(node).inserted { reservation.workers -= 1 }
+            self.reservations[job] = reservation.workers > 0 ? reservation : nil
+        }
     }
 
     /// Forgets the memory of all nodes but the given ones.
@@ -226,7 +229,7 @@ package struct JobScheduler: Sendable {
             }
             if isTemporary(job) { nodesOfTemporaryJobs.formUnion(eligible) }
             reserve(demand.slots, on: eligible)
-            self.reservations[job.id] = (now, demand.slots)
+            self.reservations[job.id] = (now, demand.slots, [])
             return true
         }
     }
