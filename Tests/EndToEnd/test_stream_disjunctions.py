@@ -46,8 +46,8 @@ class StreamDisjunctions(harness.WithDirectory):
     def test_a_full_join_keeps_the_rows_that_match_no_branch(self):
         self.check(PAIRS + "FULL JOIN b ON a.k = b.k OR a.v = b.v")
 
-    def test_exists_tests_each_branch(self):
-        self.check("FROM a WHERE EXISTS (FROM b WHERE a.k = b.k OR a.v = b.v)")
+    def test_not_exists_tests_each_branch(self):
+        self.check("FROM a WHERE NOT EXISTS (FROM b WHERE a.k = b.k OR a.v = b.v)")
 
     def test_null_keys_match_if_the_condition_says_so(self):
         self.check(PAIRS + "JOIN t b ON a.k = b.k OR (a.k IS NULL AND b.k IS NULL)")

@@ -321,9 +321,9 @@ struct PlanTests {
         "JOIN log ON a.k = log.k OR a.v = log.v", "FULL JOIN log ON a.k IN (log.k, log.v)",
         "WHERE NOT EXISTS (FROM log WHERE a.k = log.k OR a.v = log.v)",
     ])
-    func `only generation 5 joins on the keys in the branches of an OR`(rest: String) throws {
-        let stored = try StreamScript.plan("SELECT a.v FROM a " + rest, generation: 4)
-        let keyed = try StreamScript.plan("SELECT a.v FROM a " + rest, generation: 5)
+    func `only generation 6 joins on the keys in the branches of an OR`(rest: String) throws {
+        let stored = try StreamScript.plan("SELECT a.v FROM a " + rest, generation: 5)
+        let keyed = try StreamScript.plan("SELECT a.v FROM a " + rest, generation: 6)
 
         #expect(stored.hasAvoidableProduct && stored.stages.contains { $0.historyCost != nil })
         #expect(keyed.stages.allSatisfy { $0.historyCost == nil })
@@ -335,29 +335,42 @@ struct PlanTests {
         "(a.k < 9 AND a.k + 1 = log.k) OR (a.k IS NULL AND log.k IS NULL)",
     ])
     func `an OR gives no key that a branch lacks or that can fail`(condition: String) throws {
-        let query = try StreamScript.plan("SELECT a.v FROM a JOIN log ON " + condition, generation: 5)
+        let query = try StreamScript.plan("SELECT a.v FROM a JOIN log ON " + condition, generation: 6)
 
         #expect(!query.hasAvoidableProduct)
     }
 
-    @Test(arguments: ["dim o ON a.k = o.k OR a.v = o.v", "b o ON a.k = o.k OR a.ts = o.ts"])
+    @Test(arguments: [
+        "dim o ON a.k = o.k OR a.v = o.v", "b o ON a.k = o.k OR a.ts = o.ts",
+        "b o ON a.ts = o.ts AND a.v = 1 OR o.ts = a.ts AND o.v = 2",
+    ])
     func `a lookup or a comparison of times is not split into branches`(join: String) throws {
-        #expect(try !StreamScript.plan("SELECT a.v FROM a JOIN " + join, generation: 5).hasAvoidableProduct)
+        #expect(try !StreamScript.plan("SELECT a.v FROM a JOIN " + join, generation: 6).hasAvoidableProduct)
     }
 
     @Test(arguments: [
         ("SELECT a.v FROM a JOIN log ON a.k IN (log.k, log.v)", true),
-        ("SELECT v FROM a WHERE EXISTS (FROM log WHERE a.k IN (log.k, log.v))", false),
         ("SELECT x.k, y.k AS other FROM cdc x JOIN cdc y ON x.k = y.v OR x.v = y.k", false),
     ])
-    func `a plan whose output gains updates or loses its key is detected`(text: String, isKept: Bool) throws {
-        let written = try StreamScript.plan(text, generation: 4)
+    func `a split join is not used if the output would lose its key`(text: String, isKept: Bool) throws {
+        let written = try StreamScript.plan(text, generation: 5)
 
-        #expect(try StreamScript.plan(text, generation: 5).keepsSinks(of: written) == isKept)
+        #expect(try StreamScript.plan(text, generation: 6).mayReplace(written) == isKept)
     }
 
-    @Test(arguments: [(4, SQLType.bigint), (5, .boolean)])
-    func `NOT IN joins booleans instead of counts from generation 5 on`(generation: Int, type: SQLType) throws {
+    @Test(arguments: [(2, Int64?(1_000)), (22, nil)])
+    func `a split join is not used if its state expires or it needs many stages`(count: Int, timeToLive: Int64?) throws
+    {
+        let joins = (0..<count).map { "SELECT a.v FROM a FULL JOIN log ON a.k IN (log.k, log.v) AND a.v > \($0)" }
+        let plans = try [5, 6].map {
+            try StreamScript.plan(joins.joined(separator: " UNION ALL "), timeToLive: timeToLive, generation: $0)
+        }
+
+        #expect(!plans[1].mayReplace(plans[0]))
+    }
+
+    @Test(arguments: [(5, SQLType.bigint), (6, .boolean)])
+    func `NOT IN joins booleans instead of counts from generation 6 on`(generation: Int, type: SQLType) throws {
         let query = try StreamScript.plan("SELECT v FROM a WHERE k NOT IN (SELECT v FROM log)", generation: generation)
 
         let product = try #require(query.stages.first { $0.historyCost != nil })

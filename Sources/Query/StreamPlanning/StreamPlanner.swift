@@ -77,10 +77,10 @@ package enum StreamPlanner {
     ///
     /// A change to the names, signatures or meaning of stored state adds a generation, and applies only from that
     /// ``Options/generation`` on. Generation 2 has nested types where generation 1 has JSON.
-    private static let generations = 1...5
+    private static let generations = 1...6
 
-    /// The generations that reorder joins to avoid cross products, in the order in which a new stream tries them.
-    package static let connectingGenerations: [Int] = [5, 4]
+    /// The generations that rewrite joins to avoid cross products, in the order in which a new stream tries them.
+    package static let connectingGenerations: [Int] = [6, 5, 4]
 
     /// Returns whether any of the plans reads an unbounded table.
     package static func isStream(_ plans: [LogicalPlan]) -> Bool {

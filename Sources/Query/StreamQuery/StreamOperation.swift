@@ -82,12 +82,23 @@ package enum SinkMode: Hashable, Sendable {
 }
 
 extension StreamQuery {
-    /// Returns whether the sinks that are append-only or have a key in another plan of the same query stay so.
-    package func keepsSinks(of other: StreamQuery) -> Bool {
+    /// The size up to which a plan may gain stages, which is half of what a stream may have.
+    private static let growthLimit: (stages: Int, edges: Int) = (128, 512)
+
+    /// Returns whether a new stream may use this plan instead of the written one.
+    ///
+    /// A sink that is append-only or has a key must stay so. The branches of a split join must not expire separately.
+    package func mayReplace(_ written: StreamQuery) -> Bool {
+        if self.stages.count > written.stages.count {
+            let edgeCount: Int = self.stages.reduce(0) { $0 + $1.edges.count }
+            guard self.stages.count <= Self.growthLimit.stages, edgeCount <= Self.growthLimit.edges,
+                self.stages.allSatisfy({ $0.timeToLive == nil })
+            else { return false }
+        }
         func modes(_ query: StreamQuery) -> [SinkMode] {
             query.stages.compactMap { if case .sink(_, let mode) = $0.operation { mode } else { nil } }
         }
-        return zip(modes(other), modes(self)).allSatisfy { $0 == $1 || $0 != .append && $1 != .changes(keys: nil) }
+        return zip(modes(written), modes(self)).allSatisfy { $0 == $1 || $0 != .append && $1 != .changes(keys: nil) }
     }
 }
 

@@ -18,6 +18,8 @@ struct StreamDisjunctions {
             !self.shared.identifiers.isExhausted
         else { return plan }
         if case .single = kind { return plan }
+        // The marks of a split semi join would turn append-only rows into updates.
+        guard kind != .semi else { return plan }
         isFound = true
         guard self.splits else { return plan }
         let split = self.shared.identifiers.split(plan, kind, on: condition, at: index) {

@@ -17,8 +17,8 @@ package struct RewrittenStream {
 
     /// Rewrites bound plans, or returns nil if they are too complex.
     ///
-    /// Planner generation 4 reorders adjacent inner joins. Generation 5 also moves them across other operators,
-    /// adds implied keys, splits joins on an `OR`, and reduces the counts of an `IN` subquery to booleans.
+    /// Planner generation 4 reorders adjacent inner joins. Generation 5 also moves them across other operators.
+    /// Generation 6 adds implied keys, splits joins on an `OR`, and reduces the counts of an `IN` subquery to booleans.
     package init?(
         _ bound: [LogicalPlan],
         identifiers: PlanIdentifiers,
@@ -38,11 +38,11 @@ package struct RewrittenStream {
             let connected = JoinConnection.rewrite(plan, isChanged: &isChanged)
             let assembled = JoinAssembly.rewrite(connected, isChanged: &isChanged)
             let keyed = ImpliedJoinKeys.rewrite(assembled, isChanged: &isChanged)
-            return generation >= 5 ? keyed : generation == 4 ? connected : plan
+            return generation >= 6 ? keyed : generation == 5 ? assembled : generation == 4 ? connected : plan
         }
-        let marks = MarkLowering(shared: shared, reducesCounts: generation >= 5)
+        let marks = MarkLowering(shared: shared, reducesCounts: generation >= 6)
         shared.rewrite(&plans) { marks.rewrite($0, hasCounts: &isChanged) }
-        let disjunctions = StreamDisjunctions(shared: shared, isStream: isStream, splits: generation >= 5)
+        let disjunctions = StreamDisjunctions(shared: shared, isStream: isStream, splits: generation >= 6)
         shared.rewrite(&plans) { disjunctions.rewrite($0, isFound: &isChanged) }
         self.hasAvoidableProduct = isChanged
         self.roots = plans

@@ -43,7 +43,7 @@ package struct DataflowQueries: Sendable {
         for connecting in StreamPlanner.connectingGenerations
         where generation == nil && planner.query.hasAvoidableProduct {
             let connected = try? DataflowPlanner.plan(dataflow, in: environment, resources: nil, generation: connecting)
-            guard let (_, other) = connected, other.query.keepsSinks(of: planner.query) else { continue }
+            guard let (_, other) = connected, other.query.mayReplace(planner.query) else { continue }
             return try self.plan(dataflow, program: program, parameters: parameters, generation: connecting)
         }
         if generation == nil, case let needed = planner.lowering.identifiers.neededGeneration, needed > 1 {

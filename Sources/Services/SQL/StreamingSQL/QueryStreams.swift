@@ -46,7 +46,7 @@ struct PlannedStreamQuery: PlannedStream {
             // Another order may lack a key or an event time that the query needs, and then the written one remains.
             let written = exchange(&identifiers.neededGeneration, with: connecting)
             if let connected = try? Self.plan(draft, accepting: accepting, generation: identifiers.generation),
-                connected.keepsSinks(of: query)
+                connected.mayReplace(query)
             {
                 (query, generation) = (connected, identifiers.generation)
             } else {
