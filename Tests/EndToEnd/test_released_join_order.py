@@ -1,4 +1,4 @@
-"""Resumes checkpoints of planner generations 1, 4 and 5, which running this file with a name recorded."""
+"""Resumes checkpoints of planner generations 1 and 4 to 6, which running this file with a name recorded."""
 
 import json
 import pathlib
@@ -13,7 +13,9 @@ import test_released_state as released
 ARCHIVES = harness.ROOT / "Tests/Released/join-order"
 SCRIPT = """CREATE TABLE t (id INT, customer INT, product INT) WITH (path = 'input.jsonl', follow = true);
 COPY (SELECT s.id, buyer, item FROM (SELECT c.id + 0 AS buyer, p.id + 0 AS item FROM t c, t p) pairs
-  JOIN t s ON s.customer = buyer AND s.product = item) TO 'out' (format = 'json');
+  JOIN t s ON s.customer = buyer AND s.product = item
+  JOIN t o ON o.id = s.id OR o.id = s.product AND o.customer = 0
+  JOIN t n ON n.id = s.id OR n.id IS NULL AND s.id IS NULL) TO 'out' (format = 'json');
 """
 
 
@@ -45,6 +47,9 @@ class JoinOrder(harness.WithDirectory):
 
     def test_a_stream_that_avoids_a_product_below_a_computed_column_resumes(self):
         self.check("assembled", 5)
+
+    def test_a_stream_with_split_joins_resumes(self):
+        self.check("split", 6)
 
     def explain_flow(self, query):
         path = self.directory / "flow.fl"
