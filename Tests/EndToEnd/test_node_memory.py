@@ -193,6 +193,7 @@ class NodeMemory(WithCluster):
         self.alive().stop()
         self.nodes[0].start()
 
+        self.until(lambda: json.loads(self.weir("nodes", "--memory", "--json").stdout)["nodes"], "the node has read its log")
         self.until(lambda: jobs[3] in self.holders(), "the streams have resumed")
         self.until(lambda: "drop a materialized view" in self.weir("job", jobs[-1]).stdout, "the last stream still waits")
 
