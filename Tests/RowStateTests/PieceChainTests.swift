@@ -50,6 +50,16 @@ import Testing
         #expect(largest <= 3 * liveBytes)
     }
 
+    @Test(arguments: [(140, nil), (160, 1), (200, 3)] as [(Int, Int?)])
+    func `a sweep becomes faster as obsolete entries accumulate`(storedPercent: Int, ratio: Int?) {
+        let link = PieceChain.Link(checkpoint: 1, index: 0, keyCount: 1)
+        let chain = PieceChain(restoring: [link], byteCount: storedPercent * 1_000)
+
+        let plan = chain.plan(changedBytes: 10, liveBytes: 100_000)
+
+        #expect(plan == ratio.map { .sweep(from: [], byteCount: 10 * $0) } ?? .changes)
+    }
+
     @Test func `an unchanged state writes nothing`() {
         var run = Run(liveBytes: 1 << 20)
 

@@ -67,7 +67,9 @@ package struct PieceChain {
         // One stretch would cover all of the state, and a full checkpoint restores faster.
         if (Self.sweepRatio + 1) * changedBytes >= liveBytes { return storedBytes > 2 * liveBytes ? .whole : .changes }
         guard self.sweep != nil || 2 * storedBytes > 3 * liveBytes else { return .changes }
-        return .sweep(from: self.sweep?.cursor ?? [], byteCount: Self.sweepRatio * changedBytes)
+        // A sweep only doubles the writes until the pieces are 1.9 times as large as the state.
+        let ratio: Int = 10 * storedBytes < 19 * liveBytes ? 1 : Self.sweepRatio
+        return .sweep(from: self.sweep?.cursor ?? [], byteCount: ratio * changedBytes)
     }
 
     /// Adds the piece of a checkpoint, and returns the pieces that it absorbs.
