@@ -53,7 +53,9 @@ private struct ProductQueries {
             let query = RecordedQuery(text: generator.query(), catalog: catalog, expected: [])
             let identifiers = PlanIdentifiers()
             let bound = try query.bound(identifiers).plan
-            let rewritten = RewrittenStream([bound], identifiers: identifiers, generation: 6) { _ in true }
+            let rewritten = RewrittenStream([bound], identifiers: identifiers, generation: 6, splitting: [0]) { _ in
+                true
+            }
             let stream = try #require(rewritten)
             changedCount += stream.hasAvoidableProduct ? 1 : 0
 

@@ -353,9 +353,9 @@ struct PlanTests {
         ("SELECT x.k, y.k AS other FROM cdc x JOIN cdc y ON x.k = y.v OR x.v = y.k", false),
     ])
     func `a split join is not used if the output would lose its key`(text: String, isKept: Bool) throws {
-        let written = try StreamScript.plan(text, generation: 5)
+        let query = try StreamScript.plan(text, generation: 6)
 
-        #expect(try StreamScript.plan(text, generation: 6).mayReplace(written) == isKept)
+        #expect(query.stages.allSatisfy { $0.historyCost == nil } == isKept)
     }
 
     @Test(arguments: [(2, Int64?(1_000)), (22, nil)])
@@ -366,15 +366,25 @@ struct PlanTests {
             try StreamScript.plan(joins.joined(separator: " UNION ALL "), timeToLive: timeToLive, generation: $0)
         }
 
-        #expect(!plans[1].mayReplace(plans[0]))
+        #expect(plans[1].outline == plans[0].outline)
     }
 
     @Test(arguments: [(5, SQLType.bigint), (6, .boolean)])
     func `NOT IN joins booleans instead of counts from generation 6 on`(generation: Int, type: SQLType) throws {
         let query = try StreamScript.plan("SELECT v FROM a WHERE k NOT IN (SELECT v FROM log)", generation: generation)
 
-        let product = try #require(query.stages.first { $0.historyCost != nil })
-        #expect(query.hasAvoidableProduct && product.inputTypes[1] == [type, type])
+        let product = try #require(query.stages.first { $0.inputTypes.last == [type, type] })
+        #expect(query.hasAvoidableProduct && (product.historyCost == nil) == (type == .boolean))
+    }
+
+    @Test(arguments: ["b.k = log.k OR b.v = log.v", "b.k = log.k OR (b.k IS NULL AND log.k IS NULL)"])
+    func `a table waits until an OR connects it`(condition: String) throws {
+        let query = try StreamScript.plan(
+            "SELECT a.v FROM a, b, log WHERE a.k = log.k AND (\(condition))",
+            generation: 6
+        )
+
+        #expect(query.stages.allSatisfy { $0.historyCost == nil })
     }
 
     private static let link = "JOIN log ON log.k = a.k AND log.v ="

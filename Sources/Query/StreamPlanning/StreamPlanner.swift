@@ -114,8 +114,31 @@ package enum StreamPlanner {
         identifiers: PlanIdentifiers,
         options: Options = Options()
     ) throws(QueryError) -> (query: StreamQuery, results: [RootProperties]) {
-        let generation = options.generation
-        let rewritten = RewrittenStream(roots.map(\.plan), identifiers: identifiers, generation: generation) {
+        let whole = try self.plan(roots, identifiers, options, splitting: [])
+        guard options.generation >= 6, whole.hasDisjunction else { return whole.planned }
+        func split(_ roots: [StreamRoot], _ indexes: Set<Int>, replacing written: Planned) -> Planned? {
+            let planned: Planned? = try? self.plan(roots, identifiers, options, splitting: indexes).planned
+            return planned?.query.mayReplace(written.query) == true ? planned : nil
+        }
+        // Each query decides alone, so that adding one to a job does not change the state of the others.
+        let indexes: [Int] = roots.indices.filter { index in
+            guard roots.count > 1 else { return true }
+            guard let own = try? self.plan([roots[index]], identifiers, options, splitting: []) else { return false }
+            return own.hasDisjunction && split([roots[index]], [0], replacing: own.planned) != nil
+        }
+        return split(roots, Set(indexes), replacing: whole.planned) ?? whole.planned
+    }
+
+    private typealias Planned = (query: StreamQuery, results: [RootProperties])
+
+    private static func plan(
+        _ roots: [StreamRoot],
+        _ identifiers: PlanIdentifiers,
+        _ options: Options,
+        splitting: Set<Int>
+    ) throws(QueryError) -> (planned: Planned, hasDisjunction: Bool) {
+        let (plans, generation) = (roots.map(\.plan), options.generation)
+        let rewritten = RewrittenStream(plans, identifiers: identifiers, generation: generation, splitting: splitting) {
             ($0 as? any StreamTable)?.streaming.isBounded == false
         }
         guard let rewritten else { throw .tooComplex }
@@ -123,7 +146,8 @@ package enum StreamPlanner {
         var (rules, missingWatermark) = (Analyser.Rules(), QueryError?.none)
         while true {
             do {
-                return try self.plan(roots, Analyser(rewritten, identifiers: identifiers, rules: rules), options)
+                let planned = try self.plan(roots, Analyser(rewritten, identifiers: identifiers, rules: rules), options)
+                return (planned, rewritten.hasDisjunction)
             } catch {
                 switch error.code {
                 case "missing-watermark" where rules.backfills == nil, "updating-result" where rules.backfills == nil:

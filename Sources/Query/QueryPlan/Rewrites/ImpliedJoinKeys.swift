@@ -14,11 +14,16 @@ enum ImpliedJoinKeys {
         }
         let (conjuncts, left, right) = (condition.conjuncts, plan.input.columnIDs, plan.inputs[1].columnIDs)
         guard !JoinConnection.connects(conjuncts, left, right) else { return plan }
-        let keys = conjuncts.flatMap { self.keys(impliedBy: $0.disjuncts.map(\.conjuncts), left, right) }
-        // An equality of event times would make an interval join, which drops late rows.
-        guard !keys.isEmpty, JoinConnection.timeBoundCount(keys, left, right) == 0 else { return plan }
+        let keys: [Expression] = self.keys(of: conjuncts, left, right)
+        guard !keys.isEmpty else { return plan }
         isChanged = true
         return plan.input.joined(kind, plan.inputs[1], on: .all(keys + conjuncts)).placed(like: plan)
+    }
+
+    static func keys(of conjuncts: [Expression], _ left: Set<Int>, _ right: Set<Int>) -> [Expression] {
+        let keys = conjuncts.flatMap { self.keys(impliedBy: $0.disjuncts.map(\.conjuncts), left, right) }
+        // An equality of event times would make an interval join, which drops late rows.
+        return JoinConnection.timeBoundCount(keys, left, right) == 0 ? keys : []
     }
 
     private static func keys(impliedBy branches: [[Expression]], _ left: Set<Int>, _ right: Set<Int>) -> [Expression] {

@@ -6,15 +6,20 @@ internal import Expressions
 /// It needs no statistics: the tables keep their written order, but each waits until an equality or a time range
 /// connects it.
 enum JoinConnection {
+    /// A test of whether conditions connect the columns of two sides.
+    typealias Test = (_ conditions: [Expression], _ left: Set<Int>, _ right: Set<Int>) -> Bool
+
     /// Returns the rewritten plan, and sets `isChanged` if it has fewer cross products.
-    static func rewrite(_ plan: LogicalPlan, isChanged: inout Bool) -> LogicalPlan {
-        guard JoinRegion.isMember(plan) else { return plan.mapInputs { self.rewrite($0, isChanged: &isChanged) } }
+    static func rewrite(_ plan: LogicalPlan, by test: Test, isChanged: inout Bool) -> LogicalPlan {
+        guard JoinRegion.isMember(plan) else {
+            return plan.mapInputs { self.rewrite($0, by: test, isChanged: &isChanged) }
+        }
         let region = JoinRegion(plan)
-        let relations = region.relations.map { self.rewrite($0, isChanged: &isChanged) }
-        let writtenCount = self.productCount(plan)
+        let relations = region.relations.map { self.rewrite($0, by: test, isChanged: &isChanged) }
+        let writtenCount = self.productCount(plan, test)
         // A temporal join needs its versions on the right, directly beside the rows whose time it uses.
         if writtenCount > 0, !relations.contains(where: \.isVersions) {
-            let connected = self.connect(relations, of: region, like: plan)
+            let connected = self.connect(relations, of: region, like: plan, test)
             if connected.productCount < writtenCount {
                 isChanged = true
                 return connected.plan
@@ -33,6 +38,12 @@ enum JoinConnection {
             || conditions.contains { $0.keyPair(left: left, right: right) != nil }
     }
 
+    /// Returns whether conditions connect two sides, or have an `OR` from which a later pass derives keys.
+    static func connectsThroughBranches(_ conditions: [Expression], _ left: Set<Int>, _ right: Set<Int>) -> Bool {
+        self.connects(conditions, left, right) || !ImpliedJoinKeys.keys(of: conditions, left, right).isEmpty
+            || StreamDisjunctions.disjunction(in: conditions, left, right) != nil
+    }
+
     /// Returns the number of conditions that read a time from each side.
     static func timeBoundCount(_ conditions: [Expression], _ left: Set<Int>, _ right: Set<Int>) -> Int {
         conditions.count { condition in
@@ -44,17 +55,18 @@ enum JoinConnection {
         }
     }
 
-    private static func productCount(_ plan: LogicalPlan) -> Int {
+    private static func productCount(_ plan: LogicalPlan, _ test: Test) -> Int {
         guard JoinRegion.isMember(plan) else { return 0 }
         let (left, right) = (plan.inputs[0].columnIDs, plan.inputs[1].columnIDs)
-        let isConnected = self.connects(plan.expressions[0].conjuncts, left, right)
-        return plan.inputs.reduce(isConnected ? 0 : 1) { $0 + self.productCount($1) }
+        let isConnected = test(plan.expressions[0].conjuncts, left, right)
+        return plan.inputs.reduce(isConnected ? 0 : 1) { $0 + self.productCount($1, test) }
     }
 
     private static func connect(
         _ relations: [LogicalPlan],
         of region: JoinRegion,
-        like root: LogicalPlan
+        like root: LogicalPlan,
+        _ test: Test
     ) -> (plan: LogicalPlan, productCount: Int) {
         var (plan, joined, productCount) = (relations[0], Set([0]), 0)
         var waiting = Array(relations.indices.dropFirst())
@@ -63,7 +75,7 @@ enum JoinConnection {
             let columns = plan.columnIDs
             let next = waiting.first { index in
                 let own = pending.filter { $0.owners.subtracting(joined) == [index] }.map(\.value)
-                return self.connects(own, columns, relations[index].columnIDs)
+                return test(own, columns, relations[index].columnIDs)
             }
             let index = next ?? first
             productCount += next == nil ? 1 : 0

@@ -6,14 +6,23 @@ struct StreamDisjunctions {
     let shared: SharedPlans
     let isStream: (any Table) -> Bool
 
-    /// Whether joins are replaced; an earlier planner generation only finds them, and must not consume identifiers.
-    let splits: Bool
+    /// Splits the joins that only the roots at `indexes` use, and returns whether any root has such a join.
+    func rewrite(_ roots: inout [LogicalPlan], splitting indexes: Set<Int>) -> Bool {
+        let kept = Set(self.shared.order(below: roots.indices.filter { !indexes.contains($0) }.map { roots[$0] }))
+        var isFound = false
+        for id in self.shared.order(below: roots) {
+            guard let definition = self.shared.definitions[id] else { continue }
+            let rewritten = self.rewrite(definition, splits: !kept.contains(id), isFound: &isFound)
+            self.shared.definitions[id] = rewritten
+        }
+        roots = roots.enumerated().map { self.rewrite($1, splits: indexes.contains($0), isFound: &isFound) }
+        return isFound
+    }
 
-    /// Returns the rewritten plan, and sets `isFound` if it has such a join.
-    func rewrite(_ original: LogicalPlan, isFound: inout Bool) -> LogicalPlan {
-        let plan = original.mapInputs { self.rewrite($0, isFound: &isFound) }
+    private func rewrite(_ original: LogicalPlan, splits: Bool, isFound: inout Bool) -> LogicalPlan {
+        let plan = original.mapInputs { self.rewrite($0, splits: splits, isFound: &isFound) }
         guard case .join(let kind, let condition) = plan.operation, condition.isRepeatable,
-            let index = self.disjunction(in: condition.conjuncts, plan.input.columnIDs, plan.inputs[1].columnIDs),
+            let index = Self.disjunction(in: condition.conjuncts, plan.input.columnIDs, plan.inputs[1].columnIDs),
             plan.inputs.allSatisfy({ !$0.isVersions && $0.outerColumnIDs.isEmpty && self.readsStream($0) }),
             !self.shared.identifiers.isExhausted
         else { return plan }
@@ -21,14 +30,15 @@ struct StreamDisjunctions {
         // The marks of a split semi join would turn append-only rows into updates.
         guard kind != .semi else { return plan }
         isFound = true
-        guard self.splits else { return plan }
+        guard splits else { return plan }
         let split = self.shared.identifiers.split(plan, kind, on: condition, at: index) {
             self.shared.share($0, as: "branch")
         }
         return split.located(at: plan.range, in: plan.view)
     }
 
-    private func disjunction(in conjuncts: [Expression], _ left: Set<Int>, _ right: Set<Int>) -> Int? {
+    /// Returns the position of an `OR` that has a key in each branch, if nothing else connects the sides.
+    static func disjunction(in conjuncts: [Expression], _ left: Set<Int>, _ right: Set<Int>) -> Int? {
         guard !JoinConnection.connects(conjuncts, left, right) else { return nil }
         return conjuncts.firstIndex { conjunct in
             let branches: [Expression] = conjunct.disjuncts

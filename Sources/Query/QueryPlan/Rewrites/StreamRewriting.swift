@@ -15,14 +15,19 @@ package struct RewrittenStream {
     /// Whether the written joins have a cross product that the newest generation avoids or recomputes less often.
     package let hasAvoidableProduct: Bool
 
+    /// Whether a join on an `OR` has been split, or could be.
+    package let hasDisjunction: Bool
+
     /// Rewrites bound plans, or returns nil if they are too complex.
     ///
     /// Planner generation 4 reorders adjacent inner joins. Generation 5 also moves them across other operators.
-    /// Generation 6 adds implied keys, splits joins on an `OR`, and reduces the counts of an `IN` subquery to booleans.
+    /// Generation 6 finds the keys in an `OR`, and reduces the counts of an `IN` subquery to booleans. `splitting` has the
+    /// indexes of the plans whose joins on an `OR` are split.
     package init?(
         _ bound: [LogicalPlan],
         identifiers: PlanIdentifiers,
         generation: Int,
+        splitting: Set<Int>,
         isStream: @escaping (any Table) -> Bool
     ) {
         let shared = SharedPlans(identifiers)
@@ -35,16 +40,18 @@ package struct RewrittenStream {
         shared.rewrite(&plans) { FilterPushdown.rewriteInWrittenOrder($0, generation: identifiers.generation) }
         var isChanged = false
         shared.rewrite(&plans) { plan in
-            let connected = JoinConnection.rewrite(plan, isChanged: &isChanged)
+            let connected = JoinConnection.rewrite(plan, by: JoinConnection.connects, isChanged: &isChanged)
             let assembled = JoinAssembly.rewrite(connected, isChanged: &isChanged)
-            let keyed = ImpliedJoinKeys.rewrite(assembled, isChanged: &isChanged)
+            let test: JoinConnection.Test = JoinConnection.connectsThroughBranches
+            let branched = JoinConnection.rewrite(assembled, by: test, isChanged: &isChanged)
+            let keyed = ImpliedJoinKeys.rewrite(branched, isChanged: &isChanged)
             return generation >= 6 ? keyed : generation == 5 ? assembled : generation == 4 ? connected : plan
         }
         let marks = MarkLowering(shared: shared, reducesCounts: generation >= 6)
         shared.rewrite(&plans) { marks.rewrite($0, hasCounts: &isChanged) }
-        let disjunctions = StreamDisjunctions(shared: shared, isStream: isStream, splits: generation >= 6)
-        shared.rewrite(&plans) { disjunctions.rewrite($0, isFound: &isChanged) }
-        self.hasAvoidableProduct = isChanged
+        let disjunctions = StreamDisjunctions(shared: shared, isStream: isStream)
+        let hasDisjunction: Bool = disjunctions.rewrite(&plans, splitting: splitting)
+        (self.hasDisjunction, self.hasAvoidableProduct) = (hasDisjunction, isChanged || hasDisjunction)
         self.roots = plans
         self.definitions = shared.definitions
         self.usedPositions = shared.usedPositions(below: plans)

@@ -48,7 +48,7 @@ extension Lowering {
             shape.append("times \(times[0].column + 1) and \(times[1].column + 1), within \(span)")
         } else {
             outline.growth = "it keeps all rows of both sides"
-            outline.historyCost = Self.historyCost(of: step, node)
+            outline.historyCost = Self.historyCost(of: step, node, right: right.layout)
         }
         // For an inner join of append-only inputs, the stored rows do not depend on the residual condition.
         if !method.residual.isEmpty, method.kind != .inner || node.facts.updates {
@@ -61,7 +61,9 @@ extension Lowering {
         return self.addStage(outline, [(left, keys.map(\.left)), (right, keys.map(\.right))], layout: layout, node)
     }
 
-    private static func historyCost(of step: StreamJoinStep, _ node: Node) -> String? {
+    private static func historyCost(of step: StreamJoinStep, _ node: Node, right: [PlanColumn]) -> String? {
+        // One row of booleans, as for `NOT IN`, changes only with the result.
+        if node.inputs.last?.facts.isUnique([]) == true, right.allSatisfy({ $0.type == .boolean }) { return nil }
         // An uncorrelated EXISTS only counts the rows of its subquery.
         let isCounted = step.residual == nil && [.semi, .anti, .mark].contains(step.kind)
         guard step.keys.isEmpty, !isCounted, !node.inputs.allSatisfy({ $0.facts.isUnique([]) }) else { return nil }
