@@ -73,7 +73,10 @@ package struct ExplainedStream: Sendable {
     /// Two plans that cannot exchange rows or state always have different signatures.
     var identity: String {
         let shapes = self.shapes.sorted { $0.key < $1.key }.map { "\($0.key) \($0.value)" }
-        return ([self.plan] + shapes + self.operators.map { "\($0.name) \($0.inputs)" }).joined(separator: "\n")
+        // Earlier releases do not print these remarks, and their workers must compute the same digest.
+        let lines: [String] = self.plan.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
+            .filter { !$0.hasPrefix("  cost grows with the state: ") }
+        return (lines + shapes + self.operators.map { "\($0.name) \($0.inputs)" }).joined(separator: "\n")
     }
 
     package var json: JSONValue {
