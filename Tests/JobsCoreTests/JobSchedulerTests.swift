@@ -43,7 +43,7 @@ import Testing
         var scheduler = Self.scheduler(Self.submission)
         scheduler.note(.batchJobs, of: 1)
 
-        scheduler.note(spareWorkers: 0, of: Self.node)
+        scheduler.memory.note(spareWorkers: 0, of: Self.node)
 
         #expect(scheduler.decide([:], nodes: Self.nodes, at: .zero).beginning.map(\.id) == [1])
     }
@@ -51,11 +51,11 @@ import Testing
     @Test func `a stream waits until a node reports memory for its workers`() {
         var scheduler = Self.scheduler(Self.submission)
         scheduler.note(.streams, of: 1)
-        scheduler.note(spareWorkers: 0, of: Self.node)
+        scheduler.memory.note(spareWorkers: 0, of: Self.node)
 
         let refused = scheduler.decide([:], nodes: Self.nodes, at: .zero)
         let reason = scheduler.waiting[1]
-        scheduler.note(spareWorkers: 1, of: Self.node)
+        scheduler.memory.note(spareWorkers: 1, of: Self.node)
 
         #expect(refused.beginning.isEmpty && reason?.contains("memory") == true)
         #expect(scheduler.decide([:], nodes: Self.nodes, at: .zero).beginning.map(\.id) == [1])
@@ -70,13 +70,34 @@ import Testing
         let program = JobSubmission(name: "a.fl", source: [])
         var scheduler = Self.scheduler(.submit(program), .submit(program))
         for job: UInt64 in [1, 2] { scheduler.note(.streams, of: job) }
-        scheduler.note(spareWorkers: 1, of: Self.node)
+        scheduler.memory.note(spareWorkers: 1, of: Self.node)
         _ = scheduler.decide([:], nodes: Self.nodes, at: .zero)
 
-        scheduler.note(spareWorkers: 1, holders: [holder], of: Self.node)
+        scheduler.memory.note(spareWorkers: 1, holders: [holder], of: Self.node)
         let decision = scheduler.decide([1: Self.run], nodes: Self.nodes, at: .seconds(seconds))
 
         #expect(decision.beginning.count == startedCount)
+    }
+
+    @Test(arguments: [(1, 0), (2, 1)])
+    func `a stream beside others waits until all of its workers fit`(spareWorkers: Int, startedCount: Int) {
+        let nodes = [SlotQueue.Node(id: Self.node, labels: NodeLabels(), slots: 8)]
+        var scheduler = Self.scheduler(Self.submission, Self.submission, .begin(1))
+        for job: UInt64 in [1, 2] { scheduler.note(.streams, of: job) }
+        scheduler.memory.note(spareWorkers: spareWorkers, holders: ["job-1"], of: Self.node)
+
+        #expect(scheduler.decide([1: Self.run], nodes: nodes, at: .zero).beginning.count == startedCount)
+    }
+
+    @Test(arguments: [("job-1", 0), ("node", 1)])
+    func `a batch job on a full node waits only for one that has workers`(holder: String, startedCount: Int) {
+        let nodes = [SlotQueue.Node(id: Self.node, labels: NodeLabels(), slots: 8)]
+        var scheduler = Self.scheduler(Self.submission, Self.submission, .begin(1))
+        scheduler.memory.note(spareWorkers: 0, holders: [holder], of: Self.node)
+
+        let counts = [0, 15].map { scheduler.decide([1: Self.run], nodes: nodes, at: .seconds($0)).beginning.count }
+
+        #expect(counts == [0, startedCount])
     }
 
     @Test(arguments: [0, 1, 2])
@@ -86,8 +107,8 @@ import Testing
         let labelled = SlotQueue.Node(id: ReplicaID(node: 2), labels: program.labels, slots: 2)
         var scheduler = Self.scheduler(.submit(program), .submit(program))
         for job: UInt64 in [1, 2] { scheduler.note(.streams, of: job) }
-        scheduler.note(spareWorkers: 10, of: Self.node)
-        scheduler.note(spareWorkers: spareWorkers, of: labelled.id)
+        scheduler.memory.note(spareWorkers: 10, of: Self.node)
+        scheduler.memory.note(spareWorkers: spareWorkers, of: labelled.id)
 
         let decision = scheduler.decide([:], nodes: Self.nodes + [labelled], at: .zero)
 

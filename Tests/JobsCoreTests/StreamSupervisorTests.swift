@@ -326,6 +326,13 @@ import Testing
         #expect(supervisor.place == Self.nodes[2])
     }
 
+    @Test func `a program is not placed on a node without memory`() {
+        let slots = FreeSlots([Self.nodes[0]: 3, Self.nodes[1]: 9], lackingMemory: [Self.nodes[1]])
+
+        #expect(slots.best(of: Array(Self.nodes.prefix(2)), seed: 0) == Self.nodes[0])
+        #expect(!slots.isWorthLeaving(Self.nodes[0], for: [Self.nodes[1]]))
+    }
+
     @Test func `a program moves after a checkpoint only if that is worthwhile and it did not start recently`() throws {
         var supervisor = try Self.running()
         let hour: Int64 = 3_600_000

@@ -227,17 +227,17 @@ package final class JobManager: NodeService {
     @discardableResult private func askForMemory() -> Countdown {
         let targets = self.workers.nodes.map(\.id)
         let left = Countdown(targets.count)
-        self.state.withLock { $0.scheduler.keepMemory(of: targets) }
+        self.state.withLock { $0.scheduler.memory.keep(targets) }
         for target in targets {
             self.node.post { node in
                 node.ask(NodeRequest.load.bytes, of: target, .jobs, milliseconds: Self.repeatMilliseconds) { result in
                     defer { left.countDown() }
                     guard let reply = try? result.get(), case .bytes(let text) = try? NodeReply(reply) else { return }
-                    let memory = (try? JSONDecoder().decode(NodeLoad.self, from: Data(text)))?.memory
-                    let spare: Int? = memory?.spareWorkers
-                    let holders: [String] = memory?.holders.map(\.name) ?? []
+                    let load: NodeLoad? = try? JSONDecoder().decode(NodeLoad.self, from: Data(text))
+                    let (spare, count): (Int?, Int) = (load?.memory?.spareWorkers, load?.workers ?? 0)
+                    let holders = Set<String>(load?.memory?.holders.map(\.name) ?? [])
                     let isAwaited = self.state.withLock { state in
-                        state.scheduler.note(spareWorkers: spare, holders: Set(holders), of: target)
+                        state.scheduler.memory.note(spareWorkers: spare, workers: count, holders: holders, of: target)
                         return state.scheduler.awaitsMemory && spare != 0
                     }
                     if isAwaited { self.wakeup.signal() }
@@ -257,14 +257,13 @@ package final class JobManager: NodeService {
             return (isDue, state.scheduler.unreadJobs)
         }
         if isDue { self.workers.askForSlots { self.wakeup.signal() } }
-        // Only the leader admits new jobs.
-        if self.ledCatalog != nil {
-            let needsNewReports = self.state.withLock { state in
-                unknown.isEmpty ? state.scheduler.lacksMemoryReports : state.scheduler.isMemoryScarce
-            }
-            if needsNewReports { self.askForMemory().wait(milliseconds: Self.memoryMilliseconds) }
-            if isDue, !needsNewReports { self.askForMemory() }
+        // Only the leader admits new jobs, but every manager places streams.
+        let needsNewReports: Bool = self.state.withLock { state in
+            state.scheduler.ledCatalog != nil
+                && (unknown.isEmpty ? state.scheduler.lacksMemoryReports : state.scheduler.memory.isScarce)
         }
+        if needsNewReports { self.askForMemory().wait(milliseconds: Self.memoryMilliseconds) }
+        if isDue, !needsNewReports { self.askForMemory() }
         for job in unknown {
             let content = self.runner.content(of: job.program)
             self.state.withLock { $0.scheduler.note(content, of: job.id) }
@@ -279,6 +278,7 @@ package final class JobManager: NodeService {
         }
         self.workers.placements.note(
             slots: Dictionary(nodes) { $1 },
+            capacities: self.state.withLock { $0.scheduler.memory.capacities },
             workers: Dictionary(streams) { $1 }
         )
     }

@@ -11,6 +11,9 @@ final class StreamPlacements: Sendable {
     private struct State {
         var slots: [ReplicaID: Int] = [:]
 
+        /// The number of workers for which each node has memory.
+        var capacities: [ReplicaID: Int] = [:]
+
         /// The nodes of each job's workers, as recorded in the log.
         var workers: [UInt64: [ReplicaID]] = [:]
 
@@ -28,7 +31,8 @@ final class StreamPlacements: Sendable {
                 for node in others { free[node, default: 0] -= 1 }
             }
             for case let node? in self.own.values { free[node, default: 0] -= 1 }
-            self.free = FreeSlots(free)
+            let full = self.capacities.filter { self.slots[$0, default: 0] - free[$0, default: 0] >= $1 }
+            self.free = FreeSlots(free, lackingMemory: Set(full.keys))
         }
     }
 
@@ -37,11 +41,10 @@ final class StreamPlacements: Sendable {
     /// The number of streaming jobs that this node manages.
     var managedCount: Int { self.state.withLock { $0.own.count } }
 
-    func note(slots: [ReplicaID: Int], workers: [UInt64: [ReplicaID]]) {
+    func note(slots: [ReplicaID: Int], capacities: [ReplicaID: Int], workers: [UInt64: [ReplicaID]]) {
         self.state.withLock { state in
-            guard state.slots != slots || state.workers != workers else { return }
-            state.slots = slots
-            state.workers = workers
+            guard state.slots != slots || state.capacities != capacities || state.workers != workers else { return }
+            (state.slots, state.capacities, state.workers) = (slots, capacities, workers)
             state.count()
         }
     }

@@ -8,14 +8,21 @@ package import CoreTypes
 package struct FreeSlots: Hashable, Sendable {
     package var counts: [ReplicaID: Int]
 
-    package init(_ counts: [ReplicaID: Int] = [:]) { self.counts = counts }
+    /// The nodes that have no memory for another worker.
+    private let lackingMemory: Set<ReplicaID>
+
+    package init(_ counts: [ReplicaID: Int] = [:], lackingMemory: Set<ReplicaID> = []) {
+        (self.counts, self.lackingMemory) = (counts, lackingMemory)
+    }
 
     private func count(of node: ReplicaID) -> Int { self.counts[node] ?? 0 }
 
-    /// Returns the node with the most free slots.
+    /// Returns the node with the most free slots, among those with spare memory if there are any.
     ///
     /// `seed` breaks ties.
-    func best(of nodes: [ReplicaID], seed: UInt64) -> ReplicaID? {
+    func best(of candidates: [ReplicaID], seed: UInt64) -> ReplicaID? {
+        let spacious: [ReplicaID] = candidates.filter { !self.lackingMemory.contains($0) }
+        let nodes: [ReplicaID] = spacious.isEmpty ? candidates : spacious
         guard let most = nodes.map({ self.count(of: $0) }).max() else { return nil }
         let equals = nodes.filter { self.count(of: $0) == most }
         return equals[Int(seed % UInt64(equals.count))]
@@ -23,6 +30,6 @@ package struct FreeSlots: Hashable, Sendable {
 
     /// Returns whether moving one worker from `node` to one of the `others` would improve the balance.
     func isWorthLeaving(_ node: ReplicaID, for others: [ReplicaID]) -> Bool {
-        others.contains { self.count(of: $0) - self.count(of: node) >= 2 }
+        others.contains { !self.lackingMemory.contains($0) && self.count(of: $0) - self.count(of: node) >= 2 }
     }
 }

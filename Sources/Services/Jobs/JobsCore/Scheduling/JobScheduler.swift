@@ -43,12 +43,6 @@ package struct JobScheduler: Sendable {
     /// log.
     private static let runInterval = Duration.seconds(1)
 
-    /// The number of spare workers above which a new job does not wait for new reports of the nodes' memory.
-    private static let ampleWorkers = 64
-
-    /// The time after which a job that has started no worker loses the memory that was reserved for it.
-    private static let reservationLimit = Duration.seconds(15)
-
     /// The catalog and the ownership rules, or nil while this node has no leader or does not replicate the log.
     private var known: KnownJobs?
     private var isStopped = false
@@ -65,11 +59,8 @@ package struct JobScheduler: Sendable {
     /// A human-readable reason why each waiting job has not started.
     package private(set) var waiting: [UInt64: String] = [:]
 
-    /// The number of further workers for which each node has reported memory.
-    private var spareWorkers: [ReplicaID: Int] = [:]
-
-    /// The start time of each new run, the number of its unreported workers, and the nodes that have reported one.
-    private var reservations: [UInt64: (startedAt: Duration, workers: Int, reporters: Set<ReplicaID>)] = [:]
+    /// The memory that the nodes have reported, and the part of it that new jobs have reserved.
+    package var memory = MemoryAdmission()
 
     /// Whether a job is waiting until the nodes report more memory.
     package private(set) var awaitsMemory = false
@@ -98,33 +89,11 @@ package struct JobScheduler: Sendable {
     /// Records another node's confirmation that it manages the given jobs.
     package mutating func heard(of jobs: [UInt64], at now: Duration) { self.watch.heard(of: jobs, at: now) }
 
-    /// Records the number of further workers for which a node has memory, or nil if the node does not report it.
-    ///
-    /// `holders` has the names of the jobs whose workers the node has counted.
-    package mutating func note(spareWorkers: Int?, holders: Set<String> = [], of node: ReplicaID) {
-        self.spareWorkers[node] = spareWorkers
-        for (job, var reservation) in self.reservations where holders.contains(JobName.text(of: job)) {
-            if reservation.reporters.insert(node).inserted { reservation.workers -= 1 }
-            self.reservations[job] = reservation.workers > 0 ? reservation : nil
-        }
-    }
-
-    /// Forgets the memory of all nodes but the given ones.
-    package mutating func keepMemory(of nodes: [ReplicaID]) {
-        self.spareWorkers = self.spareWorkers.filter { nodes.contains($0.key) }
-    }
-
     // MARK: Queries
-
-    /// Whether the nodes had so little spare memory that it may have been used since they reported it.
-    package var isMemoryScarce: Bool {
-        let reserved: Int = self.reservations.values.reduce(0) { $0 + $1.workers }
-        return self.spareWorkers.values.reduce(0, +) - reserved < Self.ampleWorkers
-    }
 
     /// Whether a job awaits admission although no node has reported its memory, as after an election.
     package var lacksMemoryReports: Bool {
-        self.spareWorkers.isEmpty && self.known?.open.contains { $0.state != .running } == true
+        self.memory.capacities.isEmpty && self.known?.open.contains { $0.state != .running } == true
     }
 
     package var hasJobs: Bool { self.known != nil }
@@ -173,64 +142,35 @@ package struct JobScheduler: Sendable {
             nodes: nodes
         )
         self.waiting = verdict.waiting.merging(held) { $1 }
-        self.reservations = self.reservations.filter { runs[$0] != nil && now - $1.startedAt < Self.reservationLimit }
-        decision.beginning = self.fittingInMemory(
-            verdict.beginning.filter { self.startedAt[$0.id] == nil },
-            running: open.filter { !ids.contains($0.id) && ($0.state == .running || runs[$0.id] != nil) },
-            nodes,
-            at: now
-        )
+        let due = verdict.beginning.filter { self.startedAt[$0.id] == nil }
+        let running = open.filter { !ids.contains($0.id) && ($0.state == .running || runs[$0.id] != nil) }
+        self.memory.note(running: running.map(\.id), own: Set(runs.keys), at: now)
+        let admitted: Set<UInt64> =
+            due.isEmpty
+            ? [] : self.memory.admit(self.needs(of: due, nodes), running: self.needs(of: running, nodes), at: now)
+        decision.beginning = due.filter { admitted.contains($0.id) }
+        self.awaitsMemory = admitted.count < due.count
+        for job in due where !admitted.contains(job.id) { self.waiting[job.id] = MemoryAdmission.reason }
         for job in decision.beginning { self.startedAt[job.id] = now }
         self.contents = self.contents.filter { self.known?.catalog[$0.key]?.state.isTerminal == false }
         return decision
     }
 
-    /// Returns the jobs that may start, and gives the others the reason that the memory of their nodes is in use.
-    private mutating func fittingInMemory(
-        _ jobs: [JobCatalog.Job],
-        running: [JobCatalog.Job],
-        _ nodes: [SlotQueue.Node],
-        at now: Duration
-    ) -> [JobCatalog.Job] {
-        self.awaitsMemory = false
-        guard !jobs.isEmpty else { return [] }
+    private func needs(of jobs: [JobCatalog.Job], _ nodes: [SlotQueue.Node]) -> [MemoryAdmission.Need] {
         // The later job of a view refreshes or replaces it, after which only one of the two remains.
         let views = Dictionary(grouping: (self.catalog?.jobs ?? []).filter(\.program.holdsView), by: \.program.viewName)
-        let (successors, contents) = (Set(views.values.flatMap { $0.dropFirst().map(\.id) }), self.contents)
-        let isTemporary = { (job: JobCatalog.Job) in contents[job.id] == .batchJobs || successors.contains(job.id) }
-        let eligibleNodes = { (job: JobCatalog.Job) -> [ReplicaID] in
-            nodes.filter { $0.labels.contains(job.program.labels) }.map(\.id)
-        }
-        var nodesOfTemporaryJobs = Set(running.filter(isTemporary).flatMap(eligibleNodes))
-        var spareWorkers = self.spareWorkers
-        func reserve(_ workers: Int, on eligible: [ReplicaID]) {
-            for _ in 0..<workers {
-                let spare: [(Int, ReplicaID)] = eligible.map { (spareWorkers[$0] ?? .max, $0) }
-                guard let (_, node) = spare.max(by: { $0 < $1 }) else { break }
-                spareWorkers[node]? -= 1
-            }
-        }
-        for job in running {
-            if let reservation = self.reservations[job.id] { reserve(reservation.workers, on: eligibleNodes(job)) }
-        }
-        return jobs.filter { job in
-            let eligible = eligibleNodes(job)
-            let demand = SlotQueue.Demand(of: job, self.contents[job.id] ?? .batchJobs, nodeCount: eligible.count)
-            // Streams do not end, so they must not hold up all batch jobs and refreshes.
-            let isAlone = isTemporary(job) && nodesOfTemporaryJobs.isDisjoint(with: eligible)
-            // A node that does not report its memory is assumed to have enough.
-            let fits = eligible.isEmpty || eligible.contains { spareWorkers[$0] ?? .max > 0 }
-            guard !demand.waits || isAlone || fits else {
-                self.waiting[job.id] =
-                    "is waiting for other jobs to end: they hold the memory of the nodes, as 'weir nodes --memory' "
-                    + "shows; cancel a job, drop a materialized view, or start a node with more --memory"
-                self.awaitsMemory = true
-                return false
-            }
-            if isTemporary(job) { nodesOfTemporaryJobs.formUnion(eligible) }
-            reserve(demand.slots, on: eligible)
-            self.reservations[job.id] = (now, demand.slots, [])
-            return true
+        let successors = Set(views.values.flatMap { $0.dropFirst().map(\.id) })
+        return jobs.map { job in
+            let content: SlotQueue.Content = self.contents[job.id] ?? .batchJobs
+            let eligible: [ReplicaID] = nodes.filter { $0.labels.contains(job.program.labels) }.map(\.id)
+            let demand = SlotQueue.Demand(of: job, content, nodeCount: eligible.count)
+            return MemoryAdmission.Need(
+                job: job.id,
+                kind: content == .batchJobs ? .batch : successors.contains(job.id) ? .replacement : .lasting,
+                workers: SlotQueue.workerCount(wanted: demand.slots, labels: job.program.labels, nodes: nodes),
+                waits: demand.waits,
+                nodes: eligible
+            )
         }
     }
 }
