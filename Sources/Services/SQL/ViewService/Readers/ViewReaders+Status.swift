@@ -95,6 +95,12 @@ extension ViewReaders {
         return (lag, isWaiting ? report?.startup?.reason : nil)
     }
 
+    /// Returns why the job of a refresh or a replacement has not started.
+    private static func wait(of id: UInt64, _ known: JobsLink.Generations, _ link: JobsLink) throws -> String? {
+        guard let job = try link.job(id), job.state != .running, !job.state.isTerminal else { return nil }
+        return link.progress(of: job, waitingOn: known.present)?.startup?.reason
+    }
+
     private func row(
         of view: StoredObject,
         _ catalog: CatalogState,
@@ -106,11 +112,14 @@ extension ViewReaders {
         let errors = sample.health.warnings.filter { $0.consequence != nil }.map(\.text)
         var warnings = sample.health.warnings.filter { $0.severity != .note }.map { "\($0.kind.rawValue): \($0.text)" }
         if let wait { warnings.append("\(HealthWarning.Kind.starting.rawValue): its job \(wait)") }
+        let pending = view.pending.flatMap { known.jobs[$0.id]?.id }
+        if let pending, pending != sample.job, let wait = try self.cluster({ try Self.wait(of: pending, known, $0) }) {
+            warnings.append("\(HealthWarning.Kind.starting.rawValue): its next job \(wait)")
+        }
         let now = SystemWallClock().millisecondsSince1970
         let age = sample.checkpointAt.map { Double(max(0, now - $0)) / 1_000 }
         let text = { (value: String?) in value.map { Scalar.bytes(Array($0.utf8)) } ?? .null }
         let number = { (value: Int64?) in value.map(Scalar.int64) ?? .null }
-        let pending = view.pending.flatMap { known.jobs[$0.id]?.id }
         return [
             text(view.name), text(sample.state.rawValue), text(sample.job.map(JobName.text)),
             age.map(Scalar.double) ?? .null, number(lag), number(sample.byteCount),
