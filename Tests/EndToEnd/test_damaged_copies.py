@@ -35,3 +35,20 @@ class DamagedCopies(harness.WithDirectory):
             self.assertEqual(sql.value("SELECT sum(n) FROM m"), "20010")
         nodes.wait_until(lambda: all(not path.exists() or path.read_bytes() == content for path, content in intact.items()),
                          "the damaged blobs are replaced")
+
+    def test_the_damage_of_the_only_copy_is_still_reported_after_a_restart(self):
+        node = nodes.Node(WEIR, self.directory / "alone", options=nodes.SQL).start()
+        self.addCleanup(node.stop)
+        table = Trickle(WEIR, self.directory)
+        table.append("b", range(20_000))
+        with pgwire.Connection(node.sql_port) as sql:
+            sql.run(table.declaration("b") + "CREATE MATERIALIZED VIEW m AS SELECT k, sum(v) AS v FROM b GROUP BY k")
+            (worker,) = nodes.workers_of([node])
+            os.kill(worker, signal.SIGSTOP)
+            blob = max(node.directory.glob("streams/*/*/blobs/*.blob"), key=lambda path: path.stat().st_size)
+            content = blob.read_bytes()
+            blob.write_bytes(content[:5_000] + bytes([content[5_000] ^ 1]) + content[5_001:])
+            os.kill(worker, signal.SIGKILL)
+
+            nodes.wait_until(lambda: f"{blob.name}': it is damaged" in (sql.value("SELECT error FROM weir.views") or ""),
+                             "the view reports the damage")

@@ -151,6 +151,8 @@ final class CheckpointWriter: Sendable {
                 }
                 do {
                     try piece.content?.encode { chunk in try writer.append(chunk, ofPiece: piece.id.index) }
+                } catch is CancellationError {
+                    throw CheckpointError.state("it was abandoned before its state had been written")
                 } catch {
                     throw error as? CheckpointError ?? .state("\(error)")
                 }

@@ -53,7 +53,7 @@ package struct AgreedCheckpointStore: CheckpointStore {
     package func check(_ blob: CheckpointManifest.Blob, in manifest: CheckpointManifest) throws(CheckpointError) {
         do { try self.base.check(blob, in: manifest) } catch {
             if case .damaged(let path, _) = error {
-                try? self.base.disk.rename(path, to: "\(self.directory)/damaged-blob")
+                try? self.base.disk.rename(path, to: path + DiskCheckpointStore.damagedSuffix)
             }
             throw error
         }

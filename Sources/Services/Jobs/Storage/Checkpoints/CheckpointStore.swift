@@ -139,6 +139,9 @@ package struct DiskCheckpointStore: CheckpointStore {
     private static let blobsName = "blobs"
     private static let draftName = "blob.new"
 
+    /// The suffix of a corrupt blob that has been set aside, which is kept for as long as a checkpoint needs the blob.
+    static let damagedSuffix: String = ".damaged"
+
     /// The maximum size of the files that are read into memory at once.
     let byteLimit: Int
 
@@ -340,8 +343,11 @@ package struct DiskCheckpointStore: CheckpointStore {
         of blob: CheckpointManifest.Blob,
         in manifest: CheckpointManifest
     ) throws(CheckpointError) -> StateBlobReader {
-        let directory = self.blobDirectory(manifest.number, isSavepoint: manifest.isSavepoint)
-        return try StateBlobReader("\(directory)/\(blob.file)", byteCount: blob.byteCount, on: self.disk)
+        let path = "\(self.blobDirectory(manifest.number, isSavepoint: manifest.isSavepoint))/\(blob.file)"
+        do { return try StateBlobReader(path, byteCount: blob.byteCount, on: self.disk) } catch {
+            guard (try? self.disk.openFile(path + Self.damagedSuffix)) != nil else { throw error }
+            throw .damaged(path, "it is damaged, and no other node has supplied an intact copy")
+        }
     }
 
     package func recordDelivery(of number: Int64, to sink: String) throws(CheckpointError) {
@@ -411,7 +417,7 @@ package struct DiskCheckpointStore: CheckpointStore {
     /// Returns whether a file in the blob directory or a checkpoint directory has a name that this store uses.
     private static func isOwn(_ name: String) -> Bool {
         [self.manifestName, self.fingerprintsName, self.countsName].contains(name) || name.hasSuffix(".blob")
-            || name.hasSuffix(".new")
+            || name.hasSuffix(".new") || name.hasSuffix(self.damagedSuffix)
     }
 
     package func removeLeftovers() {
@@ -438,6 +444,9 @@ package struct DiskCheckpointStore: CheckpointStore {
         }
         // Keep files that this store did not write.
         for file in files where !named.contains(file) && Self.isOwn(file) {
+            if file.hasSuffix(Self.damagedSuffix), named.contains(String(file.dropLast(Self.damagedSuffix.count))) {
+                continue
+            }
             try? self.disk.remove("\(directory)/\(file)")
         }
     }
