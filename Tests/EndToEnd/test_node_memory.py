@@ -184,6 +184,25 @@ class NodeMemory(WithCluster):
         self.sql.results()
         self.assertEqual(self.sql.value("TABLE m"), "120000")
 
+    def test_views_are_placed_on_the_node_that_has_memory(self):
+        self.start("--memory", "160MiB")
+        large = nodes.Node(WEIR, self.folder / "large", join=self.nodes[0], options=["--memory", "1GiB"]).start()
+        self.addCleanup(large.stop)
+        self.input.append("a", range(10))
+        self.sql.run(self.input.declaration("a"))
+
+        for number in range(16):
+            self.sql.run(f"CREATE MATERIALIZED VIEW v{number} AS SELECT count(*) FROM a")
+
+        self.assertLessEqual(len(nodes.workers_of(self.nodes)), 6)
+
+    def test_unread_cursors_stay_within_the_budget(self):
+        self.start("--memory", "192MiB")
+        for _ in range(50):
+            self.connect().query("BEGIN; DECLARE c CURSOR FOR SELECT repeat('x', 2000) || i FROM range(3000) r(i); FETCH 1 c")
+
+        self.until(lambda: anonymous_bytes(self.alive().process.pid) < 192 * MIB, "the node is within its budget")
+
     def test_a_restart_does_not_admit_all_waiting_streams(self):
         self.start("--memory", "160MiB")
         self.input.append("a", range(10))

@@ -22,9 +22,9 @@ package final class DiskSpillStore: SpillStore {
         self.spill = SpillFile(disk: disk, directory: directory)
     }
 
-    /// Creates a store that uses the given zstd compression level.
+    /// Creates a store that uses the given zstd compression level, and shares its codecs with all others that do.
     package init(disk: any Disk, directory: String, compressionLevel: Int) {
-        self.codecs = SpillCodecPool(level: compressionLevel)
+        self.codecs = SpillCodecPool.shared(level: compressionLevel)
         self.spill = SpillFile(disk: disk, directory: directory)
     }
 

@@ -49,7 +49,20 @@ final class SpillCodecPool: Sendable {
     private let idle = Mutex<[CodecSlot]>([])
     private let level: Int
 
+    private struct Reference { weak var pool: SpillCodecPool? }
+
+    private static let pools = Mutex<[Int: Reference]>([:])
+
     init(level: Int = 1) { self.level = level }
+
+    /// Returns the process's pool for a level, which lasts while it has users.
+    static func shared(level: Int) -> SpillCodecPool {
+        self.pools.withLock { pools in
+            let pool: SpillCodecPool = pools[level]?.pool ?? SpillCodecPool(level: level)
+            pools[level] = Reference(pool: pool)
+            return pool
+        }
+    }
 
     func withCodec<Result, Failure: Error>(
         _ body: (SpillCodec) throws(Failure) -> Result

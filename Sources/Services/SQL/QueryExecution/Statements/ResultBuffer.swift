@@ -19,7 +19,10 @@ final class SpilledResults: Sendable {
 /// Isolation: one thread adds rows, and one reads them.
 // SAFETY: the spill files are used only under the lock.
 final class ResultBuffer: RowCursor, @unchecked Sendable {
-    private static let memoryBytesLimit = 2 << 20
+    /// The memory for the rows of any buffer, and for those of the few buffers that are large.
+    private static let memoryBytesLimits: (small: Int, large: Int) = (128 << 10, 2 << 20)
+    private static let largeCountLimit: Int = 8
+    private static let largeCount = Atomic<Int>(0)
 
     /// How long the query may wait for the reader at first, and at most after the reader has made progress.
     private static let creditRange = Duration.milliseconds(50)...Duration.seconds(1)
@@ -36,6 +39,9 @@ final class ResultBuffer: RowCursor, @unchecked Sendable {
     /// The oldest rows, which precede those of ``reader`` and then those of ``writer``.
     private var batches: ArraySlice<(rows: ColumnBatch, byteCount: Int)> = []
     private var memoryBytes = 0
+
+    /// Whether the buffer counts as a large one; only the thread that adds rows changes it.
+    private var isLarge: Bool = false
     private var reader: (run: any BatchRun, records: any BatchRunReader, byteCount: Int)?
     private var writer: (records: any BatchRunWriter, byteCount: Int)?
     private var credit = ResultBuffer.creditRange.lowerBound
@@ -44,6 +50,17 @@ final class ResultBuffer: RowCursor, @unchecked Sendable {
 
     init(_ fields: [Field], spill: any BatchSpillStore, spilled: SpilledResults) {
         (self.storages, self.spill, self.spilled) = (fields.map(\.type.storage), spill, spilled)
+    }
+
+    deinit { if self.isLarge { Self.largeCount.subtract(1, ordering: .relaxed) } }
+
+    /// Returns the memory limit, after making the buffer large if `byteCount` requires it and few others are.
+    private func memoryBytesLimit(toHold byteCount: Int) -> Int {
+        if !self.isLarge, byteCount >= Self.memoryBytesLimits.small {
+            self.isLarge = Self.largeCount.add(1, ordering: .relaxed).newValue <= Self.largeCountLimit
+            if !self.isLarge { Self.largeCount.subtract(1, ordering: .relaxed) }
+        }
+        return self.isLarge ? Self.memoryBytesLimits.large : Self.memoryBytesLimits.small
     }
 
     private func locked<Value>(_ body: () throws(QueryError) -> Value) throws(QueryError) -> Value {
@@ -58,7 +75,8 @@ final class ResultBuffer: RowCursor, @unchecked Sendable {
     func add(_ batch: ColumnBatch) throws(QueryError) {
         guard batch.count > 0 else { return }
         // Rows can share one large value, which a copy of the whole batch would repeat.
-        if batch.count > 1, batch.columns.reduce(0, { $0 + $1.outOfLineByteCount }) > Self.memoryBytesLimit {
+        let textBytes: Int = batch.columns.reduce(0) { $0 + $1.outOfLineByteCount }
+        if batch.count > 1, textBytes > self.memoryBytesLimit(toHold: textBytes) {
             try self.add(batch[0..<batch.count / 2])
             return try self.add(batch[batch.count / 2..<batch.count])
         }
@@ -79,7 +97,7 @@ final class ResultBuffer: RowCursor, @unchecked Sendable {
     /// Stores a batch, or returns how long to wait for the reader first.
     private func offer(_ batch: ColumnBatch, byteCount: Int) throws(QueryError) -> Duration? {
         guard self.outcome == nil else { throw .cancelled }
-        if self.reader == nil, self.writer == nil, self.memoryBytes < Self.memoryBytesLimit {
+        if self.reader == nil, self.writer == nil, self.memoryBytes < self.memoryBytesLimit(toHold: self.memoryBytes) {
             self.batches.append((batch, byteCount))
             self.memoryBytes += byteCount
             return nil
