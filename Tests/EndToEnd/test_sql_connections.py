@@ -162,6 +162,23 @@ class SQLConnections(WithConnections):
             self.fails("57014", connection.results)
         self.assertEqual(admin.query("SELECT pg_cancel_backend(0), pg_cancel_backend(NULL)"), [("f", None)])
 
+    def test_an_administrator_cancels_slow_queries_of_the_catalogs(self):
+        tables = ", ".join(f"pg_type t{number}" for number in range(7))
+        slow = f"SELECT count(*) FROM {tables} WHERE {' + '.join(f't{number}.oid::bigint' for number in range(7))} = 7"
+        running, admin = [self.connect() for _ in range(6)], self.connect()
+        for connection in running:
+            connection.start(slow)
+            connection.expect("T")
+
+        self.assertEqual(admin.query(f"SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query = '{slow}'"), 6 * [("t",)])
+
+    def test_a_large_constant_waits_for_a_place(self):
+        running, client = self.occupy(4), self.connect(statement_timeout="300")
+        self.fails("57014", client.run, "SELECT length(repeat('x', 100000))")
+        self.assertEqual(client.value("SELECT lpad('x', 2)"), " x")
+        running[0].close()
+        self.assertEqual(self.connect().value("SELECT length(repeat('x', 100000))"), "100000")
+
     def test_an_administrator_cancels_a_cursor_and_ends_a_connection(self):
         idle, admin = self.connect(), self.connect()
         pid = idle.value("SELECT pg_backend_pid()")

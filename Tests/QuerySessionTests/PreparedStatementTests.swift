@@ -47,6 +47,15 @@ struct PreparedStatementTests {
         return try self.session.open(statement, admission: Admission(ended: ended))
     }
 
+    @Test(arguments: [
+        ("SELECT repeat('x', 30000)", true), ("SELECT LPAD('x', 100 * 100)", true), ("SELECT rpad('x', $1)", true),
+        ("SELECT repeat(repeat('x', 99), 99)", true), ("SELECT lpad(concat('a', 12345), 9, '0'), 123456", false),
+        ("SELECT 'repeat(1, 30000)'", false),
+    ])
+    func `a constant query needs admission only if it may compute a large value`(text: String, isLarge: Bool) throws {
+        #expect(try self.prepare(text).needsAdmission == isLarge)
+    }
+
     @Test func `a parameter has the rules of the type that its client declares`() throws {
         let (text, uuid) = ("SELECT concat(($1)[0], ' ', $2)", "A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11")
 

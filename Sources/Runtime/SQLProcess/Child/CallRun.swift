@@ -94,14 +94,15 @@ final class CallRun: Sendable {
         _ parameters: [SQLRequest.Parameter],
         in session: QuerySession
     ) throws(QueryError) -> PreparedStatement {
-        let statement = try session.prepare(bytes, cancellation: self.cancellation)
+        let place: any StatementAdmission = self.admission.place(for: nil, of: self.client)
+        let statement = try session.prepare(bytes, cancellation: self.cancellation, admission: place)
         // A number stays a number if the statement implies no type, and a fraction is not rounded to an integer.
         let types = zip(statement.parameterTypes, parameters).map { inferred, given in
             inferred == .text || [.integer, .bigint].contains(inferred) && Int32(given.text ?? "0") == nil
                 ? given.type : nil
         }
         guard types.contains(where: { $0 != nil }) else { return statement }
-        return try session.prepare(bytes, parameterTypes: types, cancellation: self.cancellation)
+        return try session.prepare(bytes, parameterTypes: types, cancellation: self.cancellation, admission: place)
     }
 
     private func run(_ bytes: [UInt8], isLast: Bool, _ request: SQLRequest, in session: CallSession) throws(QueryError)

@@ -6,6 +6,9 @@ struct AdmissionQueue {
         let isAdmin: Bool
         /// Whether the query only inspects or controls the server.
         let isAdministrative: Bool
+
+        /// Whether it reads no table but `pg_stat_activity`, and can therefore stop slow queries of the catalogs.
+        var controlsClients: Bool = false
     }
 
     /// The numbers of ordinary queries that a node, a user with the role `read` and a connection run at once.
@@ -29,8 +32,8 @@ struct AdmissionQueue {
 
     /// Returns why a query cannot start now, or nil if it can.
     func obstacle(to request: Request) -> String? {
-        // One more place is kept for administrative queries, and a second for those of administrators.
-        let spare = request.isAdministrative ? (request.isAdmin ? 2 : 1) : 0
+        // Administrative queries have one more place. Administrators have a second, and a third to control clients.
+        let spare = request.isAdministrative ? (request.isAdmin ? (request.controlsClients ? 3 : 2) : 1) : 0
         let own = self.running.count { $0.request.client == request.client }
         if own >= Self.limits.client + spare { return "this connection already runs \(own) queries" }
         let readers = self.running.count { !$0.request.isAdmin && $0.request.user == request.user }

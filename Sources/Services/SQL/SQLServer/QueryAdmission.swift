@@ -86,13 +86,14 @@ package final class QueryAdmission: ServerClients {
         self.state.withLock { if $0.clients[client.processID] === client { $0.clients[client.processID] = nil } }
     }
 
-    /// Returns the admission for one execution of a client's statement.
-    package func place(for statement: PreparedStatement, of client: Client) -> any StatementAdmission {
+    /// Returns the admission for one execution of a client's statement, or for its preparation if it is nil.
+    package func place(for statement: PreparedStatement?, of client: Client) -> any StatementAdmission {
         let request = AdmissionQueue.Request(
             client: client.processID,
             user: client.user,
             isAdmin: client.isAdmin,
-            isAdministrative: statement.isAdministrative
+            isAdministrative: statement?.isAdministrative ?? false,
+            controlsClients: statement?.controlsClients ?? false
         )
         return Place(self, request)
     }

@@ -64,7 +64,8 @@ final class SessionBackend: ConnectionBackend {
                 text,
                 parameterTypes: types.map { $0?.sqlType },
                 modifiers: modifiers,
-                cancellation: cancellation
+                cancellation: cancellation,
+                admission: self.admission.place(for: nil, of: self.client)
             )
         }
         let columns = statement.fields.map { statement.columns($0, trimming: statement.trimmedColumns) }

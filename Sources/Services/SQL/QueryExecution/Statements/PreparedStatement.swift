@@ -38,6 +38,9 @@ package final class PreparedStatement {
     /// Whether the query only inspects or controls the server, which must remain possible while it is busy.
     package internal(set) var isAdministrative = false
 
+    /// Whether the query reads no table but `pg_stat_activity`.
+    package internal(set) var controlsClients: Bool = false
+
     /// The plan of a key lookup, with the values that this text has for its literals.
     var lookup: (plan: KeyLookup, literals: [ParameterValue])?
 

@@ -70,7 +70,8 @@ extension QuerySession {
         _ bytes: [UInt8],
         parameterTypes: [SQLType?] = [],
         modifiers: [Int: TypeModifier] = [:],
-        cancellation: QueryCancellation = QueryCancellation()
+        cancellation: QueryCancellation = QueryCancellation(),
+        admission: @autoclosure () -> (any StatementAdmission)? = nil
     ) throws(QueryError) -> PreparedStatement {
         let text = QueryText(SourceFile(name: "<input>", bytes: bytes), parameters: self.options.parameters)
         self.statements.latest = nil
@@ -81,6 +82,10 @@ extension QuerySession {
                 && $0.statement.text.source.bytes == bytes
         }
         if let known, try known.version == self.planVersion() { return known.statement }
+        // Binding evaluates the constants.
+        var ticket = AdmissionTicket(admission: text.mayComputeLargeValue ? admission() : nil)
+        defer { ticket.held?.leave() }
+        try ticket.acquire(cancellation)
         return try self.withRun(text, cancellation) { run throws(QueryError) in
             let statement = try StatementDescriber(binder: run.binder).prepare(parameterTypes, modifiers: modifiers)
             self.statements.snapshots = run.resolver.scope.map { Array($0.tables.values) } ?? []

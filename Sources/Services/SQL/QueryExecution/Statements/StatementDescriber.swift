@@ -123,10 +123,12 @@ struct StatementDescriber: StatementComponent {
                 let (draft, inline) = try self.bindQuery(statement, syntax, with: parameters)
                 let query = draft.members[0].query
                 (statement.fields, statement.trimmedColumns) = (query.fields, query.trimmedColumns)
-                (statement.postgresTypes, statement.needsAdmission) = (query.postgresTypes, inline == nil)
+                statement.postgresTypes = query.postgresTypes
+                statement.needsAdmission = inline == nil || self.text.mayComputeLargeValue
                 let tables = query.plan.tables
                 statement.isAdministrative =
                     tables.isEmpty ? draft.members[0].record.readsSession : tables.allSatisfy(\.isSystemTable)
+                statement.controlsClients = tables.allSatisfy { $0.summary == "pg_stat_activity" }
                 // A kept binding would hold a view's snapshot in memory for as long as the session is idle.
                 if values.isEmpty, !tables.contains(where: { $0 is any KeyedTable }) {
                     self.session.statements.latest = (statement, draft, .now + Self.bindingLifetime)
@@ -158,7 +160,7 @@ struct StatementDescriber: StatementComponent {
         let draft = try self.binder.bind(syntax, with: parameters)
         let (query, bytes) = (draft.members[0].query, self.text.source.bytes)
         guard let inline = InlineQuery(query.plan) else { return (draft, nil) }
-        if statement.fields ?? query.fields == query.fields,
+        if statement.fields ?? query.fields == query.fields, !self.text.mayComputeLargeValue,
             statement.lookup?.plan.version != version || statement.lookup?.plan.isObsolete == true,
             let plan = KeyLookup(inline, text: bytes, uses: parameters.uses, version: version),
             let literals = plan.literals(in: bytes)
