@@ -115,5 +115,12 @@ struct Ban: Sendable, CustomStringConvertible {
             folders: everywhere,
             except: ["Sources/Base/PathCalls", "connectors/files/Tests", "connectors/stdout/Tests"]
         ),
+        // Each `withLock` wraps such a function in two more closures, until calling it overflows the stack.
+        Ban(
+            text: "Mutex<",
+            pattern: #"\bMutex<[^\[]*->"#,
+            instead: "a struct that holds the function",
+            folders: everywhere
+        ),
     ]
 }

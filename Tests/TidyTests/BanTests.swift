@@ -17,7 +17,7 @@ import Testing
     @Test(arguments: [
         ("let x = values.shuffled()", 2), ("Int.random(in: 0..<3)", 1), ("public struct Open {", 18),
         ("    let answer = await ask()", 11), ("print(answer)", 17), ("Task { run() }", 12),
-        ("guard unsafe unlink(path) == 0", 20),
+        ("guard unsafe unlink(path) == 0", 20), ("Mutex<(() -> Void)?>(nil)", 21),
     ])
     func `each ban matches the code that it forbids`(planted: String, ban: Int) throws {
         let line = try #require(SourceFile(path: "planted.swift", text: planted).lines.first)

@@ -13,11 +13,14 @@ final class QueryProgress: RunObserver, ResultScreen {
     private static let intervalMilliseconds: Int64 = 100
     private static let barLength = 30
 
-    private let console: any ShellConsole
-    private let snapshot = Mutex<(@Sendable () -> JobSnapshot)?>(nil)
+    private struct Job { var snapshot: (@Sendable () -> JobSnapshot)? }
 
-    /// A function that renders the live query result shown above the progress bar.
-    private let result = Mutex<(@Sendable (ResultScreenSize) -> [String])?>(nil)
+    /// The live query result that is shown above the progress bar.
+    private struct LiveResult { var lines: (@Sendable (ResultScreenSize) -> [String])? }
+
+    private let console: any ShellConsole
+    private let job = Mutex(Job())
+    private let result = Mutex(LiveResult())
 
     /// The height that is assumed if the terminal does not report its height.
     private static let lineCountStandard = 24
@@ -26,7 +29,7 @@ final class QueryProgress: RunObserver, ResultScreen {
 
     func show(_ lines: (@Sendable (ResultScreenSize) -> [String])?) {
         self.result.withLock { result in
-            result = lines
+            result.lines = lines
             self.console.draw([])
         }
     }
@@ -60,10 +63,10 @@ final class QueryProgress: RunObserver, ResultScreen {
 
     private func draw(elapsed: Duration) {
         let time = Quantity.estimate(elapsed)
-        let line = self.snapshot.withLock { $0 }.map { Self.line(of: $0(), time: time) } ?? "preparing  \(time)"
+        let line = self.job.withLock { $0.snapshot }.map { Self.line(of: $0(), time: time) } ?? "preparing  \(time)"
         // Terminals wrap when the last column is written.
         let bar = String(line.prefix(max(1, self.console.columnCount - 1)))
-        self.result.withLock { self.console.draw(($0?(self.screenSize) ?? []) + [bar]) }
+        self.result.withLock { self.console.draw(($0.lines?(self.screenSize) ?? []) + [bar]) }
     }
 
     private static func line(of snapshot: JobSnapshot, time: String) -> String {
@@ -87,11 +90,11 @@ final class QueryProgress: RunObserver, ResultScreen {
     }
 
     func jobStarted(_ name: String, snapshot: @escaping @Sendable () -> JobSnapshot) {
-        self.snapshot.withLock { $0 = snapshot }
+        self.job.withLock { $0.snapshot = snapshot }
     }
 
     func jobEnded(_ summary: JobSummary) {
-        self.snapshot.withLock { $0 = nil }
+        self.job.withLock { $0.snapshot = nil }
         if let status = summary.stream?.status {
             if let problem = status.retractionProblem { self.log(.warning, problem) }
             if let count = status.lateRecords, count > 0 {

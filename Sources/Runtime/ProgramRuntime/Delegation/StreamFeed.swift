@@ -15,8 +15,8 @@ final class StreamFeed: Sendable {
     private let requests = Mutex<[StreamRequest]>([])
     private let wakeup = Wakeup()
 
-    /// A callback that reports the end of a stream.
-    let send = Mutex<(@Sendable (ProgramEvent) -> Void)?>(nil)
+    /// The link on which the end of a stream is reported.
+    let link = Mutex<ProgramLink?>(nil)
 
     private static let pollMilliseconds: Int64 = 100
 
@@ -53,7 +53,7 @@ final class StreamFeed: Sendable {
                 report.jobEnded(job.wait())
                 running[number] = nil
                 let detail = report.text(failure: nil, limit: JobCatalog.detailBytesLimit)
-                self.send.withLock { $0 }?(.streamEnded(number, detail: detail))
+                self.link.withLock { $0 }?.send(.streamEnded(number, detail: detail))
             }
             self.wakeup.wait(milliseconds: Self.pollMilliseconds)
         }

@@ -106,8 +106,8 @@ package final class ProgramSession: Sendable {
             end: self.onEnd
         )
         self.link.withLock { $0 = link }
-        self.requested.send.withLock { $0 = { link.send($0) } }
-        self.feed.send.withLock { $0 = { link.send($0) } }
+        self.requested.connect { link.send($0) }
+        self.feed.link.withLock { $0 = link }
         link.connect()
         let description = self.awaitDescription()
         let isView = self.state.withLock { $0.isView }

@@ -10,13 +10,13 @@ final class RequestedWorkers: WorkerLauncher {
     private struct State {
         var lastNumber: UInt64 = 0
         var onEnd: [UInt64: @Sendable (ProcessEnd) -> Void] = [:]
+        var send: @Sendable (ProgramEvent) -> Void = { _ in }
     }
 
-    /// A function that sends an event to the manager.
-    ///
-    /// It must be set before any worker is launched.
-    let send = Mutex<@Sendable (ProgramEvent) -> Void>({ _ in })
     private let state = Mutex(State())
+
+    /// Sets the function that sends an event to the manager, which must precede the launch of any worker.
+    func connect(_ send: @escaping @Sendable (ProgramEvent) -> Void) { self.state.withLock { $0.send = send } }
 
     func launch(
         _ worker: WorkerID,
@@ -40,7 +40,7 @@ final class RequestedWorkers: WorkerLauncher {
             return state.lastNumber
         }
         let address = WorkerAddress(place: 0, host: manager.host, port: manager.port)
-        let send = self.send.withLock { $0 }
+        let send = self.state.withLock { $0.send }
         send(.request(number, worker, address, manager.token))
         return RequestedWorker {
             // Drop the exit callback, because it may be the last reference that keeps a stream's sinks open.

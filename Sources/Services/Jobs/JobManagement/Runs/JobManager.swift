@@ -30,6 +30,7 @@ package final class JobManager: NodeService {
 
         /// The jobs whose on-disk state the nodes were last instructed to retain.
         var kept: KeptState?
+        var observer: (@Sendable () -> Void)?
     }
 
     private struct KeptState: Hashable {
@@ -48,7 +49,6 @@ package final class JobManager: NodeService {
     private let histories = MetricHistories()
     private let state = Mutex(State())
     private let wakeup = Wakeup()
-    private let observer = Mutex<(@Sendable () -> Void)?>(nil)
     private let clock = SystemMonotonicClock()
     private let thread = Mutex<PinnedThreads?>(nil)
 
@@ -135,7 +135,7 @@ package final class JobManager: NodeService {
     // MARK: Materialized views
 
     /// Calls `changed` on the event loop whenever the catalog or its leader changes.
-    package func observe(_ changed: @escaping @Sendable () -> Void) { self.observer.withLock { $0 = changed } }
+    package func observe(_ changed: @escaping @Sendable () -> Void) { self.state.withLock { $0.observer = changed } }
 
     /// The catalog if this node is its leader.
     package var ledCatalog: JobCatalog? { self.state.withLock { $0.scheduler.ledCatalog } }
@@ -335,12 +335,12 @@ package final class JobManager: NodeService {
         self.state.withLock { $0.scheduler.follow(catalog, ownership) }
         self.openJobsChanged(Set(catalog.jobs.lazy.filter { !$0.state.isTerminal }.map(\.id)))
         self.wakeup.signal()
-        self.observer.withLock { $0 }?()
+        self.state.withLock { $0.observer }?()
     }
 
     package func lostLeader(of group: String) {
         self.state.withLock { $0.scheduler.loseLeader() }
-        self.observer.withLock { $0 }?()
+        self.state.withLock { $0.observer }?()
         self.wakeup.signal()
     }
 

@@ -58,7 +58,12 @@ package struct QueryOptions: Sendable {
 
 /// A cancellation token for running statements, which any thread may trigger at any time.
 package final class QueryCancellation: Sendable {
-    private let state = Mutex<(isCancelled: Bool, cancelJob: (@Sendable () -> Void)?)>((false, nil))
+    private struct State {
+        var isCancelled: Bool = false
+        var cancelJob: (@Sendable () -> Void)?
+    }
+
+    private let state = Mutex(State())
     private let isWanted: @Sendable () -> Bool
 
     /// Creates a token that has not been cancelled.
