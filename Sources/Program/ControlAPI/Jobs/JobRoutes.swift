@@ -73,8 +73,12 @@ struct JobRoutes {
         }
         router.get("/v1/jobs") { _, context in try await self.list(context) }
         router.get("/v1/jobs/:id") { request, context in
-            let job = try await self.job(try Self.id(context), waiting: Self.wait(request))
+            var job = try await self.job(try Self.id(context), waiting: Self.wait(request))
             let progress = !job.state.isTerminal ? await self.jobs.progress(of: job) : nil
+            // The reason for a restart may have been logged after the first read.
+            if progress?.startup != nil, let newer = try? await self.job(job.id, waiting: 0), !newer.state.isTerminal {
+                job = newer
+            }
             let ofView = try await self.viewWarnings(of: [job])[job.id] ?? []
             return Self.response(try Self.text(job, progress, starting: progress?.startup, ofView: ofView))
         }

@@ -92,11 +92,17 @@ package struct CatalogClient {
 
     /// Records the reason for a restart in the log.
     ///
-    /// The call does not wait, because the reason is only informational.
-    func note(_ cause: JobRestart.Cause, because reason: String, on node: ReplicaID, _ epoch: UInt64) {
+    /// The call does not wait, because the reason is only informational. `done` is called when the write has ended.
+    func note(
+        _ cause: JobRestart.Cause,
+        because reason: String,
+        on node: ReplicaID,
+        _ epoch: UInt64,
+        done: @escaping @Sendable () -> Void = {}
+    ) {
         let restart = JobRestart(cause, because: reason, on: node, at: SystemWallClock().millisecondsSince1970)
         let command = JobCommand.restart(self.job, epoch: epoch, restart)
-        self.node.post { node in node.call(.command(command.encoded), group: JobCatalog.group) { _ in } }
+        self.node.post { node in node.call(.command(command.encoded), group: JobCatalog.group) { _ in done() } }
     }
 
     /// Returns the job's current catalog entry, or nil if no leader could be reached.

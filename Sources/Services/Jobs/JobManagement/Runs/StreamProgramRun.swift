@@ -20,6 +20,9 @@ final class StreamProgramRun: ManagedRun {
         var isAbandoned = false
         var epoch: UInt64?
         var situation = "is starting"
+
+        /// The reason for a restart that the job's catalog entry does not have yet.
+        var unloggedReason: String?
         var workerCount: Int?
         var refreshToken: Int64 = 0
         var reports = StreamReports()
@@ -109,7 +112,8 @@ final class StreamProgramRun: ManagedRun {
 
     var progress: JobProgressReport? {
         let name = self.job.checkpoints.first?.stream ?? String(self.program.programName)
-        let (situation, reports) = self.state.withLock { ($0.situation, $0.reports) }
+        let (place, reason, reports) = self.state.withLock { ($0.situation, $0.unloggedReason, $0.reports) }
+        let situation: String = reason.map { "\(place), because \($0)" } ?? place
         let isExpectingStreams = !reports.hasReported && self.delegated?.expectedNames?.isEmpty != true
         let now = SystemWallClock().millisecondsSince1970
         let streams = reports.hasReported || isExpectingStreams ? reports.statuses(placeholder: name, now: now) : []
@@ -294,12 +298,17 @@ final class StreamProgramRun: ManagedRun {
 
     /// Records the reason for a restart in this node's log and in the job catalog.
     private func recordRestart(_ restart: StreamSupervisor.Restart, _ epoch: UInt64) {
-        self.state.withLock { $0.reports.noteRestart(isFailure: restart.isFailure) }
         let failure = restart.detail.flatMap { ProgramResult(json: $0)?.failure }.map { ": \($0)" } ?? ""
         let reason = restart.reason + failure
+        self.state.withLock { state in
+            state.unloggedReason = reason
+            state.reports.noteRestart(isFailure: restart.isFailure)
+        }
         self.node.note("job-\(self.id) is restarting from its checkpoints: \(reason)")
         let node = restart.node ?? self.workers.id
-        self.catalog.note(restart.isFailure ? .failure : .move, because: reason, on: node, epoch)
+        self.catalog.note(restart.isFailure ? .failure : .move, because: reason, on: node, epoch) {
+            self.state.withLock { $0.unloggedReason = nil }
+        }
     }
 
     private func end(_ ending: RunEnding, _ runState: inout RunState) {
