@@ -45,10 +45,15 @@ class DamagedCopies(harness.WithDirectory):
             sql.run(table.declaration("b") + "CREATE MATERIALIZED VIEW m AS SELECT k, sum(v) AS v FROM b GROUP BY k")
             (worker,) = nodes.workers_of([node])
             os.kill(worker, signal.SIGSTOP)
-            blob = max(node.directory.glob("streams/*/*/blobs/*.blob"), key=lambda path: path.stat().st_size)
-            content = blob.read_bytes()
-            blob.write_bytes(content[:5_000] + bytes([content[5_000] ^ 1]) + content[5_001:])
+            for blob in node.directory.glob("streams/*/*/blobs/*.blob"):
+                if len(content := blob.read_bytes()) > 10_000:
+                    blob.write_bytes(content[:5_000] + bytes([content[5_000] ^ 1]) + content[5_001:])
             os.kill(worker, signal.SIGKILL)
 
-            nodes.wait_until(lambda: f"{blob.name}': it is damaged" in (sql.value("SELECT error FROM weir.views") or ""),
+            nodes.wait_until(lambda: ".blob': it is damaged" in (sql.value("SELECT error FROM weir.views") or ""),
                              "the view reports the damage")
+        node.kill()
+        node.start()
+
+        with pgwire.Connection(node.sql_port) as sql:
+            self.assertRegex(str(sql.error("TABLE m")), "it is damaged|checksum")

@@ -232,7 +232,15 @@ final class ViewFollower: Sendable {
             try view.blobs.load(checkpoint, fields, after: view.served?.snapshots.first, in: self.space) {
                 file,
                 range in
-                try JobsLink.readBlob(file, of: committed, range, on: disk)
+                do { return try JobsLink.readBlob(file, of: committed, range, on: disk) } catch {
+                    guard (error as? EnvironmentError)?.reason == .notFound,
+                        let blob = checkpoint.manifest.blobs.first(where: { $0.file == file })
+                    else { throw error }
+                    // The store knows whether the blob has been set aside as damaged.
+                    let store = DiskCheckpointStore(disk: disk, directory: JobsLink.directory(of: committed))
+                    _ = try store.reader(of: blob, in: checkpoint.manifest)
+                    throw error
+                }
             }
         }
         let table = ViewTable(object.name, fields, snapshot) { [gate = view.gate, id = generation.id] in
