@@ -193,6 +193,8 @@ extension QuerySession {
     ) throws(QueryError) -> Value {
         let run = StatementRun(StatementRequest(self, text: text, results: .columns, cancellation: cancellation))
         do { return try run.cancellably { () throws(QueryError) in try body(run) } } catch {
+            // An interrupted function reports its row as invalid.
+            if error.cause == .query, cancellation.isCancelled { throw .cancelled }
             throw text.masked(self.advising(error))
         }
     }
