@@ -19,7 +19,9 @@ import Testing
         try stream.restart(seed % 2 == 0 ? .keepingPieces : .lazily)
         try stream.finishSweep()
 
-        #expect(stream.largestShare < 0.2 && stream.largestPieceCount < 64, "seed \(seed)")
+        #expect(stream.largestShare < 0.2, "seed \(seed)")
+        // A sweep can keep one pending piece for each of the 64 partitions, besides the listed pieces.
+        #expect(stream.largestPieceCount < 64 + 32, "seed \(seed)")
         #expect(try stream.restoresModel(parallelism: 3), "seed \(seed)")
     }
 
