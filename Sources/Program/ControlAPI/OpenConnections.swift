@@ -99,7 +99,7 @@ struct ServedChannel<Base: ServerChildChannel>: ServerChildChannel {
 /// A connection that is served exactly once: by the server, or on deinitialisation if the server never served it.
 final class AcceptedConnection: ServerChildChannelValue {
     let channel: any Channel
-    private let service: Mutex<(@Sendable () async -> Void)?>  // tidy:allow: it is taken once
+    private let service: Mutex<(@Sendable () async -> Void)?>  // tidy:allow it is taken once
 
     init(_ channel: any Channel, service: @escaping @Sendable () async -> Void) {
         self.channel = channel

@@ -73,14 +73,7 @@ struct JobRoutes {
         }
         router.get("/v1/jobs") { _, context in try await self.list(context) }
         router.get("/v1/jobs/:id") { request, context in
-            var job = try await self.job(try Self.id(context), waiting: Self.wait(request))
-            let progress = !job.state.isTerminal ? await self.jobs.progress(of: job) : nil
-            // The reason for a restart may have been logged after the first read.
-            if progress?.startup != nil, let newer = try? await self.job(job.id, waiting: 0), !newer.state.isTerminal {
-                job = newer
-            }
-            let ofView = try await self.viewWarnings(of: [job])[job.id] ?? []
-            return Self.response(try Self.text(job, progress, starting: progress?.startup, ofView: ofView))
+            try await self.show(try Self.id(context), waiting: Self.wait(request))
         }
         router.post("/v1/jobs/:id/rescale") { request, context in
             try await self.recorder.traced(request, "POST /v1/jobs/:id/rescale") {
@@ -386,6 +379,15 @@ struct JobRoutes {
             )
         }
         return job.id
+    }
+
+    private func show(_ id: UInt64, waiting milliseconds: Int64) async throws -> Response {
+        var job = try await self.job(id, waiting: milliseconds)
+        let progress = !job.state.isTerminal ? await self.jobs.progress(of: job) : nil
+        // The reason for a restart may have been logged after the first read.
+        if progress?.startup != nil, let newer = try? await self.job(id), !newer.state.isTerminal { job = newer }
+        let ofView = try await self.viewWarnings(of: [job])[job.id] ?? []
+        return Self.response(try Self.text(job, progress, starting: progress?.startup, ofView: ofView))
     }
 
     /// Returns the job with the given ID, after waiting up to `milliseconds` for it to end.

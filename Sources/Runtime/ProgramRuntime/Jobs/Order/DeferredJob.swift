@@ -53,7 +53,7 @@ final class DeferredJob: JobDriver {
     /// A function that creates the job.
     ///
     /// It is released after use, because it refers to the program that owns this job.
-    private let make: Mutex<(@Sendable () throws(EvaluationError) -> any JobDriver)?>  // tidy:allow: taken once
+    private let make: Mutex<(@Sendable () throws(EvaluationError) -> any JobDriver)?>  // tidy:allow taken once
     private let state = Mutex(State())
 
     init(
