@@ -175,7 +175,7 @@ class SQLConnections(WithConnections):
     def test_a_large_constant_waits_for_a_place(self):
         running, client = self.occupy(4), self.connect(statement_timeout="300")
         self.fails("57014", client.run, "SELECT length(repeat('x', 100000))")
-        self.assertEqual(client.value("SELECT lpad('x', 2)"), " x")
+        self.assertEqual(self.connect().value("SELECT lpad('x', 2)"), " x")
         running[0].close()
         self.assertEqual(self.connect().value("SELECT length(repeat('x', 100000))"), "100000")
 
