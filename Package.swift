@@ -713,7 +713,7 @@ let testTargets: [Target] = [
         "StorageTests",
         [
             "CoreTypes", "ConnectorKit", "Engine", "EngineTestKit", "Environment", "JobPlan", "Platform", "Storage",
-            "WireFormat", "SeedKit",
+            "WireFormat", "SeedKit", "JobsCore",
         ]
     ),
     tests(

@@ -148,7 +148,7 @@ private struct SupervisedWorld {
             self.worker?.waits = false
         case .endWorker: self.loseWorker(isNodeLost: false)
         case .note, .restart: break
-        case .stop, .end, .giveUp, .abandon: self.problem = "unexpected effect \(effect)"
+        case .stop, .end, .giveUp, .abandon, .share: self.problem = "unexpected effect \(effect)"
         }
     }
 

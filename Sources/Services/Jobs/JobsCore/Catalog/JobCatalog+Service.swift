@@ -8,6 +8,8 @@ extension JobCatalog {
     package static let sqlVersion = 3
     /// The version of the jobs service that introduced streaming SQL.
     package static let streamingSQLVersion = 4
+    /// The version of the jobs service that reads checkpoints with shares and with splits in pieces.
+    package static let sharesVersion = 7
 }
 
 extension JobSubmission {
@@ -30,7 +32,7 @@ extension JobSubmission {
 extension ServiceKind {
     package static let jobs = ServiceKind(
         name: "jobs",
-        version: JobCatalog.settledSplitsVersion,
+        version: JobCatalog.sharesVersion,
         machine: JobCatalog.self,
         ownGroup: JobCatalog.group
     )

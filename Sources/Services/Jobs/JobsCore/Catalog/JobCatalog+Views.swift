@@ -101,9 +101,6 @@ extension JobCatalog {
     /// The version of the jobs service that introduced materialized views and the SQL catalog.
     package static let viewsVersion = 5
 
-    /// The version from which nodes read checkpoints that store splits in pieces.
-    package static let settledSplitsVersion = 6
-
     /// The number of released jobs of views that are retained, so that refreshes do not displace other jobs.
     static let releasedViewsLimit = 32
 

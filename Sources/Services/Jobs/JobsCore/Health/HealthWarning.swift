@@ -21,6 +21,8 @@ package struct HealthWarning: Hashable, Sendable, Codable {
         /// A sink may no longer have rows that the stream has committed, which the sink itself records.
         case lostOutput = "lost-output"
         case watermark, slow
+        /// The newest checkpoint has fewer copies than usual.
+        case replication
         /// The warning comes from the job's log, or has a kind that this version does not know.
         case other
 
@@ -59,7 +61,7 @@ package struct HealthWarning: Hashable, Sendable, Codable {
         case .failed, .restarting, .starting, .source, .sink, .retrying, .checkpoint, .stalled, .stale: .stale
         case .lateRecords, .rejectedRecords, .mismatch, .input, .missedChange, .changedDefinitions: .wrong
         case .output, .lostOutput: .wrong
-        case .restarted, .watermark, .slow, .other: nil
+        case .restarted, .watermark, .slow, .replication, .other: nil
         }
     }
 

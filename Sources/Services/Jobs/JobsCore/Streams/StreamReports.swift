@@ -35,8 +35,23 @@ package struct StreamReports: Sendable {
         self.cause = isFailure ? nil : self.cause.map { ($0.text, false) }
     }
 
+    /// The warning of each stream whose newest checkpoint has too few copies.
+    package var shortages: [String: HealthWarning] = [:]
+
     /// Returns the ``StreamStatus`` of each stream, as text, or a placeholder if an outage has preceded all streams.
     package func statuses(placeholder name: String = "", now: Int64) -> [String] {
+        let texts = self.reported(placeholder: name, now: now)
+        guard !self.shortages.isEmpty else { return texts }
+        return texts.map { text in
+            guard var status = StreamStatus(parsing: text), let warning = self.shortages[status.job] else {
+                return text
+            }
+            status.warnings.append(warning)
+            return status.text
+        }
+    }
+
+    private func reported(placeholder name: String, now: Int64) -> [String] {
         if self.texts.isEmpty, self.hasOutage {
             var status = StreamStatus()
             status.job = name

@@ -3,7 +3,7 @@ package import CoreTypes
 /// A pure state machine that keeps a streaming program running on one node of a cluster and replicates its state to
 /// other nodes.
 ///
-/// One worker process runs the whole program. Each checkpoint that it writes is replicated and then committed in the
+/// One worker process runs the program, and may ask for more. Each checkpoint that it writes is replicated and then committed in the
 /// log. The worker performs irreversible actions only after that commit. A lost worker restarts on the same node, which
 /// has all of its state. If the worker is lost again, or if its node is lost, the program moves to another node that
 /// has a replica. Workers are numbered by incarnation, and reports about earlier incarnations are ignored.
@@ -58,6 +58,7 @@ package struct StreamSupervisor: Sendable {
 
     package enum Effect: Hashable, Sendable {
         case copy(CopyCommand)
+        case share(ShareCommand)
         /// Start a worker.
         case launch(incarnation: Int, node: ReplicaID)
         /// Propose the checkpoint to the log.
@@ -88,12 +89,6 @@ package struct StreamSupervisor: Sendable {
         case ended
     }
 
-    private struct Publication {
-        var checkpoint: StreamCheckpoint
-        var commands: [UInt64: ReplicaID] = [:]
-        let startedAt: Int64
-    }
-
     private let configuration: Configuration
 
     /// The seed that breaks ties between equally suitable nodes.
@@ -107,16 +102,11 @@ package struct StreamSupervisor: Sendable {
     private var placedAt: Int64 = 0
     private var phase = Phase.pausing(until: 0)
     private var now: Int64 = 0
-    private var nodes: [ReplicaID] = []
     private var lacking: Set<ReplicaID> = []
-
-    /// The newest checkpoints in the log, by stream.
-    private var committed: [String: StreamCheckpoint]
-    private var publications: [String: Publication] = [:]
+    private var replicator: CheckpointReplicator
 
     /// The number of in-flight checkpoint proposals, whose outcomes must be known before a worker starts.
     private var loggingCount = 0
-    private var lastCommandNumber: UInt64 = 0
     private var incarnation = 0
     private var failureCount = 0
 
@@ -130,9 +120,6 @@ package struct StreamSupervisor: Sendable {
     /// Whether the previous node may be reused, because it is still up and has lost only one worker recently.
     private var isLastNodeFit = false
     private var returnedAt: Int64?
-
-    /// The nodes to which the last checkpoint copy failed, which are now chosen last as replicas.
-    private var unfitNodes: Set<ReplicaID> = []
 
     /// The program's report of its last failure, or nil if its worker was lost without one.
     private var failureDetail: String?
@@ -153,8 +140,16 @@ package struct StreamSupervisor: Sendable {
         self.seed = job
         self.isNew = isNew
         self.configuration = configuration
-        self.committed = Dictionary(checkpoints.map { ($0.stream, $0) }) { $1 }
+        self.replicator = CheckpointReplicator(checkpoints, configuration)
     }
+
+    private var nodes: [ReplicaID] { self.replicator.nodes }
+
+    /// The newest checkpoints in the log, by stream.
+    package var committed: [String: StreamCheckpoint] { self.replicator.committed }
+
+    /// The warning of each stream whose newest checkpoint has too few copies.
+    package var shortages: [String: HealthWarning] { self.replicator.shortages }
 
     /// A human-readable phrase that states where the program is running or why it is not.
     package var situation: String {
@@ -163,7 +158,7 @@ package struct StreamSupervisor: Sendable {
         case .preparing(let node, _): "is starting on node \(node)"
         case .pausing where self.places.isEmpty:
             self.lacking.isEmpty ? "is waiting for a node" : "is waiting for a node with the required labels"
-        case .pausing: self.missing.map { Self.text(ofMissing: $0) } ?? "is restarting"
+        case .pausing: self.missing.map(self.text(ofMissing:)) ?? "is restarting"
         case .ended: "has ended"
         }
     }
@@ -175,10 +170,12 @@ package struct StreamSupervisor: Sendable {
             self.now = now
             return self.checkTimes() + self.placeIfDue()
         case .present(let nodes, let lacking):
-            self.nodes = nodes
             self.lacking = lacking
-            return self.dropCopies(where: { !nodes.contains($0) }, "the node is down") + self.leaveLackingPlace()
-                + self.placeIfDue()
+            var effects = self.follow(self.replicator.present(nodes))
+            if case .preparing(let node, let order) = self.phase, !nodes.contains(node) {
+                effects += self.copied(order, "the node is down", isNodeLost: true)
+            }
+            return effects + self.leaveLackingPlace() + self.placeIfDue()
         case .heard(let incarnation):
             guard incarnation == self.incarnation else { return [] }
             self.lastMessageAt = self.now
@@ -223,7 +220,8 @@ package struct StreamSupervisor: Sendable {
         if state == .failed, !self.isFirstStart, self.stoppingSince == nil {
             guard case .running = self.phase else { return [] }
             if self.hasOutage {
-                (self.publications, self.phase) = ([:], .pausing(until: self.now + self.configuration.outagePause))
+                self.replicator.abandon()
+                self.phase = .pausing(until: self.now + self.configuration.outagePause)
                 return [.note("is waiting for an external system, and then restarts from its checkpoints")]
             }
             // The cause may be specific to the node or temporary, such as a disk error or a lock that an earlier run
@@ -241,7 +239,9 @@ package struct StreamSupervisor: Sendable {
         guard case .pausing(let end) = self.phase, self.now >= end, self.loggingCount == 0,
             let node = self.choosePlace()
         else { return [] }
-        let order = self.order(for: node, self.committed.values.sorted { $0.stream < $1.stream }, isForWorker: true)
+        let checkpoints = self.committed.values.sorted { $0.stream < $1.stream }
+        var order = CopyCommand(number: self.replicator.takeNumber(), node: node, checkpoints: checkpoints)
+        order.isForWorker = true
         self.phase = .preparing(node, order: order.number)
         return [.copy(order)]
     }
@@ -286,7 +286,7 @@ package struct StreamSupervisor: Sendable {
 
     /// Moves the program to a node with more free slots right after a checkpoint, when the least work is lost.
     private mutating func moveIfWorthwhile() -> [Effect] {
-        guard case .running(let node) = self.phase, self.stoppingSince == nil, self.publications.isEmpty,
+        guard case .running(let node) = self.phase, self.stoppingSince == nil, self.replicator.isIdle,
             self.now - self.placedAt >= self.configuration.stayInterval
         else { return [] }
         let others = self.places.filter { other in
@@ -297,92 +297,45 @@ package struct StreamSupervisor: Sendable {
             + self.lose("another node has more free slots", isNodeLost: true)
     }
 
-    /// A checkpoint whose replicas are all on nodes that are down, if there is one.
+    /// A checkpoint with a part whose replicas are all on nodes that are down, if there is one.
     package var missing: StreamCheckpoint? {
-        self.committed.values.sorted { $0.stream < $1.stream }.first { checkpoint in
-            !checkpoint.holders.contains { self.nodes.contains($0) }
-        }
+        self.committed.values.sorted { $0.stream < $1.stream }.first { self.absentHolders(of: $0) != nil }
     }
 
-    private static func text(ofMissing checkpoint: StreamCheckpoint) -> String {
-        let holders = checkpoint.holders.map(\.description).joined(separator: ", ")
+    private func absentHolders(of checkpoint: StreamCheckpoint) -> [ReplicaID]? {
+        checkpoint.holderSets.first { !$0.contains(where: self.nodes.contains) }
+    }
+
+    private func text(ofMissing checkpoint: StreamCheckpoint) -> String {
+        let holders = (self.absentHolders(of: checkpoint) ?? []).map(\.description).joined(separator: ", ")
         return
             "is waiting for one of the nodes \(holders), which have checkpoint \(checkpoint.number) of "
             + "\(checkpoint.stream)"
-    }
-
-    private mutating func order(
-        for node: ReplicaID,
-        _ checkpoints: [StreamCheckpoint],
-        isForWorker: Bool = false
-    ) -> CopyCommand {
-        self.lastCommandNumber += 1
-        var order = CopyCommand(number: self.lastCommandNumber, node: node, checkpoints: checkpoints)
-        order.isForWorker = isForWorker
-        return order
     }
 
     // MARK: Checkpoints
 
     private mutating func publish(_ checkpoint: StreamCheckpoint, _ incarnation: Int) -> [Effect] {
         guard incarnation == self.incarnation, case .running(let node) = self.phase else { return [] }
-        var checkpoint = checkpoint
-        checkpoint.holders = [node]
-        var publication = Publication(checkpoint: checkpoint, startedAt: self.now)
-        var effects: [Effect] = []
-        for peer in self.peers(of: node, for: checkpoint.stream) {
-            var order = self.order(for: peer, [checkpoint])
-            if let last = self.committed[checkpoint.stream] { order.spared = [last] }
-            publication.commands[order.number] = peer
-            effects.append(.copy(order))
-        }
-        self.publications[checkpoint.stream] = publication
-        return effects + self.logIfCopied(checkpoint.stream)
-    }
-
-    /// Returns the nodes to copy a checkpoint to, preferring those that already have most of its data.
-    private func peers(of node: ReplicaID, for stream: String) -> [ReplicaID] {
-        let known = self.committed[stream]?.holders ?? []
-        let others = self.nodes.filter { $0 > node } + self.nodes.filter { $0 < node }
-        let inOrder = others.filter(known.contains) + others.filter { !known.contains($0) }
-        let isFit = { (node: ReplicaID) in !self.unfitNodes.contains(node) }
-        return Array((inOrder.filter(isFit) + inOrder.filter { !isFit($0) }).prefix(self.configuration.copyCount))
+        return self.follow(self.replicator.publish(checkpoint, on: node, now: self.now))
     }
 
     private mutating func copied(_ order: UInt64, _ problem: String?, isNodeLost: Bool = false) -> [Effect] {
-        if case .preparing(let node, order) = self.phase {
-            guard let problem else { return self.launch(on: node) }
-            self.lastNode = node
-            self.isLastNodeFit = false
-            return self.pause(isFailure: !isNodeLost, because: "node \(node) cannot start the program: \(problem)")
+        guard case .preparing(let node, order) = self.phase else {
+            return self.follow(self.replicator.copied(order, problem))
         }
-        guard let stream = self.publications.first(where: { $0.value.commands[order] != nil })?.key,
-            let node = self.publications[stream]?.commands.removeValue(forKey: order)
-        else { return [] }
-        var effects: [Effect] = []
-        if let problem {
-            effects.append(.note("could not copy a checkpoint of \(stream) to node \(node): \(problem)"))
-            self.unfitNodes.insert(node)
-        } else {
-            self.unfitNodes.remove(node)
-            self.publications[stream]?.checkpoint.holders.append(node)
-        }
-        return effects + self.logIfCopied(stream)
+        guard let problem else { return self.launch(on: node) }
+        self.lastNode = node
+        self.isLastNodeFit = false
+        return self.pause(isFailure: !isNodeLost, because: "node \(node) cannot start the program: \(problem)")
     }
 
-    private mutating func dropCopies(where isGone: (ReplicaID) -> Bool, _ reason: String) -> [Effect] {
-        let commands = self.publications.values.flatMap(\.commands).filter { isGone($0.value) }.map(\.key).sorted()
-        var effects = commands.flatMap { self.copied($0, reason) }
-        if case .preparing(let node, let order) = self.phase, isGone(node) {
-            effects += self.copied(order, reason, isNodeLost: true)
-        }
-        return effects
-    }
-
-    private mutating func logIfCopied(_ stream: String) -> [Effect] {
-        guard let publication = self.publications[stream], publication.commands.isEmpty else { return [] }
-        self.loggingCount += 1
-        return [.log(publication.checkpoint)]
+    private mutating func follow(_ outcome: CheckpointReplicator.Outcome) -> [Effect] {
+        self.loggingCount += outcome.effects.count { if case .log = $0 { true } else { false } }
+        guard let (reason, node) = outcome.loss else { return outcome.effects }
+        self.isLastNodeFit = true
+        return outcome.effects + [.endWorker(incarnation: self.incarnation)]
+            + self.lose(reason, isNodeLost: !self.nodes.contains(node))
     }
 
     private mutating func logged(_ checkpoint: StreamCheckpoint, _ isCommitted: Bool) -> [Effect] {
@@ -392,7 +345,7 @@ package struct StreamSupervisor: Sendable {
             self.phase = .ended
             return [.endWorker(incarnation: self.incarnation), .abandon]
         }
-        self.committed[checkpoint.stream] = checkpoint
+        let (isAwaited, removals) = self.replicator.commit(checkpoint)
         let position = self.positions[checkpoint.stream]
         self.positions[checkpoint.stream]?.committed = position?.published
         if position == nil || position?.committed != position?.published
@@ -401,8 +354,8 @@ package struct StreamSupervisor: Sendable {
             (self.failureCount, self.failureDetail) = (0, nil)
         }
         // If the worker has been lost, there is no need to reply.
-        guard self.publications.removeValue(forKey: checkpoint.stream) != nil else { return self.placeIfDue() }
-        return [.reply(checkpoint, isStored: true)] + self.moveIfWorthwhile()
+        guard isAwaited else { return removals + self.placeIfDue() }
+        return [.reply(checkpoint, isStored: true)] + removals + self.moveIfWorthwhile()
     }
 
     // MARK: Workers
@@ -419,7 +372,7 @@ package struct StreamSupervisor: Sendable {
     }
 
     private mutating func lose(_ reason: String, _ detail: String? = nil, isNodeLost: Bool) -> [Effect] {
-        self.publications = [:]
+        self.replicator.abandon()
         return self.pause(isFailure: !isNodeLost, because: reason, detail)
     }
 
@@ -458,20 +411,11 @@ package struct StreamSupervisor: Sendable {
             return [.endWorker(incarnation: self.incarnation), .end(.cancelled, detail: "")]
         }
         let limit = self.hasConnected ? self.configuration.silenceTimeout : self.configuration.startTimeout
-        guard self.now - self.lastMessageAt >= limit else { return self.abandonLateCopies() }
+        guard self.now - self.lastMessageAt >= limit else {
+            return self.follow(self.replicator.abandonLateCopies(now: self.now))
+        }
         return [.endWorker(incarnation: self.incarnation)]
             + self.lose("its worker did not respond for \(limit / 1_000) s", isNodeLost: false)
-    }
-
-    /// Stops waiting for checkpoint copies that have timed out.
-    ///
-    /// The data that they transfer still speeds up the next checkpoint.
-    private mutating func abandonLateCopies() -> [Effect] {
-        let late = self.publications.filter {
-            !$0.value.commands.isEmpty && self.now - $0.value.startedAt >= self.configuration.copyTimeout
-        }
-        let commands = late.values.flatMap(\.commands.keys).sorted()
-        return commands.flatMap { self.copied($0, "the copy timed out") }
     }
 
     private mutating func requestStop() -> [Effect] {

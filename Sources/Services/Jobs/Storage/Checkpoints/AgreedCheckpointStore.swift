@@ -39,7 +39,7 @@ package struct AgreedCheckpointStore: CheckpointStore {
         let stored = try self.base.storedManifest(number)
         do { return try self.expanded(stored) } catch {
             // The run fails before its verification, which would set the corrupt blobs aside.
-            for blob in stored.blobs { try? self.check(blob, in: stored) }
+            for blob in stored.commonBlobs { try? self.check(blob, in: stored) }
             throw error
         }
     }

@@ -16,7 +16,7 @@ package import Environment
 /// | 4, 4, 4 | 0, 0, 0: end marker                                                    |
 /// |     8 | total length of the content, LE                                          |
 enum CheckpointBlob {
-    fileprivate static let magic = Array("WEIRBLB2".utf8)
+    static let magic = Array("WEIRBLB2".utf8)
 
     /// The maximum content size of one frame.
     static let frameLimit = 1 << 20
@@ -48,6 +48,11 @@ enum CheckpointBlob {
         return unsafe frame.withUnsafeBytes { unsafe CRC32.checksum($0, after: former) }
     }
 
+    /// Returns the bytes that follow the last frame.
+    static func end(byteCount: Int64) -> [UInt8] {
+        Array(repeating: 0, count: Self.headerBytes) + Self.bytes(of: UInt64(byteCount))
+    }
+
     static func bytes<Number: FixedWidthInteger>(of number: Number) -> [UInt8] {
         (0..<MemoryLayout<Number>.size).map { UInt8(truncatingIfNeeded: number >> Number($0 * 8)) }
     }
@@ -77,6 +82,9 @@ package final class BlobWriter {
     private var unwritten: [UInt8] = []
     package private(set) var byteCount: Int64 = 0
 
+    /// The position in the file at which the next frame starts.
+    private(set) var offset: Int64 = 0
+
     package init(path: String, on disk: any Disk) throws(CheckpointError) {
         self.path = path
         do {
@@ -91,6 +99,7 @@ package final class BlobWriter {
     }
 
     private func write(_ bytes: [UInt8], isLast: Bool = false) throws(EnvironmentError) {
+        self.offset += Int64(bytes.count)
         if self.unwritten.isEmpty { self.unwritten = bytes } else { self.unwritten += bytes }
         guard isLast || self.unwritten.count >= CheckpointBlob.bufferBytes else { return }
         try self.file.append(self.unwritten)
@@ -119,10 +128,7 @@ package final class BlobWriter {
     /// Completes the blob, makes it durable, and returns its size on disk.
     package func finish() throws(CheckpointError) -> Int64 {
         do {
-            let end =
-                Array(repeating: 0, count: CheckpointBlob.headerBytes)
-                + CheckpointBlob.bytes(of: UInt64(self.byteCount))
-            try self.write(end, isLast: true)
+            try self.write(CheckpointBlob.end(byteCount: self.byteCount), isLast: true)
             try self.file.synchronize()
             return try self.file.size
         } catch {
@@ -133,7 +139,7 @@ package final class BlobWriter {
 
 /// A reader that reads a blob sequentially, one frame at a time.
 final class BlobFrames {
-    private let file: any DiskFile
+    let file: any DiskFile
     private let path: String
     private var offset: Int64 = 0
     private var codec: ZstdBlockDecompressor
@@ -155,6 +161,9 @@ final class BlobFrames {
             throw Self.failure(error, path)
         }
     }
+
+    /// Continues with the frame that starts at a position in the file.
+    func seek(to offset: Int64) { self.offset = offset }
 
     /// Returns the content of the next frame, or nil after the last frame.
     func next() throws(CheckpointError) -> [UInt8]? {

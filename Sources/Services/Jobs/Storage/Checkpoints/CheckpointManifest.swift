@@ -1,4 +1,5 @@
 package import CoreTypes
+package import JobsCore
 
 /// The list of a checkpoint's contents.
 ///
@@ -23,6 +24,9 @@ package struct CheckpointManifest: Hashable, Sendable {
         /// `storedByteCount` is its size on disk.
         package let byteCount: Int64
         package let storedByteCount: Int64
+
+        /// The index of the worker whose share has the file, or nil if the file is stored with the manifest.
+        package var share: Int?
 
         package init(
             owner: StateOwner,
@@ -119,6 +123,9 @@ package struct CheckpointManifest: Hashable, Sendable {
     package var pieces: [Piece] = []
     package var deliveries: [Delivery] = []
 
+    /// The shares that the workers have written, which the log records instead of ``text``.
+    package var shares: [CheckpointShare] = []
+
     package init(number: Int64, job: String, parallelism: Int, createdAt: Int64, watermark: Int64) {
         self.number = number
         self.job = job
@@ -134,6 +141,9 @@ package struct CheckpointManifest: Hashable, Sendable {
     ///
     /// The other blobs are shared with older checkpoints.
     package var ownBlobs: [Blob] { self.blobs.filter { $0.checkpoint == self.number } }
+
+    /// The blobs that are stored with the manifest, and not in the shares of workers.
+    package var commonBlobs: [Blob] { self.blobs.filter { $0.share == nil } }
 
     /// The maximum size of a manifest, in bytes.
     ///
@@ -178,6 +188,7 @@ extension CheckpointManifest {
             lines.append(
                 "blob \(Self.escaped(blob.owner.operatorID)) \(blob.owner.subtask) \(blob.checkpoint)"
                     + " \(Self.escaped(blob.file)) \(blob.byteCount) \(blob.storedByteCount)"
+                    + (blob.share.map { " \($0)" } ?? "")
             )
         }
         for piece in self.pieces {
@@ -268,7 +279,7 @@ extension CheckpointManifest {
         case ("settled", 3):
             guard let count = numbers[1], count > 0, let sum = numbers[2] else { return false }
             self.settled = Settled(count: Int(count), positionSum: sum)
-        case ("blob", 7): return self.takeBlob(fields, numbers)
+        case ("blob", 7...8): return self.takeBlob(fields, numbers)
         case ("piece", 7): return self.takePiece(fields, numbers)
         case ("delivery", 4):
             guard let sink = Self.unescaped(fields[1]), let subtask = numbers[2], let token = Self.unescaped(fields[3])
@@ -311,9 +322,14 @@ extension CheckpointManifest {
             let file = Self.unescaped(fields[4]), let byteCount = numbers[5], let stored = numbers[6],
             checkpoint > 0, !file.contains("/"), byteCount >= 0, stored >= 0
         else { return false }
-        self.blobs.append(
-            Blob(owner: owner, checkpoint: checkpoint, file: file, byteCount: byteCount, storedByteCount: stored)
-        )
+        var blob = Blob(owner: owner, checkpoint: checkpoint, file: file, byteCount: byteCount, storedByteCount: stored)
+        if fields.count == 8 {
+            guard let share = numbers[7], (0..<Int64(StreamCheckpoint.sharesLimit)).contains(share) else {
+                return false
+            }
+            blob.share = Int(share)
+        }
+        self.blobs.append(blob)
         return true
     }
 

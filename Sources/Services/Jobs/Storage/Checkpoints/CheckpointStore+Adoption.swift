@@ -23,7 +23,7 @@ extension DiskCheckpointStore {
     package func hasBlobs(of number: Int64) -> Bool {
         guard let manifest = try? self.manifest(number, onlyBlobs: true) else { return false }
         let files = try? self.disk.list(self.blobDirectory(number, isSavepoint: manifest.isSavepoint))
-        return Set(manifest.blobs.map(\.file)).isSubset(of: files ?? [])
+        return Set(manifest.commonBlobs.map(\.file)).isSubset(of: files ?? [])
     }
 
     /// Removes all complete and incomplete checkpoints, except those that `kept` lists by number and digest.
@@ -46,9 +46,16 @@ extension DiskCheckpointStore {
     /// That includes shared blobs, output that may not have been delivered yet, and the delivery records. Blobs that
     /// are already present are not read again. If reading or writing fails, the method throws and the checkpoint does
     /// not exist in this store.
-    package func adopt(_ number: Int64, from source: DiskCheckpointStore) throws(CheckpointError) {
-        let manifest = try source.storedManifest(number)
+    ///
+    /// If `shares` gives the places of each worker's files, these are copied too, so that the copy is self-contained.
+    package func adopt(
+        _ number: Int64,
+        from source: DiskCheckpointStore,
+        gathering shares: ShareSources? = nil
+    ) throws(CheckpointError) {
+        var manifest = try source.storedManifest(number)
         try self.adoptBlobs(manifest, from: source)
+        if let shares { try self.gather(&manifest, of: source, from: shares) }
         do {
             for name in try source.disk.list(source.directory) {
                 if Self.isRecord(name) {
@@ -62,6 +69,40 @@ extension DiskCheckpointStore {
             throw .disk(error)
         }
         self.removeDeliveredOutput()
+    }
+
+    private func gather(
+        _ manifest: inout CheckpointManifest,
+        of source: DiskCheckpointStore,
+        from shares: ShareSources
+    ) throws(CheckpointError) {
+        for output in manifest.deliveries {
+            guard let name = DividedFileName(output.token),
+                try source.deliveredCheckpoint(of: output.sink) ?? 0 < manifest.number
+            else { continue }
+            let directory = "\(self.directory)/\(Self.outboxPrefix)\(output.sink)"
+            do { try self.disk.createDirectory(directory) } catch { throw .disk(error) }
+            let file = ShareFile(name: output.token, byteCount: name.byteCount)
+            try file.copy(from: shares(name.worker), to: "\(directory)/\(output.token)", on: self.disk)
+        }
+        let directory = self.blobDirectory(manifest.number, isSavepoint: manifest.isSavepoint)
+        var known = Set((try? self.disk.list(directory)) ?? [])
+        // The newest files come first, because they are the likeliest to be removed by the next checkpoint.
+        for (index, blob) in manifest.blobs.enumerated().sorted(by: { $0.1.checkpoint > $1.1.checkpoint }) {
+            guard let share = blob.share else { continue }
+            let name = String(blob.file.split(separator: "-").last ?? "")
+            if known.insert(name).inserted {
+                let file = ShareFile(name: blob.file, byteCount: blob.byteCount)
+                try file.copy(from: shares(share), to: "\(directory)/\(name)", on: self.disk)
+            }
+            manifest.blobs[index] = CheckpointManifest.Blob(
+                owner: blob.owner,
+                checkpoint: blob.checkpoint,
+                file: name,
+                byteCount: blob.byteCount,
+                storedByteCount: blob.storedByteCount
+            )
+        }
     }
 
     /// Removes pending output that no checkpoint in this store refers to.
@@ -94,7 +135,7 @@ extension DiskCheckpointStore {
             try self.disk.createDirectory(self.path(manifest.number))
             try self.disk.createDirectory(directory)
             var known = Set(try self.disk.list(directory))
-            for blob in manifest.blobs.sorted(by: { $0.file < $1.file }) where known.insert(blob.file).inserted {
+            for blob in manifest.commonBlobs.sorted(by: { $0.file < $1.file }) where known.insert(blob.file).inserted {
                 let (path, target) = ("\(origin)/\(blob.file)", "\(directory)/\(blob.file)")
                 let draft = try self.draft(of: path, for: target, from: source.disk)
                 // A damaged copy must not spread, because another node may have an intact one.

@@ -14,6 +14,7 @@ extension DiskCheckpointStore {
         to target: DiskCheckpointStore
     ) throws(CheckpointError) -> CheckpointManifest {
         let original = try self.manifest(number)
+        guard original.blobs.allSatisfy({ $0.share == nil }) else { throw Self.sharedState }
         var copy = original
         copy.isSavepoint = true
         let directory = target.path(number)

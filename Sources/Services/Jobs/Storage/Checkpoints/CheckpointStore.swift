@@ -25,20 +25,7 @@ package enum CheckpointError: Error, Hashable, Sendable, CustomStringConvertible
 ///
 /// Manifests and blobs are files. In a cluster, they are also copied to other nodes, and the log records the digest of
 /// the manifest.
-package protocol CheckpointStore: Sendable {
-    /// The directory that contains all files of the store.
-    var directory: String { get }
-
-    /// Durably writes a subtask's state for a checkpoint.
-    ///
-    /// The blob is unreferenced until a checkpoint is committed. A savepoint's blobs are never shared.
-    func writeBlob(
-        of owner: StateOwner,
-        checkpoint: Int64,
-        isSavepoint: Bool,
-        _ body: (StateBlobWriter) throws(CheckpointError) -> Void
-    ) throws(CheckpointError) -> CheckpointManifest.Blob
-
+package protocol CheckpointStore: BlobStore {
     /// Commits a checkpoint atomically and durably.
     ///
     /// A savepoint is self-contained, so it gets its own copies of the blobs that other checkpoints wrote.
@@ -49,14 +36,6 @@ package protocol CheckpointStore: Sendable {
 
     /// Returns a manifest with all of its splits.
     func manifest(_ number: Int64) throws(CheckpointError) -> CheckpointManifest
-
-    func reader(
-        of blob: CheckpointManifest.Blob,
-        in manifest: CheckpointManifest
-    ) throws(CheckpointError) -> StateBlobReader
-
-    /// Verifies the checksums of a blob, and throws if it is corrupt or missing.
-    func check(_ blob: CheckpointManifest.Blob, in manifest: CheckpointManifest) throws(CheckpointError)
 
     /// Durably records that a checkpoint's output for a sink has been delivered.
     func recordDelivery(of number: Int64, to sink: String) throws(CheckpointError)
@@ -86,38 +65,6 @@ package protocol CheckpointStore: Sendable {
     func removeLeftovers()
 }
 
-extension CheckpointStore {
-    /// Reads and decodes everything that a checkpoint refers to, and throws if anything is corrupt or missing.
-    package func verify(_ manifest: CheckpointManifest) throws(CheckpointError) {
-        for owner in manifest.owners {
-            var reader = CheckpointReader(of: owner, in: manifest, of: self)
-            while try reader.next() != nil {}
-        }
-    }
-
-    /// Appends the chunks of a piece in a shared blob to a piece of a new blob.
-    package func copy(
-        piece: Int,
-        of blob: CheckpointManifest.Blob,
-        to writer: StateBlobWriter,
-        as index: Int
-    ) throws(CheckpointError) {
-        let shared = CheckpointManifest(number: blob.checkpoint, job: "", parallelism: 1, createdAt: 0, watermark: 0)
-        var reader = try self.reader(of: blob, in: shared)
-        var isFound = false
-        while let next = try reader.next(), next.piece <= piece {
-            guard next.piece == piece else { continue }
-            isFound = true
-            try writer.append(next.chunk, ofPiece: index)
-        }
-        guard isFound else { throw .damaged(blob.file, "a section listed in the manifest is missing") }
-    }
-
-    package func check(_ blob: CheckpointManifest.Blob, in manifest: CheckpointManifest) throws(CheckpointError) {
-        try self.reader(of: blob, in: manifest).check()
-    }
-}
-
 /// A checkpoint store in a directory on disk, with one subdirectory for each checkpoint and one for shared blobs.
 ///
 /// | name                        | contents                                                        |
@@ -129,7 +76,8 @@ extension CheckpointStore {
 /// | `checkpoint-N/counts`       | the record counts of the sources and operators                  |
 /// | `delivered-SINK`            | the number of the last checkpoint delivered to a sink           |
 /// | `lineage`                   | the name of this incarnation of the job                         |
-/// | `outbox/`                   | checkpointed records that have not been delivered yet           |
+/// | `outbox-SINK/`              | checkpointed records that have not been delivered yet           |
+/// | `shares/`                   | on a cluster, the files of workers (``ShareDirectory``)         |
 package struct DiskCheckpointStore: CheckpointStore {
     package let directory: String
     let disk: any Disk
@@ -137,13 +85,15 @@ package struct DiskCheckpointStore: CheckpointStore {
     private static let prefix = "checkpoint-"
     private static let manifestName = "manifest"
     private static let blobsName = "blobs"
-    private static let draftName = "blob.new"
 
     /// The suffix of a corrupt blob that has been set aside, which is kept for as long as a checkpoint needs the blob.
     static let damagedSuffix: String = ".damaged"
 
     /// The maximum size of the files that are read into memory at once.
     let byteLimit: Int
+
+    /// The name of a blob while it is being written, which differs between the processes that share a directory.
+    package var draftName = "blob.new"
 
     /// Whether a log commits the checkpoints, so that a crash may leave incomplete ones that appear complete.
     var isLogged = false
@@ -178,7 +128,7 @@ package struct DiskCheckpointStore: CheckpointStore {
         } catch {
             throw .disk(error)
         }
-        let writer = try StateBlobWriter(directory: directory, draft: Self.draftName, on: self.disk)
+        let writer = try StateBlobWriter(directory: directory, draft: self.draftName, on: self.disk)
         try body(writer)
         let (file, byteCount, stored) = try writer.finish()
         return CheckpointManifest.Blob(
@@ -233,7 +183,7 @@ package struct DiskCheckpointStore: CheckpointStore {
 
     /// Makes the directory entries of shared blobs durable before the manifest is written.
     private func synchronizeBlobs(_ manifest: CheckpointManifest) throws(EnvironmentError) {
-        guard !manifest.isSavepoint, !manifest.ownBlobs.isEmpty else { return }
+        guard !manifest.isSavepoint, manifest.ownBlobs.contains(where: { $0.share == nil }) else { return }
         try self.disk.synchronizeDirectory("\(self.directory)/\(Self.blobsName)")
     }
 
@@ -241,7 +191,7 @@ package struct DiskCheckpointStore: CheckpointStore {
     private func copyShared(_ manifest: CheckpointManifest) throws(CheckpointError) {
         // Blobs with equal content have the same name.
         var files = Set(manifest.ownBlobs.map(\.file))
-        for blob in manifest.blobs where blob.checkpoint != manifest.number && files.insert(blob.file).inserted {
+        for blob in manifest.commonBlobs where blob.checkpoint != manifest.number && files.insert(blob.file).inserted {
             let source = "\(self.blobDirectory(blob.checkpoint, isSavepoint: false))/\(blob.file)"
             // The stream can still write this state again from its memory, which is lost once it has stopped.
             try StateBlobReader(source, byteCount: blob.byteCount, on: self.disk).check()
@@ -343,12 +293,17 @@ package struct DiskCheckpointStore: CheckpointStore {
         of blob: CheckpointManifest.Blob,
         in manifest: CheckpointManifest
     ) throws(CheckpointError) -> StateBlobReader {
+        guard blob.share == nil else { throw Self.sharedState }
         let path = "\(self.blobDirectory(manifest.number, isSavepoint: manifest.isSavepoint))/\(blob.file)"
         do { return try StateBlobReader(path, byteCount: blob.byteCount, on: self.disk) } catch {
             guard (try? self.disk.openFile(path + Self.damagedSuffix)) != nil else { throw error }
             throw .damaged(path, "it is damaged, and no other node has supplied an intact copy")
         }
     }
+
+    static let sharedState = CheckpointError.state(
+        "the state of this checkpoint is spread over the nodes of a cluster; copy it with 'weir savepoint JOB DIR'"
+    )
 
     package func recordDelivery(of number: Int64, to sink: String) throws(CheckpointError) {
         try self.replace("delivered-\(sink)", by: "\(number)\n")

@@ -56,11 +56,13 @@ package final class StateBlobWriter {
         try self.writer.append(exchange(&self.pending, with: [])[...])
     }
 
-    /// Completes the file, makes it durable, and renames it to the hash of its content.
-    func finish() throws(CheckpointError) -> (file: String, byteCount: Int64, storedByteCount: Int64) {
+    /// Completes the file, makes it durable, and renames it to the prefix and the hash of its content.
+    func finish(
+        prefix: String = ""
+    ) throws(CheckpointError) -> (file: String, byteCount: Int64, storedByteCount: Int64) {
         try self.flush()
         let stored = try self.writer.finish()
-        let name = "\(self.writer.contentHash).blob"
+        let name = "\(prefix)\(self.writer.contentHash).blob"
         do {
             try self.disk.rename(self.draft, to: "\(self.directory)/\(name)")
         } catch {
@@ -144,13 +146,13 @@ package struct CheckpointReader {
         var pieces: [Int: CheckpointManifest.Piece]
     }
 
-    private let store: any CheckpointStore
+    private let store: any BlobStore
     private let manifest: CheckpointManifest
     private var parts: [Part] = []
     private var reader: StateBlobReader?
     private var found: Set<Int> = []
 
-    package init(of owner: StateOwner, in manifest: CheckpointManifest, of store: any CheckpointStore) {
+    package init(of owner: StateOwner, in manifest: CheckpointManifest, of store: any BlobStore) {
         self.store = store
         self.manifest = manifest
         let pieces = manifest.pieces.filter { $0.owner == owner }
