@@ -98,7 +98,12 @@ class Catalog(http.server.ThreadingHTTPServer):
         if name not in self.tables:
             return error(404, "the table does not exist")
         table = self.tables[name]
-        return 200, {"metadata-location": f"{table['location']}/metadata/00000-{table['table-uuid']}.metadata.json", "metadata": table}
+        location = f"{table['location']}/metadata/00000-{table['table-uuid']}.metadata.json"
+        # The workers of a stream look for this file to learn whether they share the table's disk.
+        if location.startswith(f"{self.warehouse}/") and location.startswith("/") and not (path := pathlib.Path(location)).exists():
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_text(json.dumps(table))
+        return 200, {"metadata-location": location, "metadata": table}
 
     def create(self, name: str, request: Json) -> Reply:
         table: Json = {key: [] for key in ("schemas", "partition-specs", "snapshots", "snapshot-log")}

@@ -12,6 +12,8 @@ import uuid
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition, admin
 
+DELIVERY_STEPS = ("records-written:2", "transaction-committed", "manifest-written", "transaction-begun", "marker-read")
+
 
 def until(condition, seconds=90, pause=1):
     end = time.time() + seconds
@@ -244,10 +246,10 @@ class Scenario:
         r = subprocess.run([self.options.weir, "why", f"{self.home}/{state}"], capture_output=True, text=True)
         return " ".join((r.stdout + r.stderr).split())[:700]
 
-    def crashes(self, send):
-        """Kills Weir at five steps of a delivery, and five times at random moments."""
-        for point in ("records-written:2", "transaction-committed", "manifest-written", "transaction-begun", "marker-read"):
-            run = self.start(failpoint=point)
+    def crashes(self, send, points=DELIVERY_STEPS, options=tuple):
+        """Kills Weir at the given steps of a delivery, and as often at random moments; `options` returns those of each run."""
+        for point in points:
+            run = self.start(*options(), failpoint=point)
             for _ in range(40):
                 send()
                 if self.wait(run, 1).poll() is not None:
@@ -255,7 +257,7 @@ class Scenario:
             if run.poll() != -9:
                 self.check(False, f"{point} was not reached: {self.outcome(run)}")
             self.kill(run)
-            run = self.start()
+            run = self.start(*options())
             for _ in range(random.randrange(2, 7)):
                 send()
                 time.sleep(random.random())

@@ -1,7 +1,9 @@
 """The scenarios of scripts/test-kafka. Each takes a `Scenario`, and needs no special broker settings."""
 
 import collections
+import contextlib
 import json
+import os
 import random
 import shlex
 import signal
@@ -334,3 +336,105 @@ def broker_failure_windows(c):
         until(lambda: len(c.read()) > count)
 
     count_in_windows(c, fail)
+
+
+def workers(count):
+    return ("--processes", str(count), "--parallelism", str(count))
+
+
+def check_writers(c, label):
+    """Checks that the output is exact, and that each key stays in the partition of the Java client and in order."""
+    c.exact(label)
+    reference, chosen = Producer({**c.base, "partitioner": "murmur2_random"}), {}
+    messages = c.read()
+    for key in {m.key() for m in messages}:
+        reference.produce(c.id + "-keys", b"", key, on_delivery=lambda _, m: chosen.update({m.key(): m.partition()}))
+    reference.flush(60)
+    c.check(all(m.partition() == chosen[m.key()] for m in messages), f"{label}: each key is in its usual partition")
+    ids = collections.defaultdict(list)
+    for m in messages:
+        ids[m.key()].append(json.loads(m.value())["id"])
+    c.check(all(found == sorted(found) for found in ids.values()), f"{label}: the records of each key are in order")
+
+
+def copy_with_keys(c, partitions):
+    """A key belongs to one of the five input partitions, because their number divides that of the keys."""
+    c.create(c.src, 5)
+    c.create(c.out, partitions)
+    c.create(c.id + "-keys", partitions)
+    c.copy()
+
+
+@scenario
+def several_writers_crash(c):
+    """The manager is killed before and after its writers have committed, and each run has another number of workers."""
+    copy_with_keys(c, 7)
+    points = ("parts-delivered", "manifest-written:2", "parts-delivered:2")
+    c.crashes(lambda: c.send(500), points, lambda: workers(random.choice((2, 3, 4))))
+    c.succeeds("last run", c.finish())
+    check_writers(c, "after the crashes")
+    c.check(c.edges(c.out) == c.edges(c.out, "read_committed"), "no transaction is left open")
+
+
+@scenario
+def several_writers_frozen(c):
+    """A run is frozen with its workers, another takes over, and the first returns."""
+    copy_with_keys(c, 4)
+    first = c.start(*workers(3))
+    c.send(2000)
+    c.check(c.caught_up(first), "the first run delivers")
+    children = subprocess.run(["pgrep", "-P", str(first.pid)], capture_output=True, text=True, check=True).stdout.split()
+    c.send(2000)
+    time.sleep(0.5)
+    for child in children:
+        os.kill(int(child), signal.SIGSTOP)
+    c.kill(first)
+    second = c.start(*workers(2))
+    c.send(2000)
+    c.check(c.caught_up(second), "the second run delivers")
+    for child in children:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(int(child), signal.SIGCONT)
+    c.send(2000)
+    c.check(c.caught_up(second), "the second run continues")
+    c.succeeds("second run", c.stop(second))
+    check_writers(c, "after the return")
+
+
+@scenario
+def several_writers_keep_time_order(c):
+    """A backlog that three workers copy can be read by event time, although it has a watermark delay of only 2 s."""
+    c.create(c.src, 6)
+    c.create(c.out, 4)
+    c.copy()
+    start = now() - 3_600_000
+    for step in range(600):
+        c.send(30, timestamp=start + 5_000 * step, flush=False)
+    c.producer.flush()
+    c.succeeds("the copy", c.finish(*workers(3)))
+    c.exact("the copy")
+    newest, disorder = collections.defaultdict(int), 0
+    for m in c.read():
+        disorder = max(disorder, newest[m.partition()] - m.timestamp()[1])
+        newest[m.partition()] = max(newest[m.partition()], m.timestamp()[1])
+    c.check(disorder <= 2_000, f"a record follows one that is {disorder} ms newer")
+
+
+@scenario
+def several_writers_use_added_partitions(c):
+    c.topics(2)
+    c.copy()
+    run = c.start(*workers(3))
+    c.send(1000)
+    c.check(c.caught_up(run), "the run delivers")
+    results(c.admin.create_partitions([admin.NewPartitions(c.out, 5)]))
+    c.partitions[c.out] = 5
+
+    def has_all_partitions():
+        c.send(200)
+        return len({m.partition() for m in c.read()}) == 5
+
+    c.check(until(has_all_partitions), "the added partitions get records")
+    c.check(c.caught_up(run), "the run continues")
+    c.succeeds("the run", c.stop(run))
+    c.exact("after adding partitions")

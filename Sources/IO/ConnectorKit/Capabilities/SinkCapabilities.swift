@@ -16,6 +16,15 @@ package struct SinkCapabilities: Sendable {
     package var variants = Variants()
     package var constraints: (any ConstrainedSink)?
 
+    /// Lets the workers of a stream write their own output, which this sink commits.
+    package var sharing: WriterSharing?
+
+    /// Lets each worker deliver the checkpointed records of some partitions, with ``DeliveryCapabilities/confine``.
+    package var partitioning: OutputPartitioning?
+
+    /// Lets each worker prepare its checkpointed records for one commit, with ``DeliveryCapabilities/stage``.
+    package var staging: DeliveryStaging?
+
     /// Whether a stream writes files under a path.
     package var writesFiles = false
 
@@ -82,6 +91,16 @@ package struct DeliveryCapabilities {
 
     /// Returns the checkpoint of which `open` found only a part, if a delivery takes several transactions.
     package var partialCheckpoint: (() -> Int64?)?
+
+    /// Restricts the later deliveries to the partitions of one writer, or removes that restriction.
+    package var confine: ((WriterPartitions?) -> Void)?
+
+    /// Stores records without committing them, and returns a receipt for the delivery that issued the ticket.
+    package var stage:
+        ((_ ticket: String, _ records: () throws(ConnectorError) -> OutputBlock?) throws(ConnectorError) -> String)?
+
+    /// Makes the later deliveries commit what other processes have staged too, or ends that.
+    package var include: ((StagedParts?) -> Void)?
 
     package init(_ configure: (inout Self) -> Void = { _ in }) { configure(&self) }
 }

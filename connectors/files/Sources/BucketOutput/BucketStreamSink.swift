@@ -26,6 +26,9 @@ final class BucketStreamSink: StreamSink, CapableSink {
         var began: Int64 = 0
         var (fileCount, uncommittedCount) = (0, 0)
         var warn: (@Sendable (String) -> Void)?
+
+        /// In a worker, the run of the manager, which must learn of every token.
+        var joined: (run: String, manager: WriterSharing.Call)?
     }
 
     static let movedParameter = "files.assume-moved"
@@ -53,6 +56,15 @@ final class BucketStreamSink: StreamSink, CapableSink {
         SinkCapabilities {
             ($0.writesFiles, $0.variants.encoded) = (true, self.encoding(with:))
             ($0.probe, $0.publishedOutput) = (self.probe, self.output(including:))
+            $0.sharing = WriterSharing(
+                ticket: { "\(self.run) \(self.shared.withLock { $0.began })" },
+                join: self.join,
+                serve: {
+                    self.noteToken(
+                        fileBytes: String(decoding: $0, as: UTF8.self).split(separator: " ").compactMap { Int64($0) }
+                    )
+                }
+            )
         }
     }
     var recordForm: OutputForm { .lines }
@@ -174,11 +186,11 @@ final class BucketStreamSink: StreamSink, CapableSink {
 
     /// Returns a new name that starts with `stem`, which is the folder and `part-SUBTASK`.
     func newName(_ stem: String, suffix: String) -> String {
-        let number = self.shared.withLock { shared in
+        let (number, run) = self.shared.withLock { shared in
             shared.fileCount += 1
-            return shared.fileCount
+            return (shared.fileCount, shared.joined?.run ?? self.run)
         }
-        return "\(stem)-\(self.run)-\(BucketName.padded(number, to: 8))\(suffix)"
+        return "\(stem)-\(run)-\(BucketName.padded(number, to: 8))\(suffix)"
     }
 
     /// Encodes and uploads the part files of a spool, without publishing them.
@@ -200,13 +212,38 @@ final class BucketStreamSink: StreamSink, CapableSink {
         }
     }
 
-    func token(for files: [ObjectWriter.Written], checkpoint: Int64) -> String {
-        for file in files where self.options.rollAfter != nil { self.schedule.add(bytes: file.byteCount) }
-        let began = self.shared.withLock { shared in
-            shared.uncommittedCount += 1
-            return shared.began
+    func token(for files: [ObjectWriter.Written], checkpoint: Int64) throws(ConnectorError) -> String {
+        let (began, manager) = self.shared.withLock { ($0.began, $0.joined?.manager) }
+        if let manager {
+            try manager(Array(files.map { "\($0.byteCount)" }.joined(separator: " ").utf8))
+        } else {
+            self.noteToken(fileBytes: files.map(\.byteCount))
         }
         return BucketToken(checkpoint: checkpoint, committer: began, uploads: files.map(\.upload)).text
+    }
+
+    /// Records uploads that a checkpoint may name, and which therefore must not be aborted.
+    private func noteToken(fileBytes: [Int64]) {
+        for bytes in fileBytes where self.options.rollAfter != nil { self.schedule.add(bytes: bytes) }
+        self.shared.withLock { $0.uncommittedCount += 1 }
+    }
+
+    /// Makes a worker upload its files under the run of its manager.
+    private func join(_ ticket: String, _ manager: @escaping WriterSharing.Call) throws(ConnectorError) -> Bool {
+        let fields = ticket.split(separator: " ").map(String.init)
+        guard fields.count == 2, !fields[0].contains("/"), let began = Int64(fields[1]) else {
+            throw ConnectorError(
+                .internal,
+                retry: .never,
+                "'\(ticket)' does not identify a run that writes to '\(self.summary)'"
+            )
+        }
+        // A node may resolve the bucket to another store, or lack the credentials that the manager has.
+        guard try self.folder.store.owner(of: self.folder.prefix).owner.runs.contains(fields[0]) else { return false }
+        self.shared.withLock {
+            ($0.joined, $0.began, $0.warn) = ((fields[0], manager), began, ConnectorCaller.current?.warn)
+        }
+        return true
     }
 
     // MARK: Commit

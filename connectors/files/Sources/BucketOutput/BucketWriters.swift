@@ -153,8 +153,9 @@ final class BucketStreamWriter: StreamWriter {
         return false
     }
 
-    func endEpoch(_ checkpoint: Int64) -> [String] {
-        self.written.isEmpty ? [] : [self.sink.token(for: exchange(&self.written, with: []), checkpoint: checkpoint)]
+    func endEpoch(_ checkpoint: Int64) throws(ConnectorError) -> [String] {
+        self.written.isEmpty
+            ? [] : [try self.sink.token(for: exchange(&self.written, with: []), checkpoint: checkpoint)]
     }
 
     func close() { (self.uploading, self.written, self.spool) = (nil, [], FolderSpool()) }

@@ -28,6 +28,9 @@ public final class PathStreamSink: StreamSink {
 
         /// The newest epoch in the directory when an appending run started.
         var usedEpoch: Int64 = 0
+
+        /// In a worker, the manager's staging directory, and the way to send files to it if it is on another disk.
+        var joined: (stageName: String, manager: WriterSharing.Call?)?
     }
 
     /// The epoch in the name of an existing file from which a stream cannot append, because its own could overflow.
@@ -38,6 +41,7 @@ public final class PathStreamSink: StreamSink {
     private let stageName: String
     private let state = Mutex(State())
     private let pending: PendingParts
+    private let shipped: ShippedFiles
 
     /// Creates a sink.
     ///
@@ -48,6 +52,7 @@ public final class PathStreamSink: StreamSink {
         self.path = path
         self.options = options
         self.stageName = OutputDirectory.newStageName()
+        self.shipped = ShippedFiles(stage: FileFinder.join(path, self.stageName))
         self.pending = PendingParts(output: OutputDirectory(path: path), options: options)
     }
 
@@ -228,33 +233,66 @@ public final class PathStreamSink: StreamSink {
         content: SinkContent,
         wake: @escaping @Sendable () -> Void
     ) throws(ConnectorError) -> any StreamWriter {
-        var writer: any StreamWriter =
-            if !self.options.folderKeys.isEmpty {
-                FolderStreamWriter(root: self.path, stageName: self.stageName, subtask: subtask, options: self.options)
-            } else if let directories = self.options.directories {
-                DatedStreamWriter(
-                    root: self.path,
-                    stageName: self.stageName,
-                    subtask: subtask,
-                    options: self.options,
-                    directories: directories
-                )
+        let (joined, usedEpoch) = self.state.withLock { ($0.joined, $0.usedEpoch) }
+        let stageName = joined?.stageName ?? self.stageName
+        var writer =
+            if let manager = joined?.manager {
+                try ShippingWriter(stageName: stageName, to: manager) {
+                    self.makeWriter(in: $0, stageName, subtask: subtask)
+                }
             } else {
-                PathStreamWriter(
-                    directory: self.path,
-                    stageName: self.stageName,
-                    subtask: subtask,
-                    options: self.options
-                )
+                self.makeWriter(in: self.path, stageName, subtask: subtask)
             }
-        if self.options.appends { writer = AppendingWriter(writer, after: self.state.withLock { $0.usedEpoch }) }
+        if self.options.appends { writer = AppendingWriter(writer, after: usedEpoch) }
         return self.options.rollAfter == nil ? writer : RollingWriter(writer, schedule: self.pending.schedule)
+    }
+
+    private func makeWriter(in root: String, _ stageName: String, subtask: Int) -> any StreamWriter {
+        guard self.options.folderKeys.isEmpty else {
+            return FolderStreamWriter(root: root, stageName: stageName, subtask: subtask, options: self.options)
+        }
+        guard let directories = self.options.directories else {
+            return PathStreamWriter(directory: root, stageName: stageName, subtask: subtask, options: self.options)
+        }
+        return DatedStreamWriter(
+            root: root,
+            stageName: stageName,
+            subtask: subtask,
+            options: self.options,
+            directories: directories
+        )
+    }
+
+    /// Makes a worker write to the staging directory of its manager, or encode files for it if it cannot see that.
+    private func join(_ ticket: String, _ manager: @escaping WriterSharing.Call) throws(ConnectorError) -> Bool {
+        let fields = ticket.split(separator: " ").map(String.init)
+        guard fields.count == 2, fields[0].hasPrefix(OutputDirectory.stagePrefix), !fields[0].contains("/"),
+            let usedEpoch = Int64(fields[1])
+        else {
+            throw ConnectorError(
+                .internal,
+                retry: .never,
+                "'\(ticket)' does not identify a run that writes to '\(self.path)'"
+            )
+        }
+        // The name is unique, so any process that can see it must be on the same file system.
+        let isShared = (try? OutputDirectory.status(FileFinder.join(self.path, fields[0]))) != nil
+        guard isShared || !self.options.streamSuffix.isEmpty else { return false }
+        self.state.withLock { ($0.joined, $0.usedEpoch) = ((fields[0], isShared ? nil : manager), usedEpoch) }
+        return true
     }
 }
 
 extension PathStreamSink: CapableSink {
     package var sinkCapabilities: SinkCapabilities {
-        .init { ($0.writesFiles, $0.variants.encoded) = (true, self.encoding(with:)) }
+        .init {
+            ($0.writesFiles, $0.variants.encoded) = (true, self.encoding(with:))
+            $0.sharing = WriterSharing(
+                ticket: { "\(self.stageName) \(self.state.withLock { $0.usedEpoch })" },
+                join: self.join,
+                serve: { message throws(ConnectorError) in try self.shipped.receive(message) }
+            )
+        }
     }
 
     package func encoding(with encoding: any PartEncoding) -> any StreamSink {
@@ -348,78 +386,5 @@ extension OutputDirectory {
         guard epoch < .max else { return "\(self.partName(subtask))-end" }
         let digits = String(epoch)
         return "\(self.partName(subtask))-" + String(repeating: "0", count: max(0, 8 - digits.count)) + digits
-    }
-}
-
-/// A stream writer that writes one part file for each epoch in which its subtask has output.
-final class PathStreamWriter: StreamWriter {
-    private let directory: String
-    private let stageName: String
-    private let subtask: Int
-    private let options: PathSinkOptions
-    private var part: (any SinkWriter)?
-    private var partCount = 0
-
-    init(directory: String, stageName: String, subtask: Int, options: PathSinkOptions) {
-        self.directory = directory
-        self.stageName = stageName
-        self.subtask = subtask
-        self.options = options
-    }
-
-    private var draft: String { "\(self.stageName)/draft-\(self.subtask)-\(self.partCount)" }
-
-    func write(_ records: OutputBlock, from first: Int) throws(ConnectorError) -> Int {
-        let part = try self.openPart()
-        // A typed error cannot be rethrown through the closure.
-        let result = unsafe records.withBytes(from: first) { bytes in
-            Result { () throws(ConnectorError) in try unsafe part.write(bytes) }
-        }
-        try result.get()
-        return records.count - first
-    }
-
-    private func openPart() throws(ConnectorError) -> any SinkWriter {
-        if let part = self.part { return part }
-        let part = try self.options.openStreamPart(at: FileFinder.join(self.directory, self.draft))
-        self.part = part
-        return part
-    }
-
-    func flush() throws(ConnectorError) -> Bool { true }
-
-    func endEpoch(_ checkpoint: Int64) throws(ConnectorError) -> [String] {
-        guard let part = self.part else { return [] }
-        _ = try part.finish()
-        let name = OutputDirectory.streamPartName(subtask: self.subtask, epoch: checkpoint) + self.options.stagedSuffix
-        let token = "\(self.stageName)/\(name)"
-        let from = FileFinder.join(self.directory, self.draft)
-        let to = FileFinder.join(self.directory, token)
-        guard PathCalls.rename(from, to: to) == 0 else { throw SystemFailure.last.error("rename '\(from)' to '\(to)'") }
-        // The next checkpoint requires the new file name to be durable.
-        try OutputDirectory.synchronize(FileFinder.join(self.directory, self.stageName))
-        self.part = nil
-        self.partCount += 1
-        return [token]
-    }
-
-    func close() {
-        self.part?.discard()
-        self.part = nil
-    }
-}
-
-/// A writer whose files never take the name of an existing file.
-///
-/// Checkpoints skip the used numbers, but a subtask whose input ends before its first barrier does not know them.
-private final class AppendingWriter: ForwardingWriter {
-    let base: any StreamWriter
-    private var epoch: Int64
-
-    init(_ writer: any StreamWriter, after epoch: Int64) { (self.base, self.epoch) = (writer, epoch) }
-
-    func endEpoch(_ checkpoint: Int64) throws(ConnectorError) -> [String] {
-        self.epoch = max(checkpoint, self.epoch + 1)
-        return try self.base.endEpoch(self.epoch)
     }
 }

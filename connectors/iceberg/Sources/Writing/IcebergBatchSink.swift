@@ -1,6 +1,5 @@
 internal import Columns
 internal import ConnectorKit
-internal import ObjectStorage
 internal import TableKit
 
 /// The sink of a batch job, whose writers store their files directly and whose commit adds one snapshot.
@@ -40,15 +39,7 @@ struct IcebergBatchSink: RowSink {
                 snapshotID: self.snapshotID
             )
             try staged.add(parts)
-            for path in staged.manifests.compactMap({ $0[.manifestPath].string })
-            where ObjectURL(path) == nil {
-                if try table.files.exists(path) { continue }
-                throw QueryError(
-                    "unsupported",
-                    "a worker wrote '\(path)' on another machine",
-                    help: "keep the table in a bucket or on a shared disk"
-                )
-            }
+            try staged.checkAreVisible(in: table)
             guard !staged.manifests.isEmpty else { return }
             let marker = CommitMarker(batch: ConnectorCaller.current?.outputID ?? String(self.snapshotID))
             try staged.commit(to: self.target.address.catalog, marker: marker)

@@ -1,5 +1,6 @@
 internal import Columns
 internal import ConnectorKit
+internal import ObjectStorage
 internal import Synchronization
 internal import TableKit
 
@@ -20,7 +21,10 @@ final class IcebergStreamSink: RowStreamSink, ExactlyOnceSink, CapableSink {
     var summary: String { self.target.address.description }
 
     var sinkCapabilities: SinkCapabilities {
-        .init { ($0.probe, $0.checkpointInterval, $0.constraints) = (self.probe, self.checkpointInterval, self) }
+        .init {
+            ($0.probe, $0.checkpointInterval, $0.constraints) = (self.probe, self.checkpointInterval, self)
+            $0.staging = DeliveryStaging(ticket: self.tableUUID, reaches: self.reaches)
+        }
     }
     var recordForm: OutputForm { .lines }
 
@@ -70,6 +74,18 @@ final class IcebergStreamSink: RowStreamSink, ExactlyOnceSink, CapableSink {
         }.makeWriter(wake: wake)
     }
 
+    private func tableUUID() throws(ConnectorError) -> String {
+        try self.target.writing { () throws(QueryError) in try self.target.table().metadata.uuid }
+    }
+
+    /// Returns whether this process sees the table, and the files that it writes are where the manager expects them.
+    private func reaches(_ uuid: String) throws(ConnectorError) -> Bool {
+        guard let table = try? self.target.address.catalog.table(), table.metadata.uuid == uuid else { return false }
+        if ObjectURL(table.metadata.location) != nil { return true }
+        // A copy of a directory has the table's UUID too, which the manager notices before it commits.
+        return !table.path.isEmpty && (try? table.files.exists(table.path)) == true
+    }
+
     func probe(within timeout: Duration) throws(ConnectorError) {
         let end = ContinuousClock.now + timeout
         do throws(QueryError) {
@@ -116,11 +132,16 @@ final class SnapshotDelivery: CapableDelivery {
     /// The files of the checkpoint whose commit has failed, which a retry does not write again.
     private var pending: (checkpoint: Int64, files: StagedFiles, marker: CommitMarker)?
 
+    /// The other processes that write files for the current delivery.
+    private var parts: StagedParts?
+
     init(_ target: SinkTarget, key: String) { (self.target, self.key) = (target, key) }
 
     private var catalog: any Catalog { self.target.address.catalog }
 
-    var deliveryCapabilities: DeliveryCapabilities { .init { $0.peek = self.peek } }
+    var deliveryCapabilities: DeliveryCapabilities {
+        .init { ($0.peek, $0.stage, $0.include) = (self.peek, self.stagePart, { self.parts = $0 }) }
+    }
 
     private func call<Value>(_ body: () throws(QueryError) -> Value) throws(ConnectorError) -> Value {
         let (outer, interruption) = (ConnectorCaller.current, self.interruption)
@@ -173,19 +194,51 @@ final class SnapshotDelivery: CapableDelivery {
     }
 
     private func stage(_ checkpoint: Int64, _ records: () throws(ConnectorError) -> OutputBlock?) throws(QueryError) {
-        let writer = FrameWriter(try self.catalog.table(), fields: self.target.fields, hasDigest: true)
+        let (table, snapshotID) = (try self.catalog.table(), StagedFiles.randomID())
+        do { try self.parts?.start(String(snapshotID)) } catch { throw QueryError(error) }
+        var (files, digest) = try self.write(records, to: table, snapshotID: snapshotID)
+        let receipts: [String]
+        do { receipts = try self.parts?.finish() ?? [] } catch { throw QueryError(error) }
+        for receipt in receipts {
+            let fields = receipt.unicodeScalars.split(separator: " ", maxSplits: 2).map {
+                String(String.UnicodeScalarView($0))
+            }
+            guard fields.count == 3, let part = UInt64(fields[0]), let bytes = Int64(fields[1]) else {
+                throw .damaged("a worker's list of data files is invalid")
+            }
+            digest &+= part
+            try files.add([SinkPart(partition: 0, attempt: 0, bytes: bytes, token: fields[2])])
+        }
+        if !receipts.isEmpty { try files.checkAreVisible(in: table) }
+        self.pending = (
+            checkpoint, files, CommitMarker(stream: self.key, from: self.marker, checkpoint: checkpoint, digest: digest)
+        )
+    }
+
+    /// Writes a worker's data files for the snapshot in the ticket, and returns their digest, size and manifests.
+    private func stagePart(
+        _ ticket: String,
+        _ records: () throws(ConnectorError) -> OutputBlock?
+    ) throws(ConnectorError) -> String {
+        try self.call { () throws(QueryError) in
+            guard let snapshotID = Int(ticket) else { throw .damaged("the ID of the snapshot is invalid") }
+            let (files, digest) = try self.write(records, to: self.catalog.table(), snapshotID: snapshotID)
+            return "\(digest) \(files.byteCount) \(try files.token())"
+        }
+    }
+
+    private func write(
+        _ records: () throws(ConnectorError) -> OutputBlock?,
+        to table: LoadedTable,
+        snapshotID: Int
+    ) throws(QueryError) -> (files: StagedFiles, digest: UInt64) {
+        let writer = FrameWriter(table, fields: self.target.fields, snapshotID: snapshotID, hasDigest: true)
         defer { writer.discard() }
         while let block = try Result(catching: records).mapError({ QueryError($0) }).get() {
             guard ConnectorCaller.current?.isCancelled() != true else { throw .cancelled }
             try block.withFrames(writer.write)
         }
-        let marker = CommitMarker(
-            stream: self.key,
-            from: self.marker,
-            checkpoint: checkpoint,
-            digest: writer.digest ?? 0
-        )
-        self.pending = (checkpoint, try writer.finish(), marker)
+        return (try writer.finish(), writer.digest ?? 0)
     }
 
     func interrupt() { self.interruption.isRequested.store(true, ordering: .releasing) }

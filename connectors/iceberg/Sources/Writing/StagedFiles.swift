@@ -1,5 +1,6 @@
 internal import Columns
 internal import ConnectorKit
+internal import ObjectStorage
 internal import Platform
 internal import RecordCodecs
 internal import WireFormat
@@ -156,6 +157,18 @@ struct StagedFiles: Sendable {
         String(
             String.UnicodeScalarView(try Self.list(self.manifests, version: 1, header: [:]).map { Unicode.Scalar($0) })
         )
+    }
+
+    /// Throws if another process has written a manifest to a disk that this one does not share.
+    func checkAreVisible(in table: LoadedTable) throws(QueryError) {
+        for path in self.manifests.compactMap({ $0[.manifestPath].string }) where ObjectURL(path) == nil {
+            if try table.files.exists(path) { continue }
+            throw QueryError(
+                "unsupported",
+                "a worker wrote '\(path)' on another machine",
+                help: "keep the table in a bucket or on a shared disk"
+            )
+        }
     }
 
     mutating func add(_ parts: [SinkPart]) throws(QueryError) {

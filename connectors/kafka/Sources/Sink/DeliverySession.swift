@@ -32,6 +32,7 @@ struct DeliverySession: ~Copyable {
     private let topic: String
     private let identity: DeliveryIdentity
     private let configuration: KafkaConfiguration
+    private let partitioner: KeyPartitioner
     private var producer: TopicProducer
     private let markerReader: KafkaClient
     private let interruption: Interruption
@@ -65,6 +66,7 @@ struct DeliverySession: ~Copyable {
         self.topic = topic
         self.identity = identity
         self.configuration = configuration
+        self.partitioner = KeyPartitioner(configuration)
         self.producer = consume producer
         self.markerReader = consume markerReader
     }
@@ -139,10 +141,16 @@ struct DeliverySession: ~Copyable {
     }
 
     /// Writes records, waiting if the producer's queue is full.
-    mutating func write(_ records: OutputBlock) throws(ConnectorError) {
-        var index = 0
+    ///
+    /// `partitions` has the topic's number of partitions, and the one for records without a key.
+    mutating func write(_ records: OutputBlock, to partitions: (count: Int, spare: Int)? = nil) throws(ConnectorError) {
+        var (index, chosen) = (0, [Int32]())
+        if let partitions {
+            self.partitioner.assign(records, from: 0, count: partitions.count, to: &chosen)
+            for index in chosen.indices where chosen[index] < 0 { chosen[index] = Int32(partitions.spare) }
+        }
         while true {
-            switch self.producer.accept(records, from: &index) {
+            switch self.producer.accept(records, from: &index, partitions: chosen) {
             case .accepted:
                 self.producer.client.serve()
                 try self.checkReports()

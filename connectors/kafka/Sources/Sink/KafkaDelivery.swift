@@ -27,13 +27,25 @@ final class KafkaDelivery: CapableDelivery {
     /// The reduced `batch.size`, or nil if the topic has not refused a batch as too large.
     private var batchBytes: Int?
 
+    /// The partitions to which this delivery writes, or nil if it is the only writer.
+    private var partitions: WriterPartitions?
+    private var turn = 0
+
     init(topic: String, _ identity: DeliveryIdentity, _ configuration: KafkaConfiguration) {
         self.topic = topic
         self.identity = identity
         self.configuration = configuration
     }
 
-    var deliveryCapabilities: DeliveryCapabilities { .init { $0.peek = self.peek } }
+    var deliveryCapabilities: DeliveryCapabilities { .init { ($0.peek, $0.confine) = (self.peek, self.confine) } }
+
+    private func confine(to partitions: WriterPartitions?) {
+        // A producer refuses a partition that was added after it had read the topic's metadata.
+        if let partitions, let known = self.partitions, partitions.partitionCount > known.partitionCount {
+            self.session = nil
+        }
+        self.partitions = partitions
+    }
 
     private func makeSession() throws(ConnectorError) -> DeliverySession {
         try DeliverySession(
@@ -120,7 +132,11 @@ final class KafkaDelivery: CapableDelivery {
                 let block = try records()
                 isReading = false
                 guard let block else { break }
-                try self.session?.write(block)
+                self.turn += 1
+                try self.session?.write(
+                    block,
+                    to: self.partitions.map { ($0.partitionCount, $0.partition(inTurn: self.turn)) }
+                )
             }
             try self.session?.flush()
             try self.session?.mark(checkpoint, by: self.ownership.writer)

@@ -58,7 +58,18 @@ public struct KafkaSink: Sink, ExactlyOnceSink {
 }
 
 extension KafkaSink: CapableSink {
-    package var sinkCapabilities: SinkCapabilities { .init { $0.probe = self.probe } }
+    package var sinkCapabilities: SinkCapabilities {
+        let partitioner = KeyPartitioner(self.configuration)
+        return .init {
+            ($0.probe, $0.sharing) = (self.probe, WriterSharing())
+            $0.partitioning = OutputPartitioning(
+                count: { () throws(ConnectorError) in
+                    try TopicDirectory(self.configuration).partitions(of: self.topic).count
+                },
+                assign: { partitioner.assign($0, from: $1, count: $2, to: &$3) }
+            )
+        }
+    }
 
     package func probe(within timeout: Duration) throws(ConnectorError) {
         let directory = try TopicDirectory(self.configuration, timeout: timeout)

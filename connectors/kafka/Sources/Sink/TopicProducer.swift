@@ -17,7 +17,7 @@ struct TopicProducer: ~Copyable {
     /// The number of arguments to `rd_kafka_produceva`.
     ///
     /// The last argument is the header list, which is omitted if the record has no headers.
-    private static let argumentCount = 7
+    private static let argumentCount = 8
 
     /// The timeout for receiving the delivery reports of purged records.
     private static let purgeTimeout = Duration.seconds(5)
@@ -61,7 +61,8 @@ struct TopicProducer: ~Copyable {
         unsafe self.arguments[3].vtype = RD_KAFKA_VTYPE_VALUE
         unsafe self.arguments[4].vtype = RD_KAFKA_VTYPE_TIMESTAMP
         unsafe self.arguments[5].vtype = RD_KAFKA_VTYPE_OPAQUE
-        unsafe self.arguments[6].vtype = RD_KAFKA_VTYPE_HEADERS
+        unsafe self.arguments[6].vtype = RD_KAFKA_VTYPE_PARTITION
+        unsafe self.arguments[7].vtype = RD_KAFKA_VTYPE_HEADERS
     }
 
     deinit {
@@ -106,6 +107,7 @@ struct TopicProducer: ~Copyable {
         value: UnsafeRawBufferPointer?,
         timestamp: Int64?,
         headers: OpaquePointer? = nil,
+        partition: Int32 = -1,
         now: Int64 = .max
     ) -> Acceptance {
         let time = timestamp ?? 0
@@ -114,7 +116,8 @@ struct TopicProducer: ~Copyable {
         unsafe self.arguments[4].u.i64 = time < 0 || time > now ? 0 : time
         // The sequence number is used to put undelivered records back in order.
         unsafe self.arguments[5].u.ptr = UnsafeMutableRawPointer(bitPattern: self.acceptedCount + 1)
-        unsafe self.arguments[6].u.headers = headers
+        unsafe self.arguments[6].u.i32 = partition
+        unsafe self.arguments[7].u.headers = headers
         let count = unsafe headers == nil ? Self.argumentCount - 1 : Self.argumentCount
         let error = unsafe rd_kafka_produceva(self.client.handle, self.arguments, count)
         guard let failure = unsafe KafkaFailure(consuming: error) else {
@@ -130,12 +133,22 @@ struct TopicProducer: ~Copyable {
 
     /// Enqueues the records of a block starting at `index`, and advances `index` to the first record that was not
     /// accepted.
-    mutating func accept(_ records: OutputBlock, from index: inout Int) -> Acceptance {
+    ///
+    /// The library chooses the partitions unless `partitions` has one for each record.
+    mutating func accept(_ records: OutputBlock, from index: inout Int, partitions: [Int32] = []) -> Acceptance {
         let now = WallTime.now
         while index < records.count {
             let headers = unsafe records.withHeaders(index) { unsafe $0.count == 0 ? nil : NativeHeaders.make($0) }
+            let partition = partitions.isEmpty ? -1 : partitions[index]
             let acceptance = unsafe records.withRecord(index) { key, value, timestamp in
-                unsafe self.accept(key: key, value: value, timestamp: timestamp, headers: headers, now: now)
+                unsafe self.accept(
+                    key: key,
+                    value: value,
+                    timestamp: timestamp,
+                    headers: headers,
+                    partition: partition,
+                    now: now
+                )
             }
             guard acceptance == .accepted else { return acceptance }
             index += 1
