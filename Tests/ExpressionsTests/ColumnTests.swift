@@ -62,6 +62,46 @@ import Testing
         #expect(decoded.columns.map(\.scalars) == Self.samples.map(\.values))
     }
 
+    private static func packed(_ batch: ColumnBatch) -> [UInt8] {
+        let packed = PackedBatch(batch)
+        let buffer = Buffer(byteCount: packed.byteCount)
+        packed.write(to: buffer.cells())
+        return withExtendedLifetime(buffer) { buffer.bytes.array }
+    }
+
+    private static func unpacked(_ bytes: [UInt8], as storages: [Storage]) -> ColumnBatch? {
+        let buffer = Buffer(copying: bytes)
+        return withExtendedLifetime(buffer) { try? PackedBatch.decode(buffer.bytes, as: storages) }
+    }
+
+    @Test func `a packed batch decodes to the same values`() {
+        let decoded = Self.unpacked(Self.packed(self.batch), as: Self.samples.map(\.storage))
+
+        #expect(decoded?.columns.map(\.scalars) == Self.samples.map(\.values))
+    }
+
+    @Test(arguments: 0...40) func `packed texts of every length keep their bytes and their hashes`(limit: Int) throws {
+        let column = Column(.bytes, (0...limit).map { .bytes((0..<$0).map { UInt8(255 - $0) }) })
+
+        let decoded = try #require(Self.unpacked(Self.packed(ColumnBatch([column], count: limit + 1)), as: [.bytes]))
+
+        #expect(decoded.columns[0].scalars == column.scalars)
+        #expect((0...limit).allSatisfy { decoded.columns[0].texts[$0].equals(column.texts[$0]) })
+    }
+
+    @Test func `a truncated packed batch is an error, and a damaged one is an error or readable`() {
+        let (bytes, storages) = (Self.packed(self.batch), Self.samples.map(\.storage))
+
+        #expect(bytes.indices.allSatisfy { Self.unpacked(Array(bytes[..<$0]), as: storages) == nil })
+        for position in bytes.indices {
+            var copy = bytes
+            copy[position] ^= 0x81
+            #expect(
+                Self.unpacked(copy, as: storages)?.columns.allSatisfy { $0.scalars.count == self.batch.count } != false
+            )
+        }
+    }
+
     @Test func `a truncated batch is an error, and a damaged one is an error or readable`() {
         let original = BatchCodec.encode(self.batch)
         let bytes = withExtendedLifetime(original) { original.bytes.array }

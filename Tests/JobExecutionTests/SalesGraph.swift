@@ -87,9 +87,11 @@ final class SalesGraph: GraphJob {
         }
     }
 
-    func channels(for subtask: SubtaskID, from producer: Int) -> [Int] {
-        if producer == Stage.regions.rawValue { return [0] }
-        return subtask.stage.rawValue == Stage.counts.rawValue ? Array(0..<self.parallelism) : [subtask.index]
+    func channels(ofStage stage: Int, directive: [UInt8]) -> ChannelMap {
+        { subtask, producer in
+            if producer == Stage.regions.rawValue { return [0] }
+            return stage == Stage.counts.rawValue ? Array(0..<self.parallelism) : [subtask]
+        }
     }
 
     func makeTask(_ attempt: SubtaskAttempt, context: StageContext) throws(JobFailure) -> any StageTask {
@@ -159,7 +161,8 @@ private final class SalesTask: StageTask {
 
     func endInput() throws(JobFailure) {
         for producer in self.job.stages[self.stage.rawValue].inputs where !self.context.storesEdges {
-            self.inputs[producer] = self.job.channels(for: self.attempt.subtask, from: producer).flatMap { channel in
+            let channels = self.job.channels(ofStage: self.stage.rawValue, directive: [])
+            self.inputs[producer] = channels(self.attempt.subtask.index, producer).flatMap { channel in
                 self.job.kept.withLock { $0[SalesGraph.Edge(producer: producer, channel: channel)] ?? [] }
             }
         }

@@ -10,6 +10,9 @@ public func fuzzColumnBatch(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CIn
     let buffer = Buffer(copying: input)
     let layouts: [[Storage]] = [[], [.byte], [.int64], [.bytes], [.double, .int128], [.bytes, .bytes]]
     for storages in layouts {
+        if let batch = try? PackedBatch.decode(buffer.bytes, as: storages) {
+            _ = RowHashes(of: batch.columns, count: batch.count)
+        }
         guard let batch = try? BatchCodec.decode(buffer.bytes, as: storages) else { continue }
         _ = RowHashes(of: batch.columns, count: batch.count)
         let encoded = BatchCodec.encode(batch)

@@ -1,4 +1,4 @@
-/// The binary encoding of a column batch for spill files, shuffle files and sockets.
+/// The binary encoding of a column batch for spill files, state and sockets.
 ///
 /// The header contains the row count and the column count, as 32-bit integers. Each column consists of its storage
 /// type, a byte that indicates whether null flags follow, the flags, and the values. The address in a text view is
@@ -48,14 +48,14 @@ package enum BatchCodec {
         return ColumnBatch(columns, count: count)
     }
 
-    private static let damaged = QueryError(
+    static let damaged = QueryError(
         "damaged-rows",
         "cannot read intermediate rows: a batch is damaged",
         help: "check the disks and the network of the machines that run the query",
         cause: .transient
     )
 
-    private struct Reader {
+    struct Reader {
         let bytes: Bytes
         var offset = 0
 
@@ -81,12 +81,15 @@ package enum BatchCodec {
             return buffer
         }
 
+        mutating func values(_ storage: Storage, count: Int) throws(QueryError) -> Buffer {
+            storage == .byte ? try self.flags(count) : try self.copy(count * storage.width)
+        }
+
         mutating func column(_ storage: Storage, count: Int) throws(QueryError) -> Column {
             let header = try self.take(2)
             guard header[0] == storage.rawValue, header[1] <= 1 else { throw BatchCodec.damaged }
             let nulls = header[1] == 1 ? try self.flags(count) : nil
-            let values = storage == .byte ? try self.flags(count) : try self.copy(count * storage.width)
-            var column = Column(storage, count: count, values: values)
+            var column = Column(storage, count: count, values: try self.values(storage, count: count))
             let byteCount = column.outOfLineByteCount
             if byteCount > 0 {
                 let heap = try self.copy(byteCount)

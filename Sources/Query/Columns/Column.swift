@@ -112,7 +112,8 @@ package struct Column: Sendable {
         guard self.storage == .bytes else { return 0 }
         let texts = self.texts
         var total = 0
-        for row in 0..<self.count { total &+= texts[row].isInline ? 0 : texts[row].count }
+        // A mask avoids a branch that mixed lengths would make unpredictable.
+        for row in 0..<self.count { total &+= texts[row].count & ((TextView.inlineLimit &- texts[row].count) &>> 63) }
         return total
     }
 

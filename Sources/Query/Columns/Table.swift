@@ -38,6 +38,9 @@ package protocol Table: AnyObject, Sendable {
     /// Whether the table describes the server or its objects, so that it must be readable while the server is busy.
     var isSystemTable: Bool { get }
 
+    /// Whether a second scan has no effect other than its cost, such as counting a malformed record again.
+    var canBeScannedAgain: Bool { get }
+
     /// Lists the table's splits in row order, pruning those that cannot satisfy the request's bounds.
     func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit]
 
@@ -52,6 +55,7 @@ package protocol Table: AnyObject, Sendable {
 
 extension Table {
     package var isSystemTable: Bool { false }
+    package var canBeScannedAgain: Bool { false }
 
     package func partitions(for request: ScanRequest) throws(QueryError) -> [TableSplit] { [] }
 }

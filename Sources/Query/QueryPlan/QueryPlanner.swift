@@ -24,6 +24,12 @@ package struct PlannerOptions: Hashable, Sendable {
     /// Batch and streaming results then agree, provided that the same statements are planned together.
     package var breaksTies = false
 
+    /// Whether the job's manager may adapt stages to the summaries of earlier ones, which it does only for workers.
+    package var adapts = false
+
+    /// The destinations whose parts are read in the order of their numbers, and which can therefore be sorted in ranges.
+    package var orderedSinks: Set<Int> = []
+
     package init(parallelism: Int, memoryBytes: Int) {
         self.parallelism = parallelism
         self.memoryBytes = memoryBytes
@@ -81,7 +87,8 @@ package enum QueryPlanner {
         try Interruption.check()
         if let error = planner.error { throw error }
         var graph = QueryGraph(stages: planner.stages, isRepeatable: planner.stages.areRepeatable)
-        graph.weighsKeyFilters = options.uses(.workerKeyFilters)
+        (graph.weighsKeyFilters, graph.isParallel) = (options.uses(.workerKeyFilters), options.parallelism > 1)
+        graph.packsRows = options.adapts
         return graph
     }
 }

@@ -35,6 +35,7 @@ final class ProjectedTable: Table {
     }
 
     var summary: String { self.stored.summary }
+    var canBeScannedAgain: Bool { self.stored.canBeScannedAgain }
 
     var statistics: TableStatistics {
         var statistics = self.stored.statistics

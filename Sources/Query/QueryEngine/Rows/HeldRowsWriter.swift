@@ -35,17 +35,20 @@ package final class HeldRowsWriter {
 
     /// Appends the selected rows of a batch of any size, or all of its rows.
     package func append(_ batch: ColumnBatch, _ selection: Selection? = nil) throws(QueryError) {
-        if selection == nil, Self.isCompact(batch) {
-            try self.endBatch()
-            self.rowCount += batch.count
-            return try self.store(batch)
-        }
+        if selection == nil, Self.isCompact(batch) { return try self.keep(batch) }
         guard batch.textByteCount(selection) > Self.batchBytesLimit else {
             return try self.copy(batch, selection)
         }
         for range in batch.ranges(selection, textBytesLimit: Self.batchBytesLimit) {
             try self.copy(batch, Selection.part(range, of: selection))
         }
+    }
+
+    /// Appends a batch without copying it.
+    func keep(_ batch: ColumnBatch) throws(QueryError) {
+        try self.endBatch()
+        self.rowCount += batch.count
+        try self.store(batch)
     }
 
     /// Returns the rows written so far, and resets the writer for reuse.

@@ -1,6 +1,6 @@
 package import Columns
 
-/// A writer that hash-partitions rows by key, preserving their order within each partition.
+/// A writer that partitions rows by key, preserving their order within each partition.
 ///
 /// The incomplete batches of all partitions use at most half of an operator's memory allowance. If the pool is
 /// exhausted, the partition that holds the most memory is spilled first.
@@ -35,7 +35,20 @@ package final class PartitionWriter {
     package func append(_ batch: ColumnBatch) throws(QueryError) {
         guard self.writers.count > 1 else { return try self.append(batch, to: 0) }
         let hashes = RowHashes(of: self.keys.map { batch.columns[$0] }, count: batch.count, seed: self.seed)
-        let (order, ends) = Self.sort(hashes, count: batch.count, partitionCount: self.writers.count)
+        let (values, count) = (hashes.values, UInt64(truncatingIfNeeded: self.writers.count))
+        for row in 0..<batch.count { values[row] = ((values[row] &>> 32) &* count) &>> 32 }
+        try self.append(batch, values)
+        withExtendedLifetime(hashes) {}
+    }
+
+    /// Appends each row to the partition that an `int64` column names.
+    package func append(_ batch: ColumnBatch, toPartitions partitions: Column) throws(QueryError) {
+        try self.append(batch, partitions.values.cells(UInt64.self))
+        withExtendedLifetime(partitions) {}
+    }
+
+    private func append(_ batch: ColumnBatch, _ partitions: Cells<UInt64>) throws(QueryError) {
+        let (order, ends) = Self.sort(partitions, count: batch.count, partitionCount: self.writers.count)
         let isSmall = batch.textByteCount(nil) <= HeldRowsWriter.batchBytesLimit
         var part = Selection(capacity: batch.count)
         let (from, to) = (order.rows, part.rows)
@@ -55,6 +68,14 @@ package final class PartitionWriter {
     package func append(_ batch: ColumnBatch, to partition: Int) throws(QueryError) {
         try self.writer(partition).append(batch)
         if self.writers.count > 1 { try self.limitBuffers() }
+    }
+
+    /// Does the same for a batch that shares no memory with another one, and keeps a large one without copying it.
+    package func adopt(_ batch: ColumnBatch, in partition: Int) throws(QueryError) {
+        guard (ColumnBatch.rowLimit / 4...ColumnBatch.rowLimit).contains(batch.count) else {
+            return try self.append(batch, to: partition)
+        }
+        try self.writer(partition).keep(batch)
     }
 
     /// Returns the rows of each partition, and resets the writer for reuse.
@@ -95,14 +116,11 @@ package final class PartitionWriter {
     }
 
     /// Sorts the rows by partition, and returns that order together with the end offset of each partition.
-    private static func sort(_ hashes: RowHashes, count: Int, partitionCount: Int) -> (Selection, [Int]) {
+    private static func sort(_ values: Cells<UInt64>, count: Int, partitionCount: Int) -> (Selection, [Int]) {
         let buffer = Buffer(byteCount: partitionCount * 8, isZeroed: true)
         let order = Selection(capacity: count)
-        let (values, offsets, rows) = (hashes.values, buffer.cells(Int.self), order.rows)
-        for row in 0..<count {
-            values[row] = ((values[row] &>> 32) &* UInt64(truncatingIfNeeded: partitionCount)) &>> 32
-            offsets[Int(truncatingIfNeeded: values[row])] &+= 1
-        }
+        let (offsets, rows) = (buffer.cells(Int.self), order.rows)
+        for row in 0..<count { offsets[Int(truncatingIfNeeded: values[row])] &+= 1 }
         var total = 0
         for partition in 0..<partitionCount { (offsets[partition], total) = (total, total + offsets[partition]) }
         for row in 0..<count {

@@ -12,6 +12,9 @@ package struct StageInputs {
     /// The threshold of the stage's `top` operator, which its subtasks may share.
     package var threshold = TopThreshold()
 
+    /// The totals of the other ranges, if the subtask runs one range of a window.
+    package var carry: WindowCarry?
+
     /// A function that returns a partition of one of the stage's partitioned inputs.
     ///
     /// It is called once for each use, just before the rows are needed, so that it can release its own reference.
@@ -52,7 +55,11 @@ package final class StageRunner {
     private var join: PartitionedJoin?
     private var loop: RecursionLoop?
     private var cursor: HeldRows.Cursor?
-    private var nextPartition: Int
+    private let carry: WindowCarry?
+
+    /// The partitions that the subtask may have rows of, and those that it has not read yet.
+    private let partitions: StrideTo<Int>
+    private var nextPartitions: StrideToIterator<Int>
     private var lastPosition = 0
     private var isSplitOpen = false
 
@@ -89,7 +96,9 @@ package final class StageRunner {
         self.partition = inputs.partition
         self.links = links
         self.limits = limits
-        self.nextPartition = subtask
+        self.carry = inputs.carry
+        self.partitions = stage.partitions(ofSubtask: subtask)
+        self.nextPartitions = self.partitions.makeIterator()
         self.defersRows = inputs.builds.contains { $0.defersRows }
         switch stage.source {
         case .scan(let step): self.scan = try TableScan(step, keyFilters: inputs.keyFilters, tracker, links: links)
@@ -170,14 +179,13 @@ package final class StageRunner {
         }
         if try self.join?.advance() == true { return true }
         if try self.loop?.advance() == true { return true }
-        guard self.nextPartition < self.stage.partitionedInputs.first?.partitionCount ?? 1 else { return false }
-        self.nextPartition += self.stage.parallelism
-        try self.start(partition: self.nextPartition - self.stage.parallelism, into: first)
+        guard let partition = self.nextPartitions.next() else { return false }
+        try self.start(partition: partition, into: first)
         return true
     }
 
     /// Prepares the only subtask of a stage to read its input again, after it has been read completely and flushed.
-    func rewind() { self.nextPartition = 0 }
+    func rewind() { self.nextPartitions = self.partitions.makeIterator() }
 
     /// Emits all rows that the operators have buffered, and flushes the output.
     package func flush() throws(QueryError) { try self.links[0].flush() }
@@ -190,7 +198,8 @@ package final class StageRunner {
         case .values(let batches): for batch in batches { try first.consume(all: batch) }
         case .rows(let edge): self.cursor = self.partition(edge, index).makeCursor()
         case .join(let probe, let build, _):
-            self.join?.add(.init(probe: self.partition(probe, index), build: self.partition(build, index)))
+            let (probeRows, buildRows) = (self.partition(probe, index), self.partition(build, index))
+            if probeRows.rowCount + buildRows.rowCount > 0 { self.join?.add(.init(probe: probeRows, build: buildRows)) }
         case .aggregate(let edge, let step):
             let rows = self.partition(edge, index)
             // A global aggregate produces one row even if its input is empty.
@@ -201,7 +210,9 @@ package final class StageRunner {
         case .window(let edge, let window):
             let rows = self.partition(edge, index)
             guard rows.rowCount > 0 else { return }
-            try WindowOperator(window, edge.types, self.context).run([rows], into: first)
+            let operation = try WindowOperator(window, edge.types, self.context)
+            operation.carry = self.carry
+            try operation.run([rows], into: first)
         }
     }
 }

@@ -37,11 +37,19 @@ final class RunningAggregate: WindowFunction {
     private let frames: FrameCursor
     private let running: RowCursor
 
-    init(_ scanner: StateScanner, _ states: HeldRows, _ frames: FrameCursor, _ boundaries: WindowBoundaries) {
+    /// Creates the aggregate, whose first partition continues from the state `before` if there is one.
+    init(
+        _ scanner: StateScanner,
+        _ states: HeldRows,
+        _ frames: FrameCursor,
+        _ boundaries: WindowBoundaries,
+        after before: ColumnBatch? = nil
+    ) {
         self.scanner = scanner
         self.frames = frames
+        let firstStart = before == nil ? 0 : 1
         let (cursor, partitions) = (states.makeCursor(), boundaries.partitions())
-        var (position, last) = (0, ColumnBatch(states.storages.map { Column($0, [.null]) }, count: 1))
+        var (position, last) = (0, before ?? ColumnBatch(states.storages.map { Column($0, [.null]) }, count: 1))
         self.running = RowCursor(states.storages, boundaries.context) { () throws(QueryError) in
             guard let batch = try cursor.next() else { return nil }
             // Carry over the previous batch's final running state by prepending it as an extra row.
@@ -49,7 +57,9 @@ final class RunningAggregate: WindowFunction {
             rows.append(last)
             rows.append(batch)
             let (segments, first) = (try partitions.next(batch.count), position)
-            let starts = Column.flagBuffer(count: rows.count) { $0 == 0 || segments[$0 - 1].start == first + $0 - 1 }
+            let starts = Column.flagBuffer(count: rows.count) {
+                $0 == 0 || segments[$0 - 1].start == first + $0 - 1 && segments[$0 - 1].start >= firstStart
+            }
             let scanned = try scanner.scan(rows.batch, starts: Column(.byte, count: rows.count, values: starts))
             (position, last) = (position + batch.count, scanned[batch.count..<rows.count])
             return scanned[1..<rows.count]

@@ -11,15 +11,17 @@ final class RankingFunction: WindowFunction {
     /// The index of the first peer group of the current partition.
     private var firstGroup = 0
 
-    init(_ call: AggregateCall, _ boundaries: WindowBoundaries) throws(QueryError) {
-        self.call = call
+    private let carry: WindowCarry?
+
+    init(_ call: AggregateCall, _ boundaries: WindowBoundaries, carry: WindowCarry? = nil) throws(QueryError) {
+        (self.call, self.carry, self.firstGroup) = (call, carry, -(carry?.peersBefore ?? 0))
         self.arguments = try Evaluator(call.arguments)
         self.partitions = boundaries.partitions()
         self.peers = boundaries.peers()
     }
 
     func results(for batch: ColumnBatch, at position: Int) throws(QueryError) -> Column {
-        let (partitions, count) = (try self.partitions.next(batch.count), batch.count)
+        let (partitions, count) = (try self.nextPartitions(batch.count), batch.count)
         guard self.call.function != "row_number" else {
             return .computed(.int64, count: count) { position + $0 - partitions[$0].start + 1 }
         }
@@ -47,6 +49,15 @@ final class RankingFunction: WindowFunction {
                 return Double(peers[row].end - partition.start) / Double(partition.end - partition.start)
             }
         }
+    }
+
+    /// Returns the partition of each row, which extends beyond the rows of a range into the other ranges.
+    private func nextPartitions(_ count: Int) throws(QueryError) -> [Segment] {
+        guard let carry else { return try self.partitions.next(count) }
+        return Array(
+            repeating: Segment(index: 0, start: -carry.rowsBefore, end: carry.rowCount - carry.rowsBefore),
+            count: count
+        )
     }
 
     private func buckets(_ bucketCounts: Column, _ partitions: [Segment], at position: Int) throws(QueryError) -> Column

@@ -13,6 +13,9 @@ package final class WindowOperator {
     private let sorter: Sorter
     private let blockRows: Int
 
+    /// The totals of the other ranges, if the input is one range of a window without partitions.
+    package var carry: WindowCarry?
+
     /// Creates an operator whose sliding aggregates hold a few blocks of `blockRows` rows in memory.
     package init(
         _ specification: WindowSpecification,
@@ -89,8 +92,12 @@ package final class WindowOperator {
             allowanceBytes: self.context.memory.operatorBytes / max(inputs.count, 1),
             context: self.context
         )
-        return try inputs.map { input throws(QueryError) in
-            try input.makeFunction(boundaries) { () throws(QueryError) in try sorted.read(Array(self.types.indices)) }
+        var states = (self.carry?.states ?? [])[...]
+        return try zip(inputs, self.specification.calls).map { input, call throws(QueryError) in
+            let state = call.isAggregate ? states.popFirst() ?? nil : nil
+            return try input.makeFunction(boundaries, carry: self.carry, state: state) { () throws(QueryError) in
+                try sorted.read(Array(self.types.indices))
+            }
         }
     }
 }
@@ -209,9 +216,11 @@ private final class WindowInput {
     /// Returns the function of the second pass, which may use `readRows` to read the sorted rows in advance.
     func makeFunction(
         _ boundaries: WindowBoundaries,
+        carry: WindowCarry?,
+        state: ColumnBatch?,
         readRows: () throws(QueryError) -> BatchSequence
     ) throws(QueryError) -> any WindowFunction {
-        guard !self.window.isRanking else { return try RankingFunction(self.window.call, boundaries) }
+        guard !self.window.isRanking else { return try RankingFunction(self.window.call, boundaries, carry: carry) }
         let (values, bounds) = (try self.values.finish(), try self.bounds.finish())
         let frames = FrameCursor(self.window, boundaries, encodedBounds: bounds)
         // The largest frame is measured only if a frame of all rows would exceed the limit.
@@ -234,7 +243,7 @@ private final class WindowInput {
         let isWholePartition = self.window.start == .unbounded && self.window.end == .unbounded
         if let scanner = StateScanner(layout) {
             return self.window.start == .unbounded
-                ? RunningAggregate(scanner, values, frames, boundaries)
+                ? RunningAggregate(scanner, values, frames, boundaries, after: state)
                 : SlidingAggregate(scanner, values, frames, boundaries)
         }
         if let quantile = try Quantile(self.window.call), !isWholePartition {

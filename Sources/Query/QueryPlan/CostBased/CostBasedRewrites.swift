@@ -143,7 +143,7 @@ extension LogicalPlan {
 }
 
 extension Expression {
-    fileprivate var isCheap: Bool {
+    var isCheap: Bool {
         !self.contains {
             switch $0.kind {
             case .call, .external: true

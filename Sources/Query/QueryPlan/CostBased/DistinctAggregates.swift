@@ -4,6 +4,9 @@ internal import Expressions
 extension CostBasedRewrites {
     private typealias NamedCall = (column: PlanColumn, call: AggregateCall)
 
+    /// The number of scans up to which workers parse a file again, instead of exchanging its rows for each of them.
+    private static let scanLimit = 3
+
     /// Deduplicates each list of `DISTINCT` arguments in a narrow hash table of its own, and combines the results.
     func separatingDistinct(_ plan: LogicalPlan, _ keys: [Expression], _ calls: [AggregateCall]) -> LogicalPlan? {
         let all: [NamedCall] = Array(zip(plan.columns.suffix(calls.count), calls))
@@ -21,7 +24,9 @@ extension CostBasedRewrites {
             return self.aggregatingTwice(plan.input, by: Array(zip(plan.columns, keys)), all)
         }
         guard plain.allSatisfy({ $0.call.ignoresOrder }) || extended.isCheapToRepeat else { return nil }
-        let input = self.reusable(extended, as: "aggregated rows")
+        let scansAgain =
+            self.options.adapts && sets.count + min(plain.count, 1) <= Self.scanLimit && extended.isNarrowScan
+        let input = scansAgain ? extended : self.reusable(extended, as: "aggregated rows")
         var parts = sets.map { set in
             (filter: set.filter, calls: all.filter { $0.call.isDistinct && .init($0.call) == set })
         }
@@ -81,5 +86,18 @@ extension CostBasedRewrites {
         }
         return self.improved(input.aggregated(by: grouping, split.lower))
             .aggregated(by: keys.map { ($0.column, grouped($0.value)) }, split.upper).extended(split.results)
+    }
+}
+
+extension LogicalPlan {
+    /// The number of columns up to which parsing a record costs about as much as sending some of them to a worker.
+    private static let narrowFieldLimit = 12
+
+    fileprivate var isNarrowScan: Bool {
+        switch self.operation {
+        case .scan(let table, _): table.canBeScannedAgain && table.fields.count <= Self.narrowFieldLimit
+        case .extend(let values): values.allSatisfy(\.isCheap) && self.input.isNarrowScan
+        default: false
+        }
     }
 }

@@ -12,6 +12,9 @@ struct Fragment {
     private(set) var layout: [PlanColumn]
     var estimatedRows: Double
 
+    /// The keys by which the rows are sorted if each subtask has one range of them.
+    var ranges: [SortKey]?
+
     init(stages: [QueryStage], layout: [PlanColumn], rows: Double) {
         self.stages = stages
         self.layout = layout
@@ -33,6 +36,9 @@ struct Fragment {
         return self.stages[0].broadcastInputs.isEmpty
     }
 
+    /// Whether some subtasks read one range of a sort or a window each, so that their order is that of the rows.
+    var isInRanges: Bool { self.stages.contains(where: \.readsRanges) }
+
     var types: [SQLType] { self.layout.map(\.type) }
 
     mutating func append(_ step: QueryStage.Operator, _ label: String, layout: [PlanColumn]? = nil, rows: Double? = nil)
@@ -42,6 +48,10 @@ struct Fragment {
             self.stages[index].operators.append(step)
             self.stages[index].labels.append(label)
             self.stages[index].estimates.append((self.stages[index].estimates.last ?? 1) * ratio)
+        }
+        switch step {
+        case .project, .filter: break
+        default: self.ranges = nil
         }
         self.layout = layout ?? self.layout
         self.estimatedRows = rows ?? self.estimatedRows
@@ -85,6 +95,15 @@ extension [QueryStage] {
 }
 
 extension QueryStage {
+    /// Whether each subtask sorts one range of the keys.
+    package var readsRanges: Bool {
+        switch self.source {
+        case .sort(let edge, _, _): edge.partitionCount > 1
+        case .window(let edge, let window): edge.partitionCount > 1 && window.partition.isEmpty
+        default: false
+        }
+    }
+
     /// Aggregate functions whose result over exact numbers does not depend on the order of their input.
     private static let orderFreeFunctions: Set<String> = [
         "count", "count_if", "sum", "avg", "min", "max", "bool_and", "bool_or", "rank", "dense_rank",

@@ -1,3 +1,5 @@
+internal import Expressions
+
 /// The measurements of one executed stage, for `EXPLAIN ANALYZE`.
 package struct StageMeasurement: Hashable, Sendable {
     /// The number of rows output by the source and by each operator.
@@ -20,12 +22,20 @@ extension Edge {
 }
 
 extension QueryGraph {
+    /// Returns the plan as users see it, which marks the serial stages unless the whole job has one thread.
+    package func explained(metrics: [StageMeasurement]? = nil) -> String {
+        self.text(metrics: metrics, marksSerialStages: self.isParallel)
+    }
+
     /// Returns the plan as text, with the measurements of each stage if it has run.
-    package func text(metrics: [StageMeasurement]? = nil) -> String {
+    ///
+    /// If `marksSerialStages` is set, each stage that has one subtask states why.
+    package func text(metrics: [StageMeasurement]? = nil, marksSerialStages: Bool = false) -> String {
         var lines: [String] = []
         for (index, stage) in self.stages.enumerated() {
             let measured = metrics.flatMap { index < $0.count ? $0[index] : nil }
             var heading = "stage \(index + 1): \(stage.parallelism) \(stage.parallelism == 1 ? "subtask" : "subtasks")"
+            if marksSerialStages, let reason = stage.serialReason { heading += " (serial: \(reason))" }
             if let measured {
                 let tenths = (measured.busyNanoseconds + 50_000) / 100_000
                 heading += ", busy for \(tenths / 10).\(tenths % 10) ms"
@@ -60,9 +70,28 @@ extension QueryStage {
         return self.partitionedInputs.first.map { ", from \($0.text)" } ?? ""
     }
 
+    /// The reason why more workers cannot share the stage, or nil if it has several subtasks.
+    package var serialReason: String? {
+        guard self.parallelism == 1 else { return nil }
+        if self.isSample { return "a sample of one partition" }
+        let isSmall = self.estimates.first ?? 0 < StagePlanner.smallRowLimit
+        switch self.source {
+        case .sort(_, _, let limit): return limit == nil ? "one sort of all rows" : "the first rows of a sort"
+        case .window(_, let window) where window.partition.isEmpty: return "a window without PARTITION BY"
+        case .aggregate(_, let step) where step.keys.isEmpty: return "one group"
+        case .join(_, _, let step) where step.keys.isEmpty: return "an outer join without an equality"
+        case .recursion: return "a recursive query"
+        case .scan where !isSmall, .rows where !isSmall: return "one output or limit"
+        default: return "few rows"
+        }
+    }
+
     fileprivate var outputText: String {
         switch self.output {
-        case .hash(_, let count): "hash into \(count) partitions"
+        case .hash(_, let count): "hash into \(count) partitions" + (self.laneCount > 1 ? ", balanced by size" : "")
+        case .ranges(let step): "divide into \(step.partitionCount) ranges"
+        case .sample: "sample the keys"
+        case .peerCount: "count the distinct keys"
         case .spread(let count): count == 1 ? "collect" : "spread over \(count) partitions"
         case .sink: "write the result"
         }

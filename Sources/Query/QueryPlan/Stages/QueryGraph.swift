@@ -14,6 +14,12 @@ package struct QueryGraph: Sendable {
     /// Whether the widths of rows are considered in choosing the key filters of a multi-process job.
     package var weighsKeyFilters = false
 
+    /// Whether the job has several threads.
+    package var isParallel = false
+
+    /// Whether all of the job's workers can read a ``PackedBatch``.
+    package var packsRows = false
+
     package init(stages: [QueryStage], isRepeatable: Bool = true) {
         self.stages = stages
         self.isRepeatable = isRepeatable
@@ -30,6 +36,9 @@ package struct Edge: Hashable, Sendable {
     ///
     /// In a consuming stage with `n` subtasks, subtask `i` reads each partition `p` for which `p % n == i`.
     package var partitionCount: Int
+
+    /// The number of lanes into which each partition is divided by its producers, so that several subtasks can share it.
+    package var laneCount = 1
 
     package init(stages: [Int], types: [SQLType], partitionCount: Int) {
         self.stages = stages
@@ -54,11 +63,11 @@ package struct QueryStage: Sendable {
         case aggregate(Edge, AggregateStep)
         /// A join of two inputs that are hash-partitioned by their keys into the same number of partitions.
         case join(probe: Edge, build: Edge, JoinStep)
-        /// A stable sort of a single-partition input, which outputs at most `limit` rows if a limit is given.
+        /// A stable sort of each partition of its input, which outputs at most `limit` rows if a limit is given.
         case sort(Edge, keys: [SortKey], limit: Int?)
         /// A window operator, which appends one column per call.
         ///
-        /// Its input must be partitioned by the window's partition keys.
+        /// Its input must be partitioned by the window's partition keys or, if there are none, into ranges of its order.
         case window(Edge, WindowSpecification)
         /// A loop over nested stages, in a stage with one subtask.
         case recursion(RecursionStep)
@@ -93,6 +102,12 @@ package struct QueryStage: Sendable {
         ///
         /// With one partition, this gathers or broadcasts the rows.
         case spread(partitionCount: Int)
+        /// One range of the keys for each partition, whose boundaries come from a sample.
+        case ranges(RangeStep)
+        /// No rows, but a sample of the keys for the stage that divides the same rows into ranges.
+        case sample(keys: [SortKey])
+        /// No rows, but the number of distinct keys in the subtask's range.
+        case peerCount(keys: [SortKey])
         /// The sink with this index.
         case sink(Int)
     }
@@ -104,6 +119,12 @@ package struct QueryStage: Sendable {
     /// The types of the output columns.
     package var types: [SQLType]
     package var parallelism: Int
+
+    /// The ``Edge/laneCount`` of the output.
+    package var laneCount = 1
+
+    /// The earlier stages that send no rows to this one, but whose summaries determine how it runs.
+    package var observedStages: [Int] = []
 
     /// The estimated number of rows output by the source and by each operator.
     package var estimates: [Double] = []
@@ -131,6 +152,41 @@ package struct QueryStage: Sendable {
     package var broadcastInputs: [Edge] {
         self.operators.compactMap { if case .probe(let build, _) = $0 { build } else { nil } }
     }
+}
+
+extension QueryStage {
+    /// Whether the stage reads only a part of its input, to take a sample.
+    package var isSample: Bool { if case .sample = self.output { true } else { false } }
+
+    /// Whether the manager assigns the stage's partitions to its subtasks by their sizes.
+    package var isBalanced: Bool { if case .join(let probe, _, _) = self.source { probe.laneCount > 1 } else { false } }
+
+    /// Returns the partitions of its inputs from which a subtask may receive rows.
+    package func partitions(ofSubtask subtask: Int) -> StrideTo<Int> {
+        let count = self.isSample ? 1 : self.partitionedInputs.first?.partitionCount ?? 1
+        return self.isBalanced
+            ? stride(from: 0, to: count, by: 1) : stride(from: subtask, to: count, by: self.parallelism)
+    }
+
+    /// The number of output partitions, which is 1 if the stage writes to a final destination.
+    package var partitionCount: Int {
+        switch self.output {
+        case .hash(_, let count), .spread(let count): count
+        case .ranges(let step): step.partitionCount
+        case .sample, .peerCount, .sink: 1
+        }
+    }
+}
+
+/// A division of rows into consecutive ranges of their keys, in which equal keys share a range.
+package struct RangeStep: Sendable {
+    package var keys: [SortKey]
+    package var partitionCount: Int
+
+    /// The running aggregates whose totals of each range the later ranges continue.
+    package var running: [WindowCall] = []
+
+    package init(keys: [SortKey], partitionCount: Int) { (self.keys, self.partitionCount) = (keys, partitionCount) }
 }
 
 /// A scan that applies filters before it decodes the remaining columns.

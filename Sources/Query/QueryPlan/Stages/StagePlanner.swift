@@ -26,11 +26,11 @@ final class StagePlanner {
     /// The enclosing loop, if this planner plans a recursive term.
     var loop: Loop?
 
+    /// Whether the plan that is being divided determines the order of a destination's rows.
+    private var isAtRoot = false
+
     /// The row count below which the overhead of parallel execution outweighs its benefit.
     static let smallRowLimit = 4_000.0
-
-    /// The largest `LIMIT` for which each subtask computes a local top-N before the final sort.
-    private static let topRowLimit = 100_000
 
     init(_ roots: [LogicalPlan], shared: SharedPlans, estimator: Estimator, options: PlannerOptions) {
         self.identifiers = shared.identifiers
@@ -50,12 +50,13 @@ final class StagePlanner {
     }
 
     func addRoot(_ plan: LogicalPlan, sink: Int, isSingleOutput: Bool) {
+        self.isAtRoot = true
         var fragment = self.fragment(plan, needed: plan.columnIDs)
         if isSingleOutput, fragment.isPlainScan, self.keepsMostRows(fragment) {
             // The single writer is the bottleneck, so let the same subtask read the rows too, which avoids buffering
             // them.
             fragment.stages[0].parallelism = 1
-        } else if isSingleOutput {
+        } else if isSingleOutput || fragment.isInRanges && !self.options.orderedSinks.contains(sink) {
             fragment = self.gathered(fragment)
         } else if fragment.stages.count > 1 {
             fragment = self.read(self.spread(fragment), as: fragment.layout, rows: fragment.estimatedRows)
@@ -92,11 +93,7 @@ final class StagePlanner {
             (stage.output, stage.types) = (output, types ?? fragment.types)
             self.stages.append(self.addingScanShortcuts(to: stage))
         }
-        let count =
-            switch output {
-            case .hash(_, let count), .spread(let count): count
-            case .sink: 1
-            }
+        let count = self.stages[first...].first?.partitionCount ?? 1
         return Edge(stages: Array(first..<self.stages.count), types: types ?? fragment.types, partitionCount: count)
     }
 
@@ -111,11 +108,22 @@ final class StagePlanner {
         )
     }
 
+    /// Divides the partitions of an edge into lanes, so that the join that reads it can be balanced.
+    func addingLanes(to edge: Edge) -> Edge {
+        guard self.options.adapts, self.parallelism(of: edge) > 1, edge.partitionCount > 1 else { return edge }
+        var edge = edge
+        edge.laneCount = min(self.options.parallelism, Self.laneLimit)
+        for stage in edge.stages { self.stages[stage].laneCount = edge.laneCount }
+        return edge
+    }
+
+    private static let laneLimit = 32
+
     /// Closes a fragment and partitions its output for parallel reading, preserving row order if it has a single
     /// subtask.
     ///
     /// Rows are partitioned by hash, so that a recomputed stage puts each row into the same partition.
-    private func spread(_ fragment: Fragment) -> Edge {
+    func spread(_ fragment: Fragment) -> Edge {
         let count = fragment.isSingle ? 1 : self.partitionCount(rows: fragment.estimatedRows, layout: fragment.layout)
         return self.close(
             fragment,
@@ -124,7 +132,7 @@ final class StagePlanner {
         )
     }
 
-    private func read(_ edge: Edge, as layout: [PlanColumn], rows: Double) -> Fragment {
+    func read(_ edge: Edge, as layout: [PlanColumn], rows: Double) -> Fragment {
         Fragment(.rows(edge), "read", layout: layout, parallelism: self.parallelism(of: edge), rows: rows)
     }
 
@@ -200,7 +208,9 @@ final class StagePlanner {
 
     /// Returns stages that produce at least the needed columns of a plan.
     func fragment(_ plan: LogicalPlan, needed: Set<Int>, hints: [KeyHint] = []) -> Fragment {
+        let isAtRoot = exchange(&self.isAtRoot, with: false)
         if let input = self.loopInput(plan, needed: needed) { return input }
+        self.isAtRoot = isAtRoot && plan.keepsOrder
         // A join filter may drop only part of a group, so do not push it below expressions that are volatile or can
         // fail.
         let hints = !hints.isEmpty && plan.expressions.contains(where: \.needsGuard) ? [] : hints
@@ -234,7 +244,7 @@ final class StagePlanner {
         case .window(let specification): return self.window(plan, specification, needed: below[0])
         case .unnest(let array, let keeps): return self.unnest(plan, array, keepsEmpty: keeps, needed: needed)
         case .timeWindow: preconditionFailure("time windows must have been replaced before a batch query is planned")
-        case .sort(let keys): return self.sort(plan, keys, limit: nil, needed: needed)
+        case .sort(let keys): return self.sort(plan, keys, limit: nil, needed: needed, isAtRoot: isAtRoot)
         case .limit(let count, let offset): return self.limit(plan, count: count, offset: offset, needed: needed)
         case .recursion(let recursion): return self.recursion(plan, recursion)
         case .workingTable: preconditionFailure("a working table must be inside its recursion")
@@ -347,43 +357,6 @@ final class StagePlanner {
             "aggregate \(label)",
             layout: layout,
             parallelism: self.parallelism(of: edge),
-            rows: rows
-        )
-    }
-
-    private func window(_ plan: LogicalPlan, _ specification: WindowSpecification, needed: Set<Int>) -> Fragment {
-        var input = self.fragment(plan.input, needed: needed)
-        let keys = self.project(&input, keeping: needed, adding: specification.partition)
-        var bound = specification.mapExpressions(self.binding(to: input.layout))
-        bound.partition = keys.map { .column($0, input.layout[$0].type) }
-        let count = self.partitionCount(rows: input.estimatedRows, layout: input.layout)
-        let edge = self.close(input, keys: keys, partitionCount: count)
-        return Fragment(
-            .window(edge, bound),
-            "window \(self.text(plan.addedColumns.map(\.expression)))",
-            layout: input.layout + plan.addedColumns,
-            parallelism: self.parallelism(of: edge),
-            rows: input.estimatedRows
-        )
-    }
-
-    private func sort(_ plan: LogicalPlan, _ keys: [SortKey], limit: Int?, needed: Set<Int>) -> Fragment {
-        var input = self.fragment(plan.input, needed: needed.union(plan.readColumnIDs))
-        let positions = self.project(&input, keeping: needed, adding: keys.map(\.expression))
-        let bound = zip(keys, positions).map { key, position in key.mapExpression { .column(position, $0.type) } }
-        let order = keys.map { self.identifiers.text($0.expression) + ($0.isDescending ? " DESC" : "") }.joined(
-            separator: ", "
-        )
-        let rows = min(input.estimatedRows, limit.map(Double.init) ?? .infinity)
-        if let limit, limit > 0, limit <= Self.topRowLimit {
-            input.append(.top(keys: bound, count: limit), "top \(limit) by \(order)", rows: rows)
-        }
-        let edge = self.close(input, .spread(partitionCount: 1))
-        return Fragment(
-            .sort(edge, keys: bound, limit: limit),
-            "sort by \(order)",
-            layout: input.layout,
-            parallelism: 1,
             rows: rows
         )
     }

@@ -153,7 +153,9 @@ package final class DistributedJob: Sendable {
         self.launcher = launcher
         self.trace = trace
         let coordination = ends.coordination(settings.coordination, workerCount: settings.workerCount)
-        self.state = Mutex(DistributedJobState(job: id, stages: ends.work.stages, coordination: coordination))
+        var state = DistributedJobState(job: id, stages: ends.work.stages, coordination: coordination)
+        if case .graph(let graph) = ends.work.kind { state.graph = graph }
+        self.state = Mutex(state)
     }
 
     /// Runs the job to completion.

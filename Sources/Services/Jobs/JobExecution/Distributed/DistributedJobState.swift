@@ -35,6 +35,11 @@ struct DistributedJobState {
     private(set) var fleet: WorkerFleet
     var deferred: [DeferredEffect] = []
     var splits = ListedSplits()
+
+    /// The job if it is a graph, the summaries of its stored outputs, and the last directive of each stage.
+    var graph: (any GraphJob)?
+    private var summaries: [ShuffleOutput.ID: [UInt8]] = [:]
+    private var directives: [Int: (run: RegionNumber, bytes: [UInt8])] = [:]
     private(set) var failures: [JobFailure] = []
 
     /// The outputs of the attempts that have not been lost or superseded.
@@ -142,6 +147,7 @@ struct DistributedJobState {
     mutating func keep(_ stored: StoredOutput, of attempt: SubtaskAttempt?) {
         self.outputMetrics[stored.output.id] = stored.metrics
         guard let attempt else { return }
+        if !stored.summary.isEmpty { self.summaries[stored.output.id] = stored.summary }
         self.outputProducers[stored.output.id] = attempt.subtask
         self.metrics[attempt] = nil
     }
@@ -175,7 +181,10 @@ struct DistributedJobState {
             switch effect {
             case .launch(let worker): self.deferred.append(.launch(worker))
             case .open(let run, let worker):
-                let plan = self.plan(of: run, for: worker)
+                var plan = self.plan(of: run, for: worker)
+                if let stage = self.fleet.consumingStage(of: run) {
+                    plan.directive = self.directive(of: stage, in: run)
+                }
                 self.listener?.send(.open(plan, self.fleet.attempts(of: run, on: worker)), to: worker)
             case .begin(let run, let worker): self.listener?.send(.begin(run), to: worker)
             case .cancel(let attempts, let worker): self.listener?.send(.cancel(attempts), to: worker)
@@ -200,6 +209,32 @@ struct DistributedJobState {
     private func send(_ message: ManagerMessage, about attempt: SubtaskAttempt) {
         let place = self.fleet.place(of: attempt)
         if let worker = self.fleet.worker(at: place) { self.listener?.send(message, to: worker) }
+    }
+
+    /// Returns the directive of the stage that a region runs, which is the same for all of the region's workers.
+    private mutating func directive(of stage: Int, in run: RegionNumber) -> [UInt8] {
+        if let known = self.directives[stage], known.run == run { return known.bytes }
+        guard let graph else { return [] }
+        var summaries: [Int: [[UInt8]]] = [:]
+        for id in self.summaries.isEmpty ? [] : self.coordinator.outputIDs {
+            guard let producer = self.coordinator.stage(of: id), graph.stages[stage].inputs.contains(producer) else {
+                continue
+            }
+            summaries[producer, default: []].append(self.summaries[id] ?? [])
+        }
+        do {
+            let bytes = try graph.directive(
+                forStage: stage,
+                summaries: summaries,
+                previous: self.directives[stage]?.bytes
+            )
+            self.directives[stage] = (run, bytes)
+            return bytes
+        } catch {
+            // The subtasks fail without a directive, and this is the reason.
+            self.failures.append(error)
+            return []
+        }
     }
 
     private func plan(of run: RegionNumber, for worker: WorkerID) -> ExchangePlan {

@@ -117,6 +117,7 @@ package final class SimulatedJob {
             coordination: coordination
         )
         self.state.listener = self.links
+        if case .graph(let graph) = work.kind { self.state.graph = graph }
     }
 
     /// Runs the job to completion.

@@ -87,7 +87,7 @@ package struct BatchWork: Sendable {
     }
 
     /// Returns the channels of an input stage's stored outputs that a subtask receives.
-    func channels(for subtask: SubtaskID, from producer: Int) -> [Int] {
-        self.graph?.channels(for: subtask, from: producer) ?? [subtask.index]
+    func channels(ofStage stage: Int, directive: [UInt8]) -> ChannelMap {
+        self.graph?.channels(ofStage: stage, directive: directive) ?? { subtask, _ in [subtask] }
     }
 }

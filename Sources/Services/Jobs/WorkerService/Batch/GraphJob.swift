@@ -52,11 +52,17 @@ package protocol GraphJob: Sendable {
     /// consists of the stage and a distinct position, which must not be negative.
     func splits(ofStage stage: Int) throws(JobFailure) -> [Split]
 
-    /// Returns the channels of an input stage's stored outputs that a subtask receives.
+    /// Returns the bytes that tell the workers how to run a stage, or nothing if it needs none.
+    ///
+    /// The managing process calls this whenever subtasks of a stage with inputs start. `summaries` has those of the
+    /// stored outputs of each input stage, and `previous` is the stage's last directive in this run.
+    func directive(forStage stage: Int, summaries: [Int: [[UInt8]]], previous: [UInt8]?) throws(JobFailure) -> [UInt8]
+
+    /// Returns the channels of an input stage's stored outputs that each subtask of a stage receives.
     ///
     /// Each producing stage numbers its channels from 0 up to but excluding ``ChannelWriter/channelLimit``. A channel
     /// that several subtasks list is broadcast, and each of them receives its own copy.
-    func channels(for subtask: SubtaskID, from producer: Int) -> [Int]
+    func channels(ofStage stage: Int, directive: [UInt8]) -> ChannelMap
 
     /// Creates the task for an attempt.
     ///
@@ -70,7 +76,12 @@ package protocol GraphJob: Sendable {
     func release(stage: Int)
 }
 
+/// A function from the index of a subtask and one of its input stages to the channels that it receives.
+package typealias ChannelMap = (_ subtask: Int, _ producer: Int) -> [Int]
+
 extension GraphJob {
+    package func directive(forStage stage: Int, summaries: [Int: [[UInt8]]], previous: [UInt8]?) -> [UInt8] { [] }
+
     package var memoryBytes: Int64 { 8 * self.exchangeBytes }
 }
 
@@ -121,6 +132,9 @@ package protocol StageTask: AnyObject {
     /// Emits all rows that the task is still buffering.
     func flush() throws(JobFailure)
 
+    /// Returns a summary of the rows since the last call, which follows each flush in a stage with consumers.
+    func takeSummary() throws(JobFailure) -> [UInt8]
+
     /// Ends the task and returns the parts that it has written to its sink.
     ///
     /// The task must not emit rows for its consumers here.
@@ -128,6 +142,10 @@ package protocol StageTask: AnyObject {
 
     /// Abandons the task and removes what it has written to its sink.
     func discard()
+}
+
+extension StageTask {
+    package func takeSummary() -> [UInt8] { [] }
 }
 
 /// The services that a worker provides to a ``StageTask``.
@@ -152,6 +170,9 @@ package struct StageContext {
     package let output: ChannelWriter?
     package let group: StageGroup
     package let counters: WorkerCounters
+
+    /// The result of ``GraphJob/directive(forStage:summaries:previous:)`` for this attempt.
+    package var directive: [UInt8] = []
 }
 
 /// The subtasks of a stage that start together in one process, which can share state such as a hash table.

@@ -159,12 +159,12 @@ final class GraphSubtask: Subtask {
     }
 
     private func store() throws(JobFailure) {
-        let metrics = self.wiring.counters.metrics
+        let (metrics, summary) = (self.wiring.counters.metrics, try self.task.takeSummary())
         func describe(_ id: ShuffleOutput.ID) -> StoredOutput {
             let output =
                 self.shape.readsSplits
                 ? ShuffleOutput(id: id, splits: self.readSplits) : ShuffleOutput(id: id, producer: self.attempt.subtask)
-            return StoredOutput(output, metrics: metrics.since(self.storedMetrics))
+            return StoredOutput(output, metrics: metrics.since(self.storedMetrics), summary: summary)
         }
         let stored = try self.output?.finish(describe) ?? describe(self.keptOutputID)
         self.readSplits = []

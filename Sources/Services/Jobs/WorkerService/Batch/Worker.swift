@@ -259,7 +259,8 @@ package final class Worker: Sendable {
             storesEdges: self.share.store != nil,
             output: output,
             group: self.group,
-            counters: wiring.counters
+            counters: wiring.counters,
+            directive: stage == self.share.consumingStage ? self.share.directive : []
         )
         return GraphSubtask(
             attempt,
@@ -337,9 +338,9 @@ extension Worker {
         )
         let targets = self.targets
         let turn = targets.isEmpty ? 0 : (self.share.place + thread) % targets.count
+        let channels = self.work.channels(ofStage: stage, directive: self.share.directive)
         return OutputServer(outputs.map(\.id), of: store, to: targets, turn: turn, wiring: wiring) { output, index in
-            let subtask = SubtaskID(stage: StageIndex(rawValue: stage), index: index)
-            return self.work.channels(for: subtask, from: outputs[output].stage)
+            channels(index, outputs[output].stage)
         }
     }
 }
@@ -356,6 +357,9 @@ struct WorkerShare {
 
     /// The stage whose subtasks receive batches, or nil if the region has no exchange.
     var consumingStage: Int?
+
+    /// The manager's decisions for that stage.
+    var directive: [UInt8] = []
 
     /// The size of the largest batch that other workers accept.
     var batchBytesLimit = Int.max

@@ -66,13 +66,12 @@ package struct PlannedDataflow {
             }
         }
         let roots = lowering.roots.map { ($0.plan, $0.format == nil || $0.call.traits.contains(.console)) }
-        let graph = try QueryPlanner.plan(
-            roots,
-            identifiers: lowering.identifiers,
-            options: environment.resources.planning
-        )
+        var options = environment.resources.planning
+        options.orderedSinks = Set(lowering.roots.indices.filter { lowering.roots[$0].call.traits.contains(.files) })
+        var graph = try QueryPlanner.plan(roots, identifiers: lowering.identifiers, options: options)
+        (graph.isRepeatable, graph.weighsKeyFilters) = (graph.isRepeatable && lowering.areScansRepeatable, false)
         return PlannedQuery(
-            graph: QueryGraph(stages: graph.stages, isRepeatable: graph.isRepeatable && lowering.areScansRepeatable),
+            graph: graph,
             destinations: destinations,
             resources: environment.resources,
             warnings: limits.warnings

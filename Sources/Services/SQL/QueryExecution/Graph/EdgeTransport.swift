@@ -8,22 +8,25 @@ internal import WorkerService
 /// A serialiser that sends an edge's batches to other processes.
 ///
 /// Each batch becomes one row of a `RecordBatch`. The first key word holds the producing stage in its upper half and
-/// the partition in its lower half. The second key word holds the sort order. The payload is the batch in `BatchCodec`
-/// format.
+/// the partition in its lower half. The second key word holds the sort order. The payload is a `PackedBatch` if the
+/// partition has ``packedFlag``, and is otherwise in the `BatchCodec` format of earlier releases.
 struct EdgeSender {
     /// The size above which a batch is split, so that it fits in the exchange's flow-control windows.
     private static let recordBytesLimit = 256 << 10
 
+    static let packedFlag: UInt64 = 1 << 31
+
     let stage: Int
+    let packsRows: Bool
     let channels: ChannelWriter
     let counters: WorkerCounters
 
-    func send(_ batch: ColumnBatch, partition: Int, order: Int) throws(QueryError) {
+    func send(_ batch: ColumnBatch, partition: Int, channel: Int, order: Int) throws(QueryError) {
         let limit = min(Self.recordBytesLimit, self.channels.batchBytesLimit)
-        for record in Self.records(of: batch, stage: self.stage, partition: partition, order: order, limit: limit) {
+        for record in self.records(of: batch, partition: partition, order: order, limit: limit) {
             self.counters.addShuffled(rows: 0, bytes: Int64(record.count))
             do {
-                try self.channels.append(record, to: partition)
+                try self.channels.append(record, to: channel)
             } catch {
                 throw QueryError("send-failed", error.message, cause: error.cause == .userError ? .query : .permanent)
             }
@@ -34,25 +37,23 @@ struct EdgeSender {
     /// Encodes a batch as records of at most `limit` bytes each.
     ///
     /// A record that holds a single row may be larger.
-    static func records(of batch: ColumnBatch, stage: Int, partition: Int, order: Int, limit: Int) -> [RecordBatch] {
-        let payloadBytes = batch.columns.reduce(8) {
-            $0 + 2 + batch.count * ($1.storage.width + ($1.nulls == nil ? 0 : 1)) + $1.outOfLineByteCount
-        }
+    private func records(of batch: ColumnBatch, partition: Int, order: Int, limit: Int) -> [RecordBatch] {
+        let (packed, plain) = self.packsRows ? (PackedBatch(batch), nil) : (nil, BatchCodec.encode(batch))
+        let payloadBytes = packed?.byteCount ?? plain?.byteCount ?? 0
         let size = RecordBatch.rowBytes(keyBytes: 0, payloadBytes: payloadBytes)
         guard size <= limit || batch.count == 1 else {
             return [0..<batch.count / 2, batch.count / 2..<batch.count].flatMap {
-                self.records(of: batch[$0], stage: stage, partition: partition, order: order, limit: limit)
+                self.records(of: batch[$0], partition: partition, order: order, limit: limit)
             }
         }
-        let payload = BatchCodec.encode(batch)
         let record = RecordBatch(form: .value, capacity: size)
-        let target = UInt64(stage) << 32 | UInt64(partition)
-        let space = unsafe record.append(target, UInt64(order), key: nil, keyBytes: 0, payloadBytes: payload.byteCount)
-        unsafe space.copyMemory(from: payload.base, byteCount: payload.byteCount)
+        let target = UInt64(self.stage) << 32 | UInt64(partition) | (self.packsRows ? Self.packedFlag : 0)
+        let space = unsafe record.append(target, UInt64(order), key: nil, keyBytes: 0, payloadBytes: payloadBytes)
+        packed?.write(to: unsafe Cells(space, count: payloadBytes))
+        if let plain { unsafe space.copyMemory(from: plain.base, byteCount: payloadBytes) }
         // The padding is transmitted too, so it must not leak old memory contents.
-        let padding = -payload.byteCount & 7
-        unsafe (space + payload.byteCount).initializeMemory(as: UInt8.self, repeating: 0, count: padding)
-        return [record]
+        unsafe (space + payloadBytes).initializeMemory(as: UInt8.self, repeating: 0, count: -payloadBytes & 7)
+        return withExtendedLifetime(plain) { [record] }
     }
 }
 
@@ -72,6 +73,9 @@ final class EdgeReceiver {
     private static let openWriterLimit = 8
 
     private let edges: [Int: Edge]
+
+    /// The producers of ranges, in which rows with equal keys stay in the order of their input.
+    var orderedProducers: Set<Int> = []
     private let store: EdgeStore
     private let context: OperatorContext
     private var writers: [OpenWriter] = []
@@ -88,7 +92,7 @@ final class EdgeReceiver {
         while offset < records.count {
             let row = unsafe RecordRow(records.base + offset)
             offset += row.size
-            let (producer, partition) = (Int(row.a >> 32), Int(row.a & 0xFFFF_FFFF))
+            let (producer, partition) = (Int(row.a >> 32), Int(row.a & (EdgeSender.packedFlag - 1)))
             guard let edge = self.edges[producer], partition < edge.partitionCount, let order = Int(exactly: row.b)
             else {
                 throw QueryError(
@@ -100,12 +104,12 @@ final class EdgeReceiver {
             }
             guard isNeeded(producer) else { continue }
             let payload = unsafe Columns.Bytes(row.payload, count: row.payloadBytes)
-            let batch = try BatchCodec.decode(payload, as: edge.types.map(\.storage))
-            // Only single-partition edges preserve order, so other edges need just one writer per producer.
-            try self.writer(for: edge, producer, order: edge.partitionCount == 1 ? order : 0).append(
-                batch,
-                to: partition
-            )
+            let (storages, isPacked) = (edge.types.map(\.storage), row.a & EdgeSender.packedFlag != 0)
+            let batch =
+                isPacked ? try PackedBatch.decode(payload, as: storages) : try BatchCodec.decode(payload, as: storages)
+            // An edge that does not preserve order needs just one writer per producer.
+            let isOrdered = edge.partitionCount == 1 || self.orderedProducers.contains(producer)
+            try self.writer(for: edge, producer, order: isOrdered ? order : 0).adopt(batch, in: partition)
             rowCount += batch.count
         }
         return rowCount

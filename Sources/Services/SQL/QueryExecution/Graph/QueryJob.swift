@@ -1,6 +1,6 @@
 package import Columns
 package import ConnectorKit
-package import CoreTypes
+internal import CoreTypes
 package import Engine
 package import JobsCore
 package import QueryEngine
@@ -89,7 +89,7 @@ package final class QueryJob: GraphJob {
             StageShape(
                 parallelism: stage.parallelism,
                 readsSplits: stage.scan != nil,
-                inputs: inputs.flatMap(\.stages),
+                inputs: inputs.flatMap(\.stages) + stage.observedStages,
                 sink: stage.destination.flatMap { sinkIndexes[$0] },
                 title: stage.title
             )
@@ -140,7 +140,12 @@ package final class QueryJob: GraphJob {
     package func splits(ofStage stage: Int) throws(JobFailure) -> [Split] {
         guard let scan = self.graph.stages[stage].scan else { return [] }
         do {
-            return try scan.orderedSplits().map { position, split in
+            var splits = try scan.orderedSplits()
+            if self.graph.stages[stage].isSample {
+                let rangeCount = self.graph.stages.first { $0.observedStages.contains(stage) }?.partitionCount ?? 1
+                splits = splits.map(\.split).sampled(forRanges: rangeCount).enumerated().map { ($0, $1) }
+            }
+            return splits.map { position, split in
                 Split(
                     id: SplitID(stage: stage, position: position),
                     resource: split.resource,
@@ -154,14 +159,42 @@ package final class QueryJob: GraphJob {
         }
     }
 
-    /// Returns the exchange channels that a subtask reads, which correspond one-to-one to its partitions.
-    package func channels(for subtask: SubtaskID, from producer: Int) -> [Int] {
-        let stage = self.graph.stages[subtask.stage.rawValue]
-        if let edge = stage.wholeInputs.first(where: { $0.stages.contains(producer) }) {
-            return Array(0..<edge.partitionCount)
+    package func directive(
+        forStage index: Int,
+        summaries: [Int: [[UInt8]]],
+        previous: [UInt8]?
+    ) throws(JobFailure) -> [UInt8] {
+        let stage = self.graph.stages[index]
+        guard stage.needsDirective else { return [] }
+        do {
+            return try StageDirective(
+                of: stage,
+                in: self.graph,
+                summaries: summaries.mapValues { try $0.filter { !$0.isEmpty }.map { try StageSummary($0) } },
+                previous: previous.map { try StageDirective($0) }
+            ).bytes
+        } catch {
+            throw self.failure(error as? QueryError ?? StageDirective.damaged)
         }
-        guard let edge = stage.partitionedInputs.first(where: { $0.stages.contains(producer) }) else { return [] }
-        return Array(stride(from: subtask.index, to: edge.partitionCount, by: stage.parallelism))
+    }
+
+    /// Returns the exchange channels that each subtask reads, which are the lanes of its partitions.
+    package func channels(ofStage index: Int, directive: [UInt8]) -> ChannelMap {
+        let (stage, balance) = (self.graph.stages[index], (try? StageDirective(directive))?.balance)
+        return { subtask, producer in
+            if let edge = stage.wholeInputs.first(where: { $0.stages.contains(producer) }) {
+                return Array(0..<edge.partitionCount * edge.laneCount)
+            }
+            guard let edge = stage.partitionedInputs.first(where: { $0.stages.contains(producer) }) else { return [] }
+            if stage.isBalanced, !stage.isSample {
+                // Without its directive, the subtask fails.
+                guard let share = balance?.shares.dropFirst(subtask).first else { return [] }
+                return edge == stage.partitionedInputs.first ? share.probe : share.build
+            }
+            return stage.partitions(ofSubtask: subtask).flatMap { partition in
+                (0..<edge.laneCount).map { partition + $0 * edge.partitionCount }
+            }
+        }
     }
 
     package func makeTask(_ attempt: SubtaskAttempt, context: StageContext) throws(JobFailure) -> any StageTask {
@@ -216,14 +249,6 @@ extension QueryStage {
     // The Swift 6.3 optimiser crashes on some callers if these are inlined.
     @inline(never) var scan: ScanStep? { if case .scan(let step) = self.source { step } else { nil } }
     @inline(never) var destination: Int? { if case .sink(let index) = self.output { index } else { nil } }
-
-    /// The number of output partitions, which is 1 if the stage writes to a final destination.
-    var partitionCount: Int {
-        switch self.output {
-        case .hash(_, let count), .spread(let count): count
-        case .sink: 1
-        }
-    }
 
     /// The edges that the stage reads.
     ///

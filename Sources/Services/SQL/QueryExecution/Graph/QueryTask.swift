@@ -44,6 +44,7 @@ final class QueryTask: StageTask {
         let inputs = self.stage.inputs
         self.edges = EdgeStore(readers: inputs)
         self.receiver = EdgeReceiver(inputs, into: self.edges, self.context)
+        self.receiver?.orderedProducers = Set(inputs.filter { job.graph.rangeStep(of: $0) != nil }.flatMap(\.stages))
     }
 
     func receive(_ batch: RecordBatch) throws(JobFailure) {
@@ -61,21 +62,43 @@ final class QueryTask: StageTask {
             self.receiver = nil
             guard let shared = self.shared else { return }
             let isLocal = !self.services.storesEdges
-            let inputs = try shared.inputs(from: self.edges, isLocal: isLocal, self.context)
+            var inputs = try shared.inputs(from: self.edges, isLocal: isLocal, self.context)
             // If another subtask built the join table, this task's copy of the build rows is still unconsumed.
             for producer in self.stage.wholeInputs.flatMap(\.stages) where !isLocal && !self.isPartitioned(producer) {
                 self.edges.release(stage: producer)
             }
-            let output = try self.makeOutput(shared)
+            let (output, subtask) = (try self.makeOutput(shared), self.attempt.subtask.index)
             self.output = output
-            let subtask = self.attempt.subtask.index
+            if self.stage.needsDirective { try self.followDirective(&inputs) }
             self.runner = try StageRunner(self.stage, subtask: subtask, inputs: inputs, output: output, self.context)
         }
     }
 
+    private func followDirective(_ inputs: inout StageInputs) throws(QueryError) {
+        guard let directive = try? StageDirective(self.services.directive) else { throw StageDirective.damaged }
+        if self.stage.isBalanced, directive.balance?.shares.count != self.stage.parallelism {
+            throw StageDirective.damaged
+        }
+        if case .ranges(let step) = self.stage.output, let output = self.output as? EdgeOutput {
+            try output.divide(step, at: directive.boundaries, columnCount: self.stage.types.count, self.context)
+        }
+        if case .window(let edge, _) = self.stage.source, let step = self.job.graph.rangeStep(of: edge) {
+            inputs.carry = try directive.carry(ofRange: self.attempt.subtask.index, step)
+        }
+    }
+
+    /// The size below which splits share a lane, because each change of the lane ends all batches.
+    private static let laneBytesMinimum: Int64 = 1 << 20
+
     func open(_ split: Split, position: Int) throws(JobFailure) {
         try self.work { () throws(QueryError) in
             guard let runner = self.runner else { return }
+            if self.stage.laneCount > 1, let output = self.output as? EdgeOutput {
+                // The lane depends only on the split, so that a recomputed output has the same rows in each channel.
+                let lane = split.weightBytes < Self.laneBytesMinimum ? 0 : position % self.stage.laneCount
+                if self.hasUnflushedSplit, lane != output.lane { try runner.flush() }
+                output.lane = lane
+            }
             if let output = self.output as? EdgeOutput, self.ordersSplits, !runner.defersRows {
                 if self.hasUnflushedSplit { try runner.flush() }
                 output.order = position
@@ -83,14 +106,15 @@ final class QueryTask: StageTask {
             self.hasUnflushedSplit = true
             let (start, end) = (split.start, split.end)
             let part = TableSplit(resource: split.resource, start: start, end: end, weightBytes: split.weightBytes)
-            try runner.open(part, position: position)
+            try self.sampling(else: ()) { () throws(QueryError) in try runner.open(part, position: position) }
         }
     }
 
     func step() throws(JobFailure) -> Bool {
         try self.work { () throws(QueryError) in
             guard let runner = self.runner else { return false }
-            let hasMore = try runner.step()
+            let hasMore = try self.sampling(else: false, runner.step)
+            guard !self.stage.isSample else { return hasMore }
             let (input, reported) = (runner.input, self.reportedInput)
             self.services.counters.addInput(
                 bytes: input.bytes - reported.bytes,
@@ -100,6 +124,21 @@ final class QueryTask: StageTask {
             self.reportedInput = input
             return hasMore
         }
+    }
+
+    /// Ignores an error in a sample, whose splits may start inside a record; the real stage reports the real errors.
+    private func sampling<Value>(
+        else fallback: Value,
+        _ body: () throws(QueryError) -> Value
+    ) throws(QueryError) -> Value {
+        do { return try body() } catch {
+            guard self.stage.isSample, self.stage.scan != nil, error.cause != .cancelled else { throw error }
+            return fallback
+        }
+    }
+
+    func takeSummary() throws(JobFailure) -> [UInt8] {
+        try self.work { () throws(QueryError) in try self.output?.takeSummary()?.bytes ?? [] }
     }
 
     func flush() throws(JobFailure) {
@@ -135,7 +174,8 @@ final class QueryTask: StageTask {
     ///
     /// A stage with a single subtask already reads the splits in that order, unless it has a top-N threshold.
     private var ordersSplits: Bool {
-        self.stage.partitionCount == 1 && (self.stage.parallelism > 1 || self.stage.scanTop != nil)
+        if case .ranges = self.stage.output { return true }
+        return self.stage.partitionCount == 1 && (self.stage.parallelism > 1 || self.stage.scanTop != nil)
     }
 
     private func isPartitioned(_ producer: Int) -> Bool {
@@ -154,13 +194,21 @@ final class QueryTask: StageTask {
 
     private func makeOutput(_ shared: SharedStage) throws(QueryError) -> any StageOutput {
         let (subtask, counters) = (self.attempt.subtask.index, self.services.counters)
+        if let output = try SummaryOutput(self.stage, subtask: subtask, self.context) { return output }
         switch self.stage.destination.map({ self.job.destinations[$0] }) {
         case nil:
             let output = EdgeOutput(self.stage, subtask: subtask, self.context, counters: counters) {
                 [edges = self.edges, index = self.index] in edges.add($0, stage: index, order: $1)
             }
             if let channels = self.services.output {
-                output.send(with: EdgeSender(stage: self.index, channels: channels, counters: counters))
+                output.send(
+                    with: EdgeSender(
+                        stage: self.index,
+                        packsRows: self.job.graph.packsRows,
+                        channels: channels,
+                        counters: counters
+                    )
+                )
             }
             return output
         case .callback(let callback):

@@ -9,6 +9,49 @@ protocol StageOutput: BatchConsumer {
     /// Completes the output after the last flush, and returns the parts that it has written to a sink.
     func finish() throws(QueryError) -> [SinkPart]
     func discard()
+
+    /// Returns the summary of the rows since the last call, or nil if no later stage needs one.
+    func takeSummary() throws(QueryError) -> StageSummary?
+}
+
+extension StageOutput {
+    func takeSummary() -> StageSummary? { nil }
+}
+
+/// An output that keeps only a sample of the keys, or the number of distinct ones.
+final class SummaryOutput: StageOutput {
+    private var sampler: KeySampler?
+    private var counter: PeerCounter?
+    private let range: Int
+
+    /// Creates the output, or returns nil if the stage produces rows.
+    init?(_ stage: QueryStage, subtask: Int, _ context: OperatorContext) throws(QueryError) {
+        self.range = subtask
+        switch stage.output {
+        case .sample(let keys): self.sampler = try KeySampler(keys)
+        case .peerCount(let keys): self.counter = try PeerCounter(keys, context)
+        default: return nil
+        }
+    }
+
+    var isSatisfied: Bool { false }
+
+    func consume(_ batch: ColumnBatch) throws(QueryError) {
+        try self.sampler?.add(batch)
+        try self.counter?.add(batch)
+    }
+
+    func takeSummary() throws(QueryError) -> StageSummary? {
+        var summary = StageSummary()
+        (summary.sample, summary.peers) = (
+            self.sampler?.take() ?? KeySample(), (self.range, try self.counter.take()?.finish() ?? 0)
+        )
+        return summary
+    }
+
+    func flush() {}
+    func finish() -> [SinkPart] { [] }
+    func discard() {}
 }
 
 /// An output that partitions rows for an edge and hands the partitions over when it is flushed.
@@ -17,6 +60,15 @@ final class EdgeOutput: StageOutput {
     ///
     /// It may change only immediately after a flush.
     var order: Int
+
+    /// The lane of the current rows, which may also change only immediately after a flush.
+    var lane: Int
+    private let partitionCount: Int
+
+    /// The rows in each channel since the last summary, or nil if no later stage depends on them.
+    private var rowCounts: [Int: Int]?
+    private var ranges: KeyRanges?
+    private var totals: [RangeTotals] = []
     private let writer: PartitionWriter
     private let spreadCount: Int?
     private let counters: WorkerCounters
@@ -43,6 +95,8 @@ final class EdgeOutput: StageOutput {
         )
         self.spreadCount = keys == nil ? stage.partitionCount : nil
         self.order = subtask
+        (self.lane, self.partitionCount) = (subtask % stage.laneCount, stage.partitionCount)
+        self.rowCounts = stage.laneCount > 1 ? [:] : nil
         self.batchCount = subtask
         self.counters = counters
         self.store = store
@@ -51,13 +105,41 @@ final class EdgeOutput: StageOutput {
     /// Sends each batch to another process as soon as it is complete, instead of buffering it.
     func send(with sender: EdgeSender) {
         self.writer.destination = { [unowned self] batch, partition throws(QueryError) in
-            try sender.send(batch, partition: partition, order: self.order)
+            let channel = partition + self.lane * self.partitionCount
+            self.rowCounts?[channel, default: 0] += batch.count
+            try sender.send(batch, partition: partition, channel: channel, order: self.order)
         }
+    }
+
+    /// Divides the rows into ranges at the given boundaries.
+    func divide(
+        _ step: RangeStep,
+        at boundaries: [[UInt8]],
+        columnCount: Int,
+        _ context: OperatorContext
+    ) throws(QueryError) {
+        guard boundaries.count < step.partitionCount else { throw StageDirective.damaged }
+        (self.ranges, self.rowCounts) = (try KeyRanges(step.keys, boundaries: boundaries), [:])
+        self.totals = try step.running.map { call throws(QueryError) in
+            try RangeTotals(call, of: step, rangeColumn: columnCount, context)
+        }
+    }
+
+    func takeSummary() throws(QueryError) -> StageSummary? {
+        guard let rowCounts = self.rowCounts else { return nil }
+        var summary = StageSummary()
+        (summary.rowCounts, self.rowCounts) = (rowCounts, [:])
+        summary.totals = try self.totals.map { totals throws(QueryError) in try totals.take().encoded }
+        return summary
     }
 
     var isSatisfied: Bool { false }
 
     func consume(_ batch: ColumnBatch) throws(QueryError) {
+        if let ranges = try self.ranges?.ranges(of: batch) {
+            for totals in self.totals { try totals.add(ColumnBatch(batch.columns + [ranges], count: batch.count)) }
+            return try self.writer.append(batch, toPartitions: ranges)
+        }
         guard let count = self.spreadCount else { return try self.writer.append(batch) }
         try self.writer.append(batch, to: self.batchCount % count)
         self.batchCount += 1

@@ -19,7 +19,7 @@ struct FinishedJob {
 
     /// The plan annotated with each stage's runtime metrics, as printed by `EXPLAIN ANALYZE`.
     var measuredPlan: String {
-        self.graph.text(metrics: self.metrics) + "finished in \(Quantity.duration(self.summary.elapsed))\n"
+        self.graph.explained(metrics: self.metrics) + "finished in \(Quantity.duration(self.summary.elapsed))\n"
     }
 }
 
@@ -28,6 +28,7 @@ struct BatchQueryRunner: StatementComponent {
     let progress: StatementProgress
     let ledger: StatementLedger
     var request: StatementRequest { self.ledger.request }
+    var options: QueryOptions { self.session.options.forBatchJobs }
 
     func plan(
         _ draft: JobDraft,
@@ -58,8 +59,10 @@ struct BatchQueryRunner: StatementComponent {
     }
 
     func resources(processCount: Int?) -> PlannedQuery.Resources {
-        PlannedQuery.Resources(
-            planning: self.options.plannerOptions(processCount: processCount ?? 1),
+        var planning = self.options.plannerOptions(processCount: processCount ?? 1)
+        planning.adapts = processCount != nil && self.options.cluster?.options.isMixed != true
+        return PlannedQuery.Resources(
+            planning: planning,
             threadCount: (self.options.threadCount - 1) / (processCount ?? 1) + 1,
             tableBytes: self.options.tableBytes,
             spillDirectory: self.options.spillDirectory,
@@ -71,7 +74,7 @@ struct BatchQueryRunner: StatementComponent {
     private func processCount(for draft: JobDraft) throws(QueryError) -> Int? {
         guard !self.options.isClusterWorker, let count = self.options.settings.workerCount else { return nil }
         guard WorkerPlan.tableBytes(of: draft) > WorkerPlan.tableBytesLimit else { return count }
-        guard self.options.cluster == nil else { throw WorkerPlan.tablesTooLarge }
+        guard self.session.options.cluster == nil else { throw WorkerPlan.tablesTooLarge }
         self.notify("the query runs without worker processes: \(WorkerPlan.tablesReason)")
         return nil
     }
@@ -168,7 +171,7 @@ struct BatchQueryRunner: StatementComponent {
         description.plan = WorkerPlan.encoded(draft, text: self.text, digest: WorkerPlan.digest(of: planned.graph))
         description.parallelism = planned.resources.planning.parallelism
         description.memoryBytes = Int64(planned.resources.planning.memoryBytes)
-        description.tableBytes = planned.resources.tableBytes
+        (description.tableBytes, description.adapts) = (planned.resources.tableBytes, planned.resources.planning.adapts)
         description.threadCount = planned.resources.threadCount
         if self.options.cluster != nil { description.spaceMilliseconds = ClusterRunOptions.spaceMilliseconds }
         return description

@@ -70,6 +70,9 @@ struct PlannedQuery {
         self.resources = resources
         var options = resources.planning
         options.disabled = draft.members.last?.catalog.environment.disabledOptimisations ?? []
+        options.orderedSinks = Set(
+            draft.outputs.enumerated().filter { $1.1?.reference.filePatterns != nil }.map(\.offset)
+        )
         self.graph = try QueryPlanner.plan(roots, identifiers: draft.identifiers, options: options)
     }
 
@@ -100,8 +103,10 @@ struct PlannedQuery {
 
 extension PlannedQuery.Resources {
     init(_ description: JobDescription, isDistributed: Bool) {
+        var planning = PlannerOptions(parallelism: description.parallelism, memoryBytes: Int(description.memoryBytes))
+        planning.adapts = isDistributed && description.adapts
         self.init(
-            planning: PlannerOptions(parallelism: description.parallelism, memoryBytes: Int(description.memoryBytes)),
+            planning: planning,
             threadCount: description.threadCount,
             tableBytes: description.tableBytes,
             spillDirectory: description.spillDirectory,

@@ -36,11 +36,22 @@ package struct QueryOptions: Sendable {
     package var isClusterWorker = false
     /// The cluster on which the stream's other processes run, if there are any.
     package var streamCluster: ClusterRunOptions?
+    /// The workers that such a process uses for batch jobs, if it may start any.
+    package var batchCluster: BatchCluster?
 
     /// A function that loads the rows of a materialized view for a job, or nil if the job cannot read such views.
     package var viewTables: (@Sendable (StoredObject) throws(QueryError) -> any Table)?
 
     package init() {}
+
+    /// The options under which batch jobs run.
+    var forBatchJobs: QueryOptions {
+        guard let batchCluster else { return self }
+        var options = self
+        (options.isClusterWorker, options.settings.workerCount) = (false, batchCluster.workerCount)
+        options.cluster = QueryCluster(batchCluster.options, ownOutputs: []) { batchCluster.launcher($0) }
+        return options
+    }
 
     private var machineCount: Int { (self.cluster?.options ?? self.streamCluster)?.machineCount ?? 1 }
 

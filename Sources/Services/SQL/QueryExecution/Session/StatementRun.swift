@@ -187,7 +187,7 @@ final class StatementRun: StatementComponent {
     private func explain(_ statement: BoundStatement, isAnalysed: Bool) throws(QueryError) -> String? {
         guard self.draft.isStream else {
             return isAnalysed
-                ? try self.store(statement, needsJob: true) : try self.batches.plan(self.draft).graph.text()
+                ? try self.store(statement, needsJob: true) : try self.batches.plan(self.draft).graph.explained()
         }
         guard !isAnalysed else {
             self.progress.isValidating = true

@@ -32,6 +32,9 @@ package struct ExchangePlan: Hashable, Sendable {
     /// The addresses on which the workers of the region listen.
     package let addresses: [WorkerAddress]
 
+    /// The manager's decisions for the stage that receives records.
+    package var directive: [UInt8] = []
+
     /// Creates a plan, by default for the exchange between a map and its reduce.
     package init(
         region: RegionNumber,

@@ -7,7 +7,11 @@ package struct StoredOutput: Hashable, Sendable {
     package let output: ShuffleOutput
     package let metrics: WorkMetrics
 
-    package init(_ output: ShuffleOutput, metrics: WorkMetrics) {
+    /// The result of ``StageTask/takeSummary()``, which is reported once and is not stored with the output.
+    package var summary: [UInt8]
+
+    package init(_ output: ShuffleOutput, metrics: WorkMetrics, summary: [UInt8] = []) {
+        self.summary = summary
         self.output = output
         self.metrics = metrics
     }

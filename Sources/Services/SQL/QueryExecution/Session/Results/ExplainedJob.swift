@@ -7,7 +7,7 @@ package struct ExplainedJob: Sendable {
     let graph: QueryGraph
     var kind = "sql"
 
-    package var text: String { "job \(self.name)\n" + self.graph.text() }
+    package var text: String { "job \(self.name)\n" + self.graph.explained() }
 
     /// The job and its stages as JSON, with stages numbered from 1.
     package var json: JSONValue {

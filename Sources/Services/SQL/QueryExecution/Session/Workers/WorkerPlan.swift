@@ -64,7 +64,13 @@ struct WorkerPlan {
     static func digest(of graph: QueryGraph) -> String {
         var hash = SHA256()
         hash.update(Array(graph.text().utf8))
-        for stage in graph.stages { hash.update(Array("\(stage.types) \(stage.output)".utf8)) }
+        for stage in graph.stages {
+            switch stage.output {
+            case .hash, .spread, .sink: hash.update(Array("\(stage.types) \(stage.output)".utf8))
+            // The description of an expression can differ between processes, and the text has its keys.
+            case .ranges, .sample, .peerCount: hash.update(Array("\(stage.types)".utf8))
+            }
+        }
         // A version that does not weigh key filters can take part only if it would keep the same ones.
         let kept = [graph, QueryGraph(stages: graph.stages, isRepeatable: graph.isRepeatable)].map {
             $0.keepingKeyFiltersForWorkers.stages.map { $0.scan?.keyFilters.count }

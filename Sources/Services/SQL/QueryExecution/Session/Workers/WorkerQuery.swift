@@ -111,12 +111,17 @@ package enum WorkerQuery {
         let stream = try planned.compile(StreamResources(description, hasCheckpoints: hasCheckpoints))
         let sources: StreamSources
         do { sources = try planned.sources() } catch { throw QueryError("input", error.message) }
-        return PreparedStream(stream: stream, sources: sources, tables: [], spill: nil, cold: nil) { error in
+        var prepared = PreparedStream(stream: stream, sources: sources, tables: [], spill: nil, cold: nil) { error in
             let sight = RecordExcerpt(sources.parts.map(\.source))
             return FailureText(source: text.displayed, sight: sight, skipAdvice: stream.external?.skipAdvice).failure(
                 of: error
             )
         }
+        let endpoints = planned.endpoints(result: nil, overwrites: false)
+        prepared.output = WorkerSinks(scratchDirectory: description.spillDirectory) { name throws(ConnectorError) in
+            try endpoints().sink(name)
+        }
+        return prepared
     }
 
     private static func draft(

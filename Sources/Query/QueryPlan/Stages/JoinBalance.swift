@@ -1,0 +1,102 @@
+/// The assignment of the partitions of a join to its subtasks, by their sizes.
+///
+/// A channel is the number of a partition plus its lane times the number of partitions. An oversized partition is split
+/// by the lanes of one side, and each part gets all rows of the other side.
+package struct JoinBalance: Hashable, Sendable {
+    /// The channels that one subtask reads from each side.
+    package struct Share: Hashable, Sendable {
+        package var probe: [Int] = []
+        package var build: [Int] = []
+
+        package init() {}
+    }
+
+    private struct Piece {
+        var share = Share()
+        var rowCount = 0
+    }
+
+    package var shares: [Share]
+
+    /// The load of the busiest subtask, relative to the mean, up to which the fixed assignment is kept.
+    private static let imbalanceLimit = 1.2
+
+    /// The number of rows below which the assignment does not matter.
+    private static let rowMinimum = 10_000
+
+    package init(shares: [Share]) { self.shares = shares }
+
+    /// Balances a join, given the number of rows in each channel of its sides.
+    package init(_ kind: JoinStep.Kind, probe: [Int], build: [Int], partitionCount: Int, subtaskCount: Int) {
+        let whole = (0..<partitionCount).map { partition in
+            var piece = Piece()
+            piece.share.probe = Array(stride(from: partition, to: probe.count, by: partitionCount))
+            piece.share.build = Array(stride(from: partition, to: build.count, by: partitionCount))
+            piece.rowCount = Self.sum(probe, piece.share.probe) + Self.sum(build, piece.share.build)
+            return piece
+        }
+        var fixed = Array(repeating: Piece(), count: subtaskCount)
+        for (partition, piece) in whole.enumerated() { Self.add(piece, to: &fixed[partition % subtaskCount]) }
+        let total = whole.reduce(0) { $0 + $1.rowCount }
+        let busiest = fixed.map(\.rowCount).max() ?? 0
+        if total >= Self.rowMinimum, Double(busiest * subtaskCount) > Self.imbalanceLimit * Double(total) {
+            let limit = max(total / subtaskCount / 2, 1)
+            let pieces = whole.flatMap { Self.split($0, kind, probe: probe, build: build, limit: limit) }
+            fixed = Self.pack(pieces, into: subtaskCount)
+        }
+        // Two parts of a partition may have been given to the same subtask.
+        self.shares = fixed.map { piece in
+            var share = Share()
+            (share.probe, share.build) = (Set(piece.share.probe).sorted(), Set(piece.share.build).sorted())
+            return share
+        }
+    }
+
+    private static func sum(_ rowCounts: [Int], _ channels: [Int]) -> Int { channels.reduce(0) { $0 + rowCounts[$1] } }
+
+    private static func add(_ piece: Piece, to other: inout Piece) {
+        other.share.probe += piece.share.probe
+        other.share.build += piece.share.build
+        other.rowCount += piece.rowCount
+    }
+
+    /// Gives each piece, from the largest to the smallest, to the bin that has the fewest rows.
+    private static func pack(_ pieces: [Piece], into count: Int) -> [Piece] {
+        var bins = Array(repeating: Piece(), count: count)
+        for index in pieces.indices.sorted(by: { (pieces[$1].rowCount, $0) < (pieces[$0].rowCount, $1) }) {
+            let lightest = bins.indices.min { bins[$0].rowCount < bins[$1].rowCount } ?? 0
+            Self.add(pieces[index], to: &bins[lightest])
+        }
+        return bins
+    }
+
+    private static func split(_ piece: Piece, _ kind: JoinStep.Kind, probe: [Int], build: [Int], limit: Int) -> [Piece]
+    {
+        let (probeRows, buildRows) = (Self.sum(probe, piece.share.probe), Self.sum(build, piece.share.build))
+        let splitsProbe = probeRows >= buildRows
+        guard splitsProbe ? kind.canRepeatBuildRows : kind.canRepeatProbeRows else { return [piece] }
+        let (rows, repeated) = splitsProbe ? (probeRows, buildRows) : (buildRows, probeRows)
+        // A part that is smaller than the side that it repeats would add more work than it moves.
+        let count = min((piece.rowCount + limit - 1) / limit, rows / max(repeated, 1))
+        guard count > 1 else { return [piece] }
+        let lanes = (splitsProbe ? piece.share.probe : piece.share.build).map { channel in
+            var lane = Piece(rowCount: splitsProbe ? probe[channel] : build[channel])
+            if splitsProbe { lane.share.probe = [channel] } else { lane.share.build = [channel] }
+            return lane
+        }
+        return Self.pack(lanes, into: min(count, lanes.count)).filter { !($0.share.probe + $0.share.build).isEmpty }.map
+        { part in
+            var part = part
+            if splitsProbe { part.share.build = piece.share.build } else { part.share.probe = piece.share.probe }
+            part.rowCount += repeated
+            return part
+        }
+    }
+}
+
+extension JoinStep.Kind {
+    /// Whether the join outputs a build row only together with a probe row, so that several subtasks may have it.
+    fileprivate var canRepeatBuildRows: Bool { ![.buildOuter, .buildSemi, .buildAnti, .full].contains(self) }
+
+    fileprivate var canRepeatProbeRows: Bool { [.inner, .buildOuter, .buildSemi, .buildAnti].contains(self) }
+}
