@@ -355,7 +355,7 @@ package struct StreamMapStage: ~Copyable {
         self.metrics.steps.sent += count
         self.machine.host.removeAll()
         self.pairTimes.removeAll(keepingCapacity: true)
-        guard self.tables.bytes > MemoryShare.scaled(self.tableBytesLimit) else { return }
+        guard self.tables.bytes > MemoryShare.scaled(self.tableBytesLimit) || self.tables.load.isFutile else { return }
         self.drain()
     }
 
@@ -449,6 +449,7 @@ package struct StreamMapStage: ~Copyable {
     /// Sends all buffered data, followed by the barrier of a checkpoint.
     package mutating func barrier(_ checkpoint: Int64) {
         self.drain()
+        self.tables.noteBarrier()
         self.ready.append(RoutedElement(destination: nil, element: .barrier(checkpoint)))
     }
 
