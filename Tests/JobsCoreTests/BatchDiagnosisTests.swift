@@ -2,8 +2,16 @@ import JobsCore
 import Testing
 
 @Suite struct BatchDiagnosisTests {
-    @Test func `a job whose subtasks are busy and evenly loaded has no problems`() {
-        #expect(BatchDiagnosis(.healthy).verdicts == [.noProblems])
+    @Test func `a job whose subtasks are busy and evenly loaded has no problems, and could use more workers`() {
+        #expect(BatchDiagnosis(.healthy).verdicts == [.noProblems, .saturated(operator: "map", count: 2)])
+    }
+
+    @Test func `more workers do not help a stage that has one subtask`() {
+        var status = BatchStatus.healthy
+        status.operators[1].record([.with(50_000, number: 0)])
+        status.operators[1].busyPercent = 99
+
+        #expect(BatchDiagnosis(status).verdicts.last == .serial(operator: "reduce"))
     }
 
     @Test func `a job that has read nothing is reported only as starting`() {
@@ -37,7 +45,7 @@ import Testing
         #expect(BatchDiagnosis(status).verdicts == [.slowInput(busyPercent: 12)])
 
         status.finishedSplitCount = status.splitCount - 1
-        #expect(BatchDiagnosis(status).verdicts == [.noProblems], "some subtasks have nothing left to read")
+        #expect(BatchDiagnosis(status).verdicts.first == .noProblems, "some subtasks have nothing left to read")
     }
 
     @Test func `every verdict has a distinct description without a final full stop`() {

@@ -2,6 +2,7 @@ import ArgumentParser
 import ConnectorCatalog
 import FluentSyntax
 import JobPlan
+import JobsCore
 import ProgramRuntime
 import StreamingSQL
 import QueryExecution
@@ -32,9 +33,21 @@ struct ExplainCommand: ToolCommand {
     @Flag(help: "Print a Graphviz graph for each job.")
     var dot = false
 
+    @Option(help: ArgumentHelp("Show the plan for this many worker processes, as on a cluster.", valueName: "n"))
+    var workers: Int?
+
     @OptionGroup var query: QueryModeOption
 
+    private var runOptions: RunOptions {
+        var options = self.program.runOptions
+        options.settings.workerCount = self.workers
+        return options
+    }
+
     func validate() throws {
+        guard (1...RunSettings.parallelismLimit).contains(self.workers ?? 1) else {
+            throw ValidationError("--workers must be from 1 to \(RunSettings.parallelismLimit)")
+        }
         try self.query.validate(for: [self.program.job])
         guard !self.json || !self.dot else { throw ValidationError("--json and --dot cannot be used together") }
     }
@@ -42,7 +55,7 @@ struct ExplainCommand: ToolCommand {
     func perform(_ console: Console) -> CommandStatus {
         if QueryFile.isSQL(self.program.job) { return self.explainQueries(console) }
         guard let checked = self.program.load(console) else { return .refused }
-        let options = self.program.runOptions
+        let options = self.runOptions
         if let problem = checked.program.submissionProblem(.warning) {
             console.note(DiagnosticReport(source: checked.source, diagnostics: [problem]).text)
         }
@@ -67,7 +80,7 @@ struct ExplainCommand: ToolCommand {
     }
 
     private func explainQueries(_ console: Console) -> CommandStatus {
-        let options = QueryOptions(self.program.runOptions, mode: self.query.mode)
+        let options = QueryOptions(self.runOptions, mode: self.query.mode)
         guard let source = QueryFile.read(self.program.job, console: console),
             QueryFile.uses(options.parameters.keys, in: [source], console: console)
         else { return .refused }

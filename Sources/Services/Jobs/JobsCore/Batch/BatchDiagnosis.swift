@@ -11,6 +11,10 @@ package struct BatchDiagnosis: Hashable, Sendable {
         case slowInput(busyPercent: Int64)
         /// The given number of bytes did not fit in memory and spilled to disk.
         case spilling(bytes: Int64)
+        /// The running stage has one subtask.
+        case serial(operator: String)
+        /// All of the `count` subtasks of the running stage are busy.
+        case saturated(operator: String, count: Int64)
         case rejectedRecords(Int64)
         case retrying(String)
         case noProblems
@@ -52,7 +56,20 @@ package struct BatchDiagnosis: Hashable, Sendable {
             found.append(.slowInput(busyPercent: map.busyPercent))
         }
         if status.spilledBytes > 0 { found.append(.spilling(bytes: status.spilledBytes)) }
-        self.verdicts = found.isEmpty ? [.noProblems] : found
+        let isExplained = found.contains { $0.weight == .warning }
+        self.verdicts = (found.isEmpty ? [.noProblems] : found) + (isExplained ? [] : Self.limit(of: status))
+    }
+
+    /// Returns whether more workers would speed up the stage that is running.
+    private static func limit(of status: BatchStatus) -> [Verdict] {
+        guard let busiest = status.operators.max(by: { $0.busyPercent < $1.busyPercent }),
+            let count = busiest.subtaskCount,
+            busiest.busyPercent >= OperatorStatus.saturatedPercent
+        else { return [] }
+        let hasOthers = status.operators.contains { $0.subtaskCount ?? 0 > 1 }
+        return [
+            count == 1 && hasOthers ? .serial(operator: busiest.name) : .saturated(operator: busiest.name, count: count)
+        ]
     }
 }
 
@@ -60,7 +77,7 @@ extension BatchDiagnosis.Verdict: CustomStringConvertible {
     package var weight: HealthWarning.Severity {
         switch self {
         case .noProblems: .none
-        case .starting, .spilling: .note
+        case .starting, .spilling, .serial, .saturated: .note
         case .uneven, .slowInput, .retrying: .warning
         case .rejectedRecords: .problem
         }
@@ -72,13 +89,19 @@ extension BatchDiagnosis.Verdict: CustomStringConvertible {
         case .starting: "the job has not read anything yet: its workers are starting, or its input is being listed"
         case .uneven(let name, let subtask, let count, let percent):
             "subtask \(subtask) of \(name) received \(percent) % of the records of all \(count) subtasks: a few keys "
-                + "account for most of the records; "
+                + "account for most of the records, so more workers will not help; "
                 // Only a map-reduce job has an operator with this name, and only map-reduce jobs support a combiner.
                 + (name == "reduce"
                     ? "add a :combiner to reduce them before the shuffle"
                     : "filter or aggregate the records with those keys at an earlier step")
         case .slowInput(let percent):
-            "the input is slow: the map stage was busy only \(percent) % of the time"
+            "the input is slow: the map stage was busy only \(percent) % of the time, so more workers help only if they "
+                + "read faster together"
+        case .serial(let name):
+            "the job is waiting for \(name), which runs in one subtask, so more workers will not help; weir explain shows why"
+        case .saturated(let name, let count):
+            "processing is the limit: \(count == 1 ? "the subtask" : "the \(count) subtasks") of \(name) "
+                + "\(count == 1 ? "is" : "are") busy, so more workers or a higher --parallelism should help"
         case .spilling(let bytes):
             "\(Quantity.bytes(bytes)) did not fit in memory and spilled to disk; increase :memory to speed the job up"
         case .rejectedRecords(let count): StreamDiagnosis.Verdict.text(ofRejected: count, by: [])

@@ -59,6 +59,12 @@ extension OperatorStatus {
         return (largest.number, Int64(min(max(percent, 0), 100)))
     }
 
+    /// The utilisation from which a subtask limits its job.
+    static let saturatedPercent: Int64 = 70
+
+    /// The utilisation of the busiest subtask that is reported.
+    var busiestPercent: Int64 { max(self.subtasks?.map(\.busyPercent).max() ?? 0, self.busyPercent) }
+
     /// The subtask with the most input if its share is far above average, or nil if there is no skew.
     package var uneven: (subtask: Int64, percent: Int64)? {
         guard let count = self.subtaskCount, count > 1, self.records >= Self.unevenRecords, let largest = self.largest,

@@ -53,16 +53,17 @@ extension StreamDiagnosis.Verdict: CustomStringConvertible {
                 + "are missing"
         case .slowSink(let percent):
             "the sink is slow: the operators waited for it \(percent) % of the time; the system that receives their "
-                + "output is the bottleneck"
+                + "output is the bottleneck, so more workers will not help"
         case .slowDelivery(let milliseconds):
             "delivering the output of a checkpoint to its sink has taken \(Self.span(milliseconds)) so far; no new "
                 + "checkpoint starts until it finishes"
         case .slowWindows(let percent):
-            "the operators are slow: the source waited for them \(percent) % of the time; a higher --parallelism "
-                + "may help"
+            "the operators are slow: the source waited for them \(percent) % of the time; their load is even, so more "
+                + "workers or a higher --parallelism should help"
         case .slowSubtask(let name, let subtask, let count, let percent):
             "a few keys account for most of the records: subtask \(subtask) of \(name) receives \(percent) % of the "
-                + "records of all \(count) subtasks, and the source waits for it; a higher --parallelism will not help"
+                + "records of all \(count) subtasks, and the source waits for it; more workers or a higher "
+                + "--parallelism will not help"
         case .driftLimit(let held, let split):
             "\(held) split\(held == 1 ? " is" : "s are") waiting for \(split.map { "'\($0)'" } ?? "the slowest split") "
                 + "because of :drift-limit"

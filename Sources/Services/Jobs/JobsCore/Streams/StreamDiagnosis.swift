@@ -116,7 +116,7 @@ package struct StreamDiagnosis: Hashable, Sendable {
             // The finding about open windows already mentions the splits without records.
             found += [waiting] + (Self.time(status) + Self.input(status)).filter { !$0.isAboutSilence }
         } else {
-            found += Self.time(status) + Self.input(status)
+            found += Self.time(status) + Self.input(status) + Self.readingLimit(status)
         }
         // A source that reports a problem may have records that the stream cannot see.
         return status.warning == nil && retries.isEmpty ? found : found.filter { !$0.isAboutSilence }
@@ -181,6 +181,21 @@ package struct StreamDiagnosis: Hashable, Sendable {
             found.append(self.slowSubtask(status) ?? .slowWindows(percent: percent))
         }
         return found
+    }
+
+    /// Returns a note if the sources are behind although nothing holds them back, so that reading is the limit.
+    private static func readingLimit(_ status: StreamStatus) -> [Verdict] {
+        guard let source = status.operators.first, let count = source.subtaskCount, let splits = status.splitCount,
+            status.lagRecords ?? 0 > self.lagSeconds * max(status.inputPerSecond ?? 0, 1),
+            status.sourcePressure ?? 0 < self.pressureLimit, source.busiestPercent >= OperatorStatus.saturatedPercent
+        else { return [] }
+        let advice =
+            splits > count
+            ? "more workers or a higher --parallelism should help, up to \(splits) subtasks"
+            : "each split is read by one subtask, so more workers will not help unless the input has more than \(splits)"
+        let text =
+            "reading is the limit: a subtask of \(source.name) is busy \(source.busiestPercent) % of the time; \(advice)"
+        return [.finding(HealthWarning(.slow, .note, text))]
     }
 
     /// Returns a subtask that is slow because of key skew.
