@@ -37,7 +37,23 @@ enum StreamMessages {
             .encode(StateRequest(number: 1, checkpoint: 3, subtask: StreamSubtaskID(.keyed(1), 2), piece: 0)),
             .reply(1, .number(-1)), .reply(2, .bytes([5])), .reply(3, .texts(["a", ""])),
             .reply(4, .failure(SentFailure(.user, "no"))),
-        ]
+        ] + self.sharingCommands
+    }
+
+    private static var placement: StreamCheckpoint {
+        var checkpoint = StreamCheckpoint(job: 4, stream: "s", number: 3, digest: 2)
+        checkpoint.shares = [CheckpointShare(digest: 7, writer: ReplicaID(node: 2), holders: [ReplicaID(node: 3)])]
+        return checkpoint
+    }
+
+    private static var sharingCommands: [StreamWorkerCommand] {
+        var (sharing, sink, order) = (SharingPlan(), SinkPlan(.output), DeliveryOrder(sink: .side("a"), checkpoint: 3))
+        (sink.ticket, sink.outbox) = ("t", SinkPlan.Outbox())
+        (sharing.directory, sharing.job, sharing.placement, sharing.sinks) = ("state", 4, self.placement, [sink])
+        (order.tokens, order.ticket, order.partitionCount) = (["a", "b"], "t", 6)
+        var opening = StreamOpening(share: StreamShare(counts: [2, 1], place: 1))
+        opening.sharing = sharing
+        return [.open(opening), .call(1, .write([1, 2])), .call(2, .deliver(order)), .placed(self.placement)]
     }
 
     static var event: [StreamWorkerEvent] {
@@ -61,6 +77,9 @@ enum StreamMessages {
             .ask(1, .fileSize("a")), .ask(2, .read("a", offset: 5, count: 6)), .ask(3, .flush(1)), .ask(4, .close(1)),
             .ask(5, .makeWriter(1, .alerts, subtask: 2, .json)), .ask(6, .write(1, records)), .ask(7, .endEpoch(1, 3)),
             .lost("a connection"), .snapshot(absorbing),
+            .answer(1, .written([1], self.placement)), .answer(2, .delivered(receipt: "r", disorder: 5)),
+            .answer(3, .failed(SentFailure(.external, "no"), retry: 9)), .output(.output, OutputSpan()),
+            .ask(8, .serve(.output, [1])),
         ]
     }
 

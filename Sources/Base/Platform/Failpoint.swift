@@ -21,6 +21,15 @@ package enum Failpoint: String, CaseIterable, Sendable {
     case stateWritten = "state-written"
     case manifestWritten = "manifest-written"
 
+    /// A worker other than the manager has written its state, but has not reported that.
+    case shareWritten = "share-written"
+
+    /// A worker other than the manager has delivered or staged its part of the output, but has not reported that.
+    case partDelivered = "part-delivered"
+
+    /// The other workers have delivered their parts of the output, but the manager has not committed its own.
+    case partsDelivered = "parts-delivered"
+
     /// Sinks that commit their own output, such as part files, have made it visible.
     case sinksCommitted = "sinks-committed"
 

@@ -112,52 +112,34 @@ final class ProgramContext: Sendable {
     }
 
     func plan(_ definition: JobDefinition) -> PlannedJob {
-        PlannedJob(definition, options: self.planOptions(memoryBytes: definition.memoryBytes))
+        PlannedJob(definition, options: self.planOptions(memoryBytes: definition.memoryBytes, self.batchScale))
     }
 
     func plan(_ definition: StreamDefinition) -> StreamPlan {
-        StreamPlan(definition, options: self.planOptions(memoryBytes: definition.settings.memoryBytes))
+        StreamPlan(
+            definition,
+            options: self.planOptions(memoryBytes: definition.settings.memoryBytes, self.streamScale)
+        )
     }
 
-    private func planOptions(memoryBytes: Int64?) -> PlanOptions {
+    private func planOptions(memoryBytes: Int64?, _ scale: JobScale) -> PlanOptions {
         PlanOptions(
-            parallelism: self.threadCount,
-            memoryBytes: self.memoryBytes(memoryBytes),
+            parallelism: scale.threadCount,
+            memoryBytes: scale.memoryBytes(memoryBytes),
             tableBytes: self.options.tableBytes,
             kernelsEnabled: self.options.kernelsEnabled,
             parameters: self.options.parameters
         )
     }
 
-    /// Returns the memory limit of a job.
-    ///
-    /// `own` is the limit specified in the job's definition, if any.
-    func memoryBytes(_ own: Int64?) -> Int64 {
-        guard let explicit = self.options.memoryBytes ?? own else {
-            return AvailableMemory.jobBytes * Int64(self.machineCount)
-        }
-        MemoryShare.fix()
-        return explicit
-    }
-
-    /// The total number of threads in all processes.
-    ///
-    /// Each process has at least one.
-    var threadCount: Int {
-        max(
-            self.options.settings.parallelism ?? Processors.count * self.machineCount,
-            self.options.settings.workerCount ?? 1
-        )
-    }
-
-    /// The number of machines on which jobs run.
-    private var machineCount: Int { self.options.cluster?.machineCount ?? 1 }
+    var batchScale: JobScale { JobScale(batchJobsOf: self.options) }
+    var streamScale: JobScale { JobScale(streamsOf: self.options) }
 
     /// Returns the resource limits for processing one record of a job.
     ///
     /// The limits leave enough memory for all threads to process a large record at the same time.
-    func recordLimits(memoryBytes: Int64) -> MachineLimits {
-        let part = max(Int(memoryBytes) / (4 * self.threadCount), Self.recordMemoryMinimum)
+    func recordLimits(memoryBytes: Int64, _ scale: JobScale) -> MachineLimits {
+        let part = max(Int(memoryBytes) / (4 * scale.threadCount), Self.recordMemoryMinimum)
         let standard = min(MachineLimits().memoryBytes, part)
         var limits = self.machineLimits(memoryBytes: standard)
         limits.jobData = self.jobDataAccess()
@@ -215,7 +197,7 @@ final class ProgramContext: Sendable {
         if let unset = planned.unsetParameters.first {
             throw EvaluationError(.unsetParameter(name: unset.name), at: unset.range)
         }
-        let limits = self.recordLimits(memoryBytes: planned.graph.memory.limitBytes)
+        let limits = self.recordLimits(memoryBytes: planned.graph.memory.limitBytes, self.batchScale)
         let compiled = try self.compile(planned, limits)
         return try self.makeJob(compiled, definition, id: id, after: earlier, limits: limits, at: range)
     }
@@ -243,13 +225,14 @@ final class ProgramContext: Sendable {
         let note = self.warning(ofJob: definition.name)
         compiled.warnings?.deliver(to: note)
         if let warning = endpoints.sink.capabilities.existingEntriesWarning?() { note(warning) }
-        guard let processCount = self.options.settings.workerCount else {
+        let scale = self.batchScale
+        guard let processCount = scale.workerCount else {
             return LocalJob(
                 id: id,
                 job: compiled,
                 endpoints: endpoints.reading(self.inferring(endpoints.source, definition, compiled)),
                 source: self.source,
-                threadCount: self.threadCount,
+                threadCount: scale.threadCount,
                 trace: self.options.trace,
                 note: note
             )
@@ -266,7 +249,7 @@ final class ProgramContext: Sendable {
         )
         let input = self.locatedInput(of: definition, endpoints, compiled, after: earlier)
         if let input { settings.places = input.places }
-        if self.options.cluster != nil { description.spaceMilliseconds = ClusterRunOptions.spaceMilliseconds }
+        if scale.cluster != nil { description.spaceMilliseconds = ClusterRunOptions.spaceMilliseconds }
         // A later job may read an earlier job's output, which can differ when the program runs again, so the later job
         // must not reuse stored outputs.
         if !earlier.isEmpty { description.outputKey = self.uuid() }
@@ -276,7 +259,8 @@ final class ProgramContext: Sendable {
             endpoints: endpoints.reading(self.inferring(endpoints.source, definition, compiled, spread: input?.source)),
             description: description,
             settings: settings,
-            launcher: (input?.launcher ?? self.options.cluster?.launcher)?.reportingAllExits
+            launcher: (input?.launcher ?? scale.launcher(reading: [definition.input] + compiled.tables))?
+                .reportingAllExits
                 ?? ChildWorkerLauncher(scratchDirectory: self.spillDirectory),
             trace: self.options.trace,
             note: note
@@ -284,7 +268,7 @@ final class ProgramContext: Sendable {
     }
 
     func settings(workerCount: Int, _ sinks: [any Sink]) -> DistributedJob.Settings {
-        .init(workerCount: workerCount, cluster: self.options.cluster, sinks: sinks, directory: self.spillDirectory)
+        .init(workerCount: workerCount, cluster: self.batchScale.cluster, sinks: sinks, directory: self.spillDirectory)
     }
 
     private func inferring(
@@ -299,7 +283,7 @@ final class ProgramContext: Sendable {
             spread: spread,
             of: call,
             decodedBy: compiled.decode,
-            threadCount: self.threadCount
+            threadCount: self.options.batchCluster == nil ? self.batchScale.threadCount : Processors.count
         )
     }
 
@@ -340,21 +324,28 @@ final class ProgramContext: Sendable {
         }
         description.parameters = try self.workerParameters(at: range)
         description.timeZones = self.timeZones.data
-        self.describeResources(in: &description, memoryBytes: memoryBytes, limits: limits)
+        let scale = if case .stream = definition { self.streamScale } else { self.batchScale }
+        self.describeResources(in: &description, memoryBytes: memoryBytes, limits: limits, scale)
         return description
     }
 
     /// Sets the threads, the limits and the directory that each process of a job uses.
-    func describeResources(in description: inout JobDescription, memoryBytes: Int64, limits: MachineLimits) {
-        description.parallelism = self.threadCount
+    func describeResources(
+        in description: inout JobDescription,
+        memoryBytes: Int64,
+        limits: MachineLimits,
+        _ scale: JobScale
+    ) {
+        description.parallelism = scale.threadCount
         description.memoryBytes = memoryBytes
         description.tableBytes = self.options.tableBytes
         description.kernelsEnabled = self.options.kernelsEnabled
         description.recordSteps = limits.steps
         description.recordMemoryBytes = limits.memoryBytes
-        let processCount = self.options.settings.workerCount ?? 1
-        description.threadCount = (self.threadCount + processCount - 1) / processCount
+        let processCount = scale.workerCount ?? 1
+        description.threadCount = (scale.threadCount + processCount - 1) / processCount
         description.spillDirectory = self.spillDirectory
+        description.adapts = scale.cluster?.isMixed != true
     }
 
     func endpoints(of definition: JobDefinition) throws(EvaluationError) -> WorkerEndpoints {

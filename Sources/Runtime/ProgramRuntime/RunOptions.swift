@@ -18,6 +18,9 @@ package struct RunOptions: Sendable {
     /// The cluster on which worker processes run, or nil to run them on this machine.
     package var cluster: ClusterRunOptions?
 
+    /// The workers of batch jobs, if they differ from those of streams.
+    package var batchCluster: BatchCluster?
+
     /// The memory limit, which overrides `:memory`.
     package var memoryBytes: Int64?
 

@@ -221,7 +221,7 @@ package struct JobDocument: Codable, Sendable {
         self.workers = job.state.isTerminal || job.workers.isEmpty ? nil : job.workers.map(\.node)
         // A finished job has no checkpoints to resume from.
         let checkpoints = (job.state == .finished && !job.program.isView ? [] : job.checkpoints).map { checkpoint in
-            Checkpoint(stream: checkpoint.stream, number: checkpoint.number, nodes: checkpoint.holders.map(\.node))
+            Checkpoint(stream: checkpoint.stream, number: checkpoint.number, nodes: checkpoint.nodes.map(\.node))
         }
         self.checkpoints = checkpoints.isEmpty ? nil : checkpoints
         let health = progress.map { job.health($0, now: now) } ?? job.health(reported: health, now: now)

@@ -100,6 +100,7 @@ struct WorkerCommand: ToolCommand {
             manager: (self.manager.host, self.manager.port),
             host: self.listen,
             security: security,
+            disks: self.credentials.map { NodeDisks(nodeDirectory: $0) },
             // Exit immediately: the remaining work is obsolete and must not overlap with that of the next worker.
             onEnd: { ProcessRank.endNow(code: 0) }
         )

@@ -178,7 +178,7 @@ final class ProgramActors: Sendable {
         let system = try ActorSystem(
             program: self.program,
             log: log,
-            threadCount: context.threadCount,
+            threadCount: JobScale(streamsOf: context.options).threadCount,
             limits: Self.limits(in: context),
             context: actorContext
         )

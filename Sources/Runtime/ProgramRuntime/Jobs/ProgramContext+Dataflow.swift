@@ -50,7 +50,12 @@ extension ProgramContext {
     /// Plans a batch dataflow for the process count and memory limit in the run options.
     func plan(_ dataflow: DataflowDefinition, limits: MachineLimits) -> Result<PlannedDataflow, DataflowRefusal> {
         var description = JobDescription()
-        self.describeResources(in: &description, memoryBytes: self.processBytes(of: dataflow), limits: limits)
+        self.describeResources(
+            in: &description,
+            memoryBytes: self.processBytes(of: dataflow),
+            limits: limits,
+            self.batchScale
+        )
         description.parameters = self.options.parameters
         let endpoints = DataflowEndpoints(
             connectors: self.connectors,
@@ -65,18 +70,18 @@ extension ProgramContext {
             connectors: endpoints,
             limits: limits,
             description: description,
-            isDistributed: self.options.settings.workerCount != nil
+            isDistributed: self.batchScale.workerCount != nil
         )
         environment.note = self.warning(ofJob: dataflow.name)
         return PlannedDataflow.plan(dataflow, in: environment)
     }
 
     func recordLimits(of dataflow: DataflowDefinition) -> MachineLimits {
-        self.recordLimits(memoryBytes: self.memoryBytes(dataflow.settings.memoryBytes))
+        self.recordLimits(memoryBytes: self.batchScale.memoryBytes(dataflow.settings.memoryBytes), self.batchScale)
     }
 
     private func processBytes(of dataflow: DataflowDefinition) -> Int64 {
-        self.memoryBytes(dataflow.settings.memoryBytes) / Int64(self.options.settings.workerCount ?? 1)
+        self.batchScale.memoryBytes(dataflow.settings.memoryBytes) / Int64(self.batchScale.workerCount ?? 1)
     }
 
     func warning(ofJob name: String) -> @Sendable (String) -> Void {
@@ -107,14 +112,14 @@ extension ProgramContext {
         do { planned = try self.plan(dataflow, limits: limits).get() } catch {
             throw EvaluationError(error.diagnostic)
         }
-        let job = planned.makeJob()
-        guard let processCount = self.options.settings.workerCount else {
-            return LocalJob(id: id, graph: job, threadCount: self.threadCount, trace: self.options.trace)
+        let (job, scale) = (planned.makeJob(), self.batchScale)
+        guard let processCount = scale.workerCount else {
+            return LocalJob(id: id, graph: job, threadCount: scale.threadCount, trace: self.options.trace)
         }
         let bytes = self.processBytes(of: dataflow)
         var description = try self.description(of: .dataflow(dataflow), memoryBytes: bytes, limits: limits, at: range)
         description.plan = planned.workerPlan
-        if self.options.cluster != nil { description.spaceMilliseconds = ClusterRunOptions.spaceMilliseconds }
+        if scale.cluster != nil { description.spaceMilliseconds = ClusterRunOptions.spaceMilliseconds }
         // The plan depends on the sizes of the files, so the stored outputs of an earlier run must not be reused.
         description.outputKey = self.uuid()
         return DistributedJob(
@@ -123,7 +128,7 @@ extension ProgramContext {
             spill: self.makeSpillStore(),
             description: description,
             settings: self.settings(workerCount: processCount, job.sinks),
-            launcher: self.options.cluster?.launcher.reportingAllExits
+            launcher: scale.launcher(reading: dataflow.sources.map(\.call))?.reportingAllExits
                 ?? ChildWorkerLauncher(scratchDirectory: self.spillDirectory),
             trace: self.options.trace,
             note: self.warning(ofJob: dataflow.name)

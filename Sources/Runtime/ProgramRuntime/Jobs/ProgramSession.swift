@@ -38,10 +38,15 @@ package final class ProgramSession: Sendable {
         var waiting: [String: Wakeup] = [:]
         var lastContact: Duration
         var isView = false
+        var locators: [String: ShareLocator] = [:]
+
+        /// The workers and machines for the program's batch jobs, or nil if they use those of its streams.
+        var batchCapacity: (workerCount: Int, machineCount: Int)?
     }
 
     private let stateDirectory: String
     private let nodeDirectory: String?
+    private let disks: NodeDisks?
 
     /// The address at which other workers reach this one.
     private let host: String
@@ -86,6 +91,7 @@ package final class ProgramSession: Sendable {
     ) {
         self.stateDirectory = stateDirectory
         self.nodeDirectory = nodeDirectory
+        self.disks = nodeDirectory.map { NodeDisks(nodeDirectory: $0) }
         self.host = host
         self.runtime = runtime
         self.report = ProgramReport(echo: echo)
@@ -153,7 +159,7 @@ package final class ProgramSession: Sendable {
         var options = QueryOptions()
         (options.parameters, options.settings, options.trace) = (run.parameters, run.settings, run.trace)
         (options.streams, options.streaming) = (QueryStreams(), run.streaming)
-        (options.isClusterWorker, options.streamCluster) = (true, run.cluster)
+        (options.isClusterWorker, options.streamCluster, options.batchCluster) = (true, run.cluster, run.batchCluster)
         options.viewTables = WorkerViews(nodeDirectory: self.nodeDirectory).table
         let tables = MapTables(connectors, nodeDirectory: self.nodeDirectory)
         return QueryProgram(source, options: options, connectors: tables, observer: self.report)
@@ -171,8 +177,7 @@ package final class ProgramSession: Sendable {
         options.streaming.stateDirectory = self.stateDirectory
         options.jobData = StoreRelay.parentStore(nodeDirectory: self.nodeDirectory, parameters: [:])
         options.parameters = options.jobData?.addingSecrets(of: description.source, to: description.parameters) ?? [:]
-        // On a node, the state directory is named after the job.
-        options.clusterJob = self.stateDirectory.split(separator: "/").last.flatMap { JobName.number(of: String($0)) }
+        options.clusterJob = self.job
         options.streaming.resumes = true
         options.streaming.catchUps = self.catchUps
         options.start(from: description.savepoint, parameters: description.parameters, self.runtime) {
@@ -181,7 +186,8 @@ package final class ProgramSession: Sendable {
         options.streaming.ownJob = options.clusterJob.map {
             JobsLink(send: StoreRelay.sender(nodeDirectory: self.nodeDirectory)).ownJob($0)
         }
-        options.streaming.agree = { self.agree($0, $1, $2, position: $3) }
+        options.streaming.agree = { self.agree($0, position: $1) }
+        options.streaming.locator = { stream in self.state.withLock { self.locator(of: stream, in: &$0) } }
         let isView = self.state.withLock { $0.isView }
         options.trace = self.state.withLock { $0.trace }.map { trace in
             let recorder = SpanRecorder(place: trace.place, entropy: SystemEntropy()) { span in
@@ -189,31 +195,54 @@ package final class ProgramSession: Sendable {
             }
             return SpanParent(trace.context, recorder: recorder)
         }
-        guard let workerCount = description.settings.workerCount, workerCount > 1 else {
-            options.settings.workerCount = nil
-            return options
+        if let (count, machineCount) = self.state.withLock({ $0.batchCapacity }), count > 1, !isView {
+            let cluster = self.cluster(machineCount: machineCount, security)
+            options.batchCluster = BatchCluster(workerCount: count, options: cluster, launcher: self.requested.reading)
         }
-        options.cluster = ClusterRunOptions(
+        if description.settings.workerCount ?? 1 > 1 {
+            options.cluster = self.cluster(machineCount: description.machineCount, security)
+        } else {
+            options.settings.workerCount = nil
+        }
+        return options
+    }
+
+    private func cluster(machineCount: Int, _ security: NodeTLS?) -> ClusterRunOptions {
+        var cluster = ClusterRunOptions(
             launcher: self.requested,
             host: self.host,
-            machineCount: description.machineCount,
+            machineCount: machineCount,
             security: security,
             // The manager itself rejects a checkpoint that must not commit.
             mayCommit: { _ in true },
             keepsOutput: { false }
         )
-        return options
+        cluster.isMixed = self.state.withLock { $0.batchCapacity == nil }
+        return cluster
+    }
+
+    /// The job that runs the program, after which a node names the state directory.
+    private var job: UInt64? {
+        self.stateDirectory.split(separator: "/").last.flatMap { JobName.number(of: String($0)) }
+    }
+
+    private func locator(of stream: String, in state: inout State) -> ShareLocator? {
+        if state.locators[stream] == nil, let disks, let job {
+            state.locators[stream] = ShareLocator(disks, job: job, stream: stream)
+        }
+        return state.locators[stream]
     }
 
     /// Waits until the manager has committed the checkpoint.
     ///
     /// If the manager rejects it, this process exits instead.
-    private func agree(_ stream: String, _ number: Int64, _ digest: UInt64, position: Int64) {
-        let wakeup = Wakeup()
+    private func agree(_ checkpoint: StreamCheckpoint, position: Int64) {
+        let (stream, number, wakeup) = (checkpoint.stream, checkpoint.number, Wakeup())
         self.state.withLock { $0.waiting[stream] = wakeup }
         // A view reports rarely, but its status must be known by the time that it is ready.
         self.reportProgress(adding: .position(position, stream: stream))
-        self.link.withLock { $0 }?.send(.published(stream: stream, number: number, digest: digest))
+        let plain = ProgramEvent.published(stream: stream, number: number, digest: checkpoint.digest)
+        self.link.withLock { $0 }?.send(checkpoint.shares.isEmpty ? plain : .publishedShares(checkpoint))
         while self.state.withLock({ ($0.stored[stream] ?? 0) < number }) { wakeup.wait() }
     }
 
@@ -234,6 +263,8 @@ package final class ProgramSession: Sendable {
                 return state.program
             case .stream(let request): self.feed.add(request)
             case .alive: break
+            case .placed(let checkpoint): self.locator(of: checkpoint.stream, in: &state)?.placement = checkpoint
+            case .batchCapacity(let workerCount, let machineCount): state.batchCapacity = (workerCount, machineCount)
             case .catchUp(let token): self.catchUps.add(token)
             case .workerEnded(let number, let how): self.requested.end(number, ProcessEnd(text: how))
             }

@@ -1,6 +1,7 @@
 internal import JobsCore
 internal import Environment
 internal import JobExecution
+internal import JobManagement
 internal import Platform
 internal import Synchronization
 internal import WorkerService
@@ -27,6 +28,11 @@ final class RequestedWorkers: WorkerLauncher {
     }
 
     package var reportingAllExits: any WorkerLauncher { WaitedWorkers(requested: self) }
+
+    /// Returns a launcher for a batch job, whose workers start only on nodes that have the same files as this process.
+    func reading(_ inputs: [FilePatterns]) -> any WorkerLauncher { WaitedWorkers(requested: self, inputs: inputs) }
+
+    fileprivate func send(_ event: ProgramEvent) { self.state.withLock { $0.send }(event) }
 
     fileprivate func request(
         _ worker: WorkerID,
@@ -69,12 +75,14 @@ final class RequestedWorkers: WorkerLauncher {
 /// This is needed because leftover output can be removed only after all writers have stopped.
 private struct WaitedWorkers: WorkerLauncher {
     let requested: RequestedWorkers
+    var inputs: [FilePatterns]?
 
     func launch(
         _ worker: WorkerID,
         manager: ManagerAddress,
         onEnd: @escaping @Sendable (ProcessEnd) -> Void
     ) throws(EnvironmentError) -> any LaunchedWorker {
-        self.requested.request(worker, manager: manager, reportsAllExits: true, onEnd)
+        if let inputs { self.requested.send(.reading(manager.token, inputs: FilePatterns.bytes(of: inputs))) }
+        return self.requested.request(worker, manager: manager, reportsAllExits: true, onEnd)
     }
 }

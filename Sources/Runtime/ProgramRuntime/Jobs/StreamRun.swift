@@ -58,8 +58,8 @@ extension ProgramContext {
             throw EvaluationError(.unsetParameter(name: unset.name), at: unset.range)
         }
         if self.options.cluster != nil { try ProgramDefinition.stream(stream).checkHasNoPipe() }
-        let memoryBytes = self.memoryBytes(stream.settings.memoryBytes)
-        let limits = self.recordLimits(memoryBytes: memoryBytes)
+        let memoryBytes = self.streamScale.memoryBytes(stream.settings.memoryBytes)
+        let limits = self.recordLimits(memoryBytes: memoryBytes, self.streamScale)
         // Each run creates its own endpoints, but creating them now reveals errors before the stream starts.
         let endpoints = try self.endpoints(of: stream, limits.warnings)
         try Self.checkHasEventTime(stream, endpoints.sources)
@@ -112,8 +112,9 @@ extension ProgramContext {
         var description = JobDescription()
         self.describeResources(
             in: &description,
-            memoryBytes: self.memoryBytes(stream.settings.memoryBytes),
-            limits: limits
+            memoryBytes: self.streamScale.memoryBytes(stream.settings.memoryBytes),
+            limits: limits,
+            self.streamScale
         )
         description.parallelism = parallelism
         description.threadCount = (parallelism - 1) / min(self.options.settings.workerCount ?? 1, parallelism) + 1
@@ -204,7 +205,7 @@ extension ProgramContext {
             return try self.options.streaming.parallelism(
                 of: stream.name,
                 self.options.settings,
-                threadCount: self.threadCount
+                threadCount: self.streamScale.threadCount
             )
         } catch {
             throw EvaluationError(.host(message: error.message), at: stream.range)
@@ -225,7 +226,7 @@ extension ProgramContext {
         settings.processCount = processCount
         settings.description = try self.description(
             of: .stream(stream),
-            memoryBytes: self.memoryBytes(stream.settings.memoryBytes),
+            memoryBytes: self.streamScale.memoryBytes(stream.settings.memoryBytes),
             limits: limits,
             at: range
         )
@@ -255,22 +256,15 @@ extension ProgramContext {
         of stream: StreamDefinition,
         _ warnings: DataWarnings?
     ) throws(EvaluationError) -> StreamEndpoints {
-        var deadLetters: (any StreamSink)?
-        if case .deadLetter(let call) = stream.settings.onError { deadLetters = try self.streamSink(call) }
-        let output = try self.streamSink(
-            stream.output?.following(stream.settings.onError) ?? .standardOutput(at: stream.range)
-        )
-        let alerts = try self.streamSink(stream.settings.alerts ?? .standardOutput(at: stream.range))
-        var late: (any StreamSink)?
-        if let call = stream.settings.late { late = try self.streamSink(call) }
-        var sides: [StreamEndpoints.Side] = []
-        for side in stream.settings.sides {
-            sides.append(
-                StreamEndpoints.Side(
-                    name: side.name,
-                    sink: try self.streamSink(side.sink.following(stream.settings.onError))
-                )
-            )
+        func find(_ name: WrittenOutput.Sink) throws(EvaluationError) -> (any StreamSink)? {
+            try stream.call(of: name).map(self.streamSink)
+        }
+        func sink(_ name: WrittenOutput.Sink) throws(EvaluationError) -> any StreamSink {
+            try self.streamSink(stream.call(of: name) ?? .standardOutput(at: stream.range))
+        }
+        let (deadLetters, output, alerts, late) = try (find(.deadLetters), sink(.output), sink(.alerts), find(.late))
+        let sides = try stream.settings.sides.map { side throws(EvaluationError) in
+            StreamEndpoints.Side(name: side.name, sink: try sink(.side(side.name)))
         }
         return StreamEndpoints(
             sources: try StreamAssembly(connectors: self.connectors).sources(of: stream, warnings: warnings),
@@ -291,6 +285,19 @@ extension ProgramContext {
             )
         } catch {
             throw EvaluationError(.host(message: error.message), at: call.range)
+        }
+    }
+}
+
+extension StreamDefinition {
+    /// Returns the call that creates one of the stream's sinks, or nil if the definition has none.
+    func call(of sink: WrittenOutput.Sink) -> ConnectorCall? {
+        switch sink {
+        case .output: self.output?.following(self.settings.onError)
+        case .alerts: self.settings.alerts
+        case .late: self.settings.late
+        case .deadLetters: if case .deadLetter(let call) = self.settings.onError { call } else { nil }
+        case .side(let name): self.settings.sides.first { $0.name == name }?.sink.following(self.settings.onError)
         }
     }
 }

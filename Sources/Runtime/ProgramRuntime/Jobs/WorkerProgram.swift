@@ -164,7 +164,7 @@ package struct WorkerProgram: Sendable {
         let tables = try assembly.tables(stream.tables, warnings: limits.warnings)
         // Remove the files left by workers that were killed earlier.
         if stream.keepsKeys { LocalScratchSpace().removeLeftovers(in: description.spillDirectory) }
-        return PreparedStream(
+        var prepared = PreparedStream(
             stream: stream,
             sources: sources,
             tables: try TableSource.read(tables, bytesLimit: stream.tableBytesLimit),
@@ -172,6 +172,13 @@ package struct WorkerProgram: Sendable {
             cold: RocksTier(scratch: LocalScratchSpace(), directory: description.spillDirectory),
             failure: { FailureText(source: source, sight: RecordExcerpt(sources.parts.map(\.source))).failure(of: $0) }
         )
+        prepared.output = WorkerSinks(scratchDirectory: description.spillDirectory) {
+            [connectors] name throws(ConnectorError) in
+            try definition.call(of: name).map { call throws(ConnectorError) in
+                try connectors.makeStreamSink(call.settings(overwriting: false))
+            }
+        }
+        return prepared
     }
 }
 

@@ -37,7 +37,7 @@ package struct JobSimulation {
     private let context: ProgramContext
 
     init(_ planned: PlannedJob, _ context: ProgramContext) throws(EvaluationError) {
-        var limits = context.recordLimits(memoryBytes: planned.graph.memory.limitBytes)
+        var limits = context.recordLimits(memoryBytes: planned.graph.memory.limitBytes, context.batchScale)
         limits.jobData = JobDataAccess { .failure(EventualCalls.notSimulated) }
         self.name = planned.definition.name
         self.job = try context.compile(context.plan(planned.definition.writingLines), limits)

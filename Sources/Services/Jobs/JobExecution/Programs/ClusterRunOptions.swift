@@ -42,6 +42,9 @@ package struct ClusterRunOptions: Sendable {
     /// The maximum number of restarts after subtasks are lost, or nil for the default.
     package var restartLimit: Int?
 
+    /// Whether some node may run an earlier release.
+    package var isMixed = false
+
     /// The cluster job that runs the program, if this process manages it.
     package var job: UInt64?
 
@@ -108,5 +111,22 @@ package struct LocatedInput: Sendable {
         self.source = source
         self.launcher = launcher
         self.places = places
+    }
+}
+
+/// The workers for the batch jobs of a program whose streams have fewer workers, or none.
+package struct BatchCluster: Sendable {
+    package let workerCount: Int
+    package let options: ClusterRunOptions
+
+    /// Returns a launcher that uses only the nodes that have the same files as this process.
+    package let launcher: @Sendable ([FilePatterns]) -> any WorkerLauncher
+
+    package init(
+        workerCount: Int,
+        options: ClusterRunOptions,
+        launcher: @escaping @Sendable ([FilePatterns]) -> any WorkerLauncher
+    ) {
+        (self.workerCount, self.options, self.launcher) = (workerCount, options, launcher)
     }
 }

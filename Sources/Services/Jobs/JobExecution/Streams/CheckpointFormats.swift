@@ -12,5 +12,6 @@ package enum CheckpointFormats {
     }
 
     package static var hasDividedRuns: Bool { !self.isRestricted.load(ordering: .relaxed) }
+    static var hasShares: Bool { !self.isRestricted.load(ordering: .relaxed) }
     static var hasSettledSplits: Bool { !self.isRestricted.load(ordering: .relaxed) }
 }

@@ -4,12 +4,13 @@ internal import Environment
 internal import Platform
 internal import Storage
 internal import Synchronization
+internal import WorkerService
 
 /// The data from which a checkpoint is written.
 struct CheckpointDraft: Sendable {
     /// The checkpoint's manifest, without the references to state blobs and their pieces.
     var manifest: CheckpointManifest
-    var states: [(owner: StateOwner, snapshot: StageSnapshot)]
+    var states: [OwnedState]
 
     /// The read positions of each source, by source number.
     let positions: [Int: [StreamSplit]]
@@ -24,7 +25,10 @@ final class CheckpointWriter: Sendable {
     private let witness: InputWitness
     private let report: @Sendable (Int64, Result<CheckpointManifest, CheckpointError>) -> Void
     private let thread: WorkThread
-    private let scrubber = Mutex(BlobScrubber())
+    private let states: StateWriter
+
+    /// The workers that write their own state, or nil if this writer has the state of all subtasks.
+    private let members: MemberCalls?
 
     /// The blobs of the two newest checkpoints, to which later checkpoints refer for unchanged state.
     ///
@@ -39,9 +43,11 @@ final class CheckpointWriter: Sendable {
         _ store: any CheckpointStore,
         base: CheckpointManifest?,
         witness: InputWitness,
+        members: MemberCalls? = nil,
         _ report: @escaping @Sendable (Int64, Result<CheckpointManifest, CheckpointError>) -> Void
     ) throws(EnvironmentError) {
         self.store = store
+        (self.states, self.members) = (StateWriter(store), members)
         self.witness = witness
         self.report = report
         self.thread = try WorkThread(name: "weir-state", isLowPriority: true)
@@ -55,16 +61,8 @@ final class CheckpointWriter: Sendable {
     func add(_ draft: CheckpointDraft) {
         self.thread.post {
             let result = Result { () throws(CheckpointError) in try self.write(draft) }
-            self.report(draft.manifest.number, result.mapError(Self.advising))
+            self.report(draft.manifest.number, result.mapError(\.whileRunning))
         }
-    }
-
-    /// Replaces the advice for a restore, because the running stream may have the only intact copy.
-    private static func advising(_ error: CheckpointError) -> CheckpointError {
-        guard case .damaged(let path, let reason) = error else { return error }
-        return .state(
-            "cannot use the checkpoint file '\(path)': \(reason); keep the stream running, so that it writes its state again"
-        )
     }
 
     func remove(_ number: Int64) {
@@ -90,7 +88,7 @@ final class CheckpointWriter: Sendable {
     }
 
     private func write(_ draft: CheckpointDraft) throws(CheckpointError) -> CheckpointManifest {
-        let known = Dictionary(grouping: self.known.withLock { $0.last?.blobs ?? [] }, by: \.owner)
+        let known = self.known.withLock { $0.last?.blobs ?? [] }
         var manifest = draft.manifest
         for (owner, snapshot) in draft.states {
             for piece in snapshot.pieces where piece.name != StatePiece.pendingName {
@@ -104,59 +102,19 @@ final class CheckpointWriter: Sendable {
                     )
                 )
             }
-            let blobs = known[owner] ?? []
-            let named = Set(snapshot.pieces.filter { !$0.isNew }.map(\.id.checkpoint))
-            manifest.blobs += try named.sorted().map { number throws(CheckpointError) in
-                try Self.blob(number, in: blobs)
-            }
-            guard owner != SettledSplits.owner || snapshot.pieces.contains(where: \.isNew) else { continue }
-            manifest.blobs.append(try self.writeBlob(owner, snapshot, manifest, absorbingFrom: blobs))
         }
-        // A savepoint verifies all of its blobs. Repeated failures make the operators write their whole state.
-        if !manifest.isSavepoint {
-            try self.scrubber.withLock { [manifest] scrubber throws(CheckpointError) in
-                try scrubber.check(manifest, in: self.store)
-            }
-        }
+        let isOwn = { (state: OwnedState) in self.members == nil || state.owner == SettledSplits.owner }
+        manifest.blobs = try self.states.write(draft.states.filter(isOwn), for: manifest, known: known)
+        try self.members?.write(
+            draft.states.filter { !isOwn($0) },
+            known: known.filter { $0.owner != SettledSplits.owner },
+            to: &manifest
+        )
         Failpoint.stateWritten.reach()
         try self.witness.check(draft.positions)
         try self.store.commit(manifest)
         Failpoint.manifestWritten.reach()
         if !manifest.isSavepoint { self.known.withLock { $0 = $0.suffix(1) + [(manifest.number, manifest.blobs)] } }
         return manifest
-    }
-
-    private static func blob(
-        _ checkpoint: Int64,
-        in blobs: [CheckpointManifest.Blob]
-    ) throws(CheckpointError) -> CheckpointManifest.Blob {
-        guard let blob = blobs.first(where: { $0.checkpoint == checkpoint }) else {
-            throw .state("the state refers to checkpoint \(checkpoint), which no longer exists")
-        }
-        return blob
-    }
-
-    private func writeBlob(
-        _ owner: StateOwner,
-        _ snapshot: StageSnapshot,
-        _ manifest: CheckpointManifest,
-        absorbingFrom blobs: [CheckpointManifest.Blob]
-    ) throws(CheckpointError) -> CheckpointManifest.Blob {
-        try self.store.writeBlob(of: owner, checkpoint: manifest.number, isSavepoint: manifest.isSavepoint) {
-            (writer) throws(CheckpointError) in
-            for piece in snapshot.pieces {
-                for id in piece.absorbed {
-                    let blob = try Self.blob(id.checkpoint, in: blobs)
-                    try self.store.copy(piece: id.index, of: blob, to: writer, as: piece.id.index)
-                }
-                do {
-                    try piece.content?.encode { chunk in try writer.append(chunk, ofPiece: piece.id.index) }
-                } catch is CancellationError {
-                    throw CheckpointError.state("it was abandoned before its state had been written")
-                } catch {
-                    throw error as? CheckpointError ?? .state("\(error)")
-                }
-            }
-        }
     }
 }

@@ -27,7 +27,7 @@ package struct StreamDistribution: Sendable {
 
 extension StreamJob {
     /// Creates the local or distributed execution that runs the stream's subtasks.
-    func makeExecution(endpoints: StreamEndpoints, begin: StreamStart) -> any StreamExecution {
+    func makeExecution(endpoints: StreamEndpoints, begin: StreamStart, output: SharedOutput) -> any StreamExecution {
         var begin = begin
         if begin.stageWatermarks.keys.contains(where: { SinkLayouts.isEntry($0) || BatchLedger.isLine($0) }) {
             self.addMissingPorts(to: &begin.stageWatermarks, at: begin.watermark)
@@ -46,13 +46,15 @@ extension StreamJob {
                 report: self
             )
         }
+        var settings = distribution.settings
+        settings.sharing = self.members.map { .init($0, sinks: { output.plans }, noteOutput: output.note) }
         return DistributedStream(
             stream: self.stream,
             endpoints: endpoints,
             begin: begin,
             counters: self.counters,
             report: self,
-            settings: distribution.settings,
+            settings: settings,
             events: DistributedStream.Events(
                 launch: { worker, port, token, onEnd in
                     let manager = ManagerAddress(host: distribution.settings.host, port: port, token: token)
@@ -69,6 +71,15 @@ extension StreamJob {
                 warn: { [warnings = self.warnings] in warnings.report($0) }
             )
         )
+    }
+
+    /// Returns whether each blob of a checkpoint is where this run would write its subtask's state, and can be reused.
+    func hasLayout(of manifest: CheckpointManifest) -> Bool {
+        let share = self.options.locator == nil ? nil : self.members?.share
+        return manifest.parallelism == self.stream.parallelism
+            && manifest.blobs.allSatisfy {
+                $0.owner == SettledSplits.owner || $0.share == share?.place(of: $0.owner.subtask)
+            }
     }
 
     /// Stores the sink layouts and the batch ledger as stage watermarks, where earlier versions accept unknown names.

@@ -86,6 +86,12 @@ package final class StreamJob: Sendable {
 
     /// The settings for distributing the stream over worker processes, or nil if it runs entirely in this process.
     let distribution: StreamDistribution?
+
+    /// The other workers if they write their own state and output, which they do not during a rolling upgrade.
+    let members: MemberCalls?
+
+    /// The place of this process's state and pending output, or nil if the stream takes no checkpoints.
+    let files: WorkerFiles?
     private let trace: SpanParent?
     let counters: StreamCounters
     let warnings: StreamWarnings
@@ -124,6 +130,14 @@ package final class StreamJob: Sendable {
         self.warnings = warnings
         self.options = paced
         self.distribution = distribution
+        let files = options.stateDirectory.map { WorkerFiles(index: 0, directory: $0, locator: options.locator) }
+        self.files = files
+        // The readers of a view expect its rows beside its manifest.
+        let canShare = CheckpointFormats.hasShares && options.view == nil && (options.store == nil) == (files == nil)
+        self.members = (canShare ? distribution : nil).map {
+            let share = StreamShare(parallelism: stream.parallelism, processCount: $0.settings.processCount, place: 0)
+            return MemberCalls(share: share, files: files)
+        }
         self.trace = trace
         self.counters = StreamCounters(parallelism: stream.parallelism, stageCount: stream.stageCount)
     }

@@ -1,5 +1,6 @@
 package import JobsCore
 package import Storage
+internal import WorkerService
 
 /// The command-line options for running a stream.
 package struct StreamOptions: Sendable {
@@ -8,6 +9,9 @@ package struct StreamOptions: Sendable {
 
     /// The directory that holds the checkpoint store and undelivered output.
     package var stateDirectory: String?
+
+    /// The places of the state that the workers have written, if the stream runs on a cluster.
+    var locator: ShareLocator?
     package var checkpoints = CheckpointCoordinator.Configuration()
 
     /// The checkpoint interval that the user has set, in milliseconds.

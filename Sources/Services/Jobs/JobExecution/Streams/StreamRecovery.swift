@@ -107,9 +107,9 @@ struct StreamRecovery {
                 try CheckpointVerification(manifest, of: store).run()
                 self.start.state = RestoredState(
                     manifest: manifest,
-                    store: store,
+                    store: try Self.blobs(of: manifest, in: store, isOwn ? job.options.locator : nil),
                     lost: Set(lost),
-                    isContinued: isOwn && manifest.parallelism == job.stream.parallelism
+                    isContinued: isOwn && job.hasLayout(of: manifest)
                 )
                 self.start.watermark = manifest.watermark
                 self.start.stageWatermarks = manifest.stageWatermarks
@@ -133,6 +133,17 @@ struct StreamRecovery {
             retry: .never,
             "no checkpoint can be read: \(damages.joined(separator: "; "))"
         )
+    }
+
+    private static func blobs(
+        of manifest: CheckpointManifest,
+        in store: any CheckpointStore,
+        _ locator: ShareLocator?
+    ) throws(CheckpointError) -> any BlobStore {
+        if let locator { return locator.restoring(store) }
+        // The store explains why it cannot read a share.
+        if let blob = manifest.blobs.first(where: { $0.share != nil }) { try store.check(blob, in: manifest) }
+        return store
     }
 
     /// The maximum number of changed definitions that a warning names.

@@ -167,9 +167,10 @@ extension StreamRunner {
         let began = self.job.now
         self.job.state.withLock { $0.spans.begin(checkpoint: number) }
         try self.deliveries.prepare(outputs, checkpoint: number)
-        let draft = self.draft([StreamSubtaskID(.source, 0): part], outputs, number)
+        var draft = self.draft([StreamSubtaskID(.source, 0): part], outputs, number)
         defer { self.witness?.close() }
         do {
+            try self.job.members?.write([], known: [], to: &draft.manifest)
             try self.witness?.check(draft.positions)
             try store.commit(draft.manifest)
         } catch {
@@ -237,7 +238,7 @@ extension StreamRunner {
             CheckpointManifest.Delivery(sink: $0.sink.rawValue, subtask: $0.subtask, token: $0.token)
         }
         let stream = self.job.stream
-        var states: [(owner: StateOwner, snapshot: StageSnapshot)] = []
+        var states: [OwnedState] = []
         let ordered = parts.sorted { left, right in
             (left.key.position(in: stream), left.key.index) < (right.key.position(in: stream), right.key.index)
         }
@@ -248,19 +249,12 @@ extension StreamRunner {
         let isUnaligned = ordered.contains { $0.value.inFlight != nil }
         for (subtask, part) in ordered {
             if isUnaligned { Self.note(part, of: subtask, in: stream, &manifest) }
-            if let inFlight = part.inFlight {
-                let position = subtask.position(in: stream)
-                manifest.watermark = max(manifest.watermark, inFlight.watermark)
-                states.append(Self.channels(inFlight, before: position - 1, subtask.index, number, stream))
-            }
+            if let inFlight = part.inFlight { manifest.watermark = max(manifest.watermark, inFlight.watermark) }
             switch part.content {
-            case .source(let progress):
-                manifest.splits += progress
-            case .state(let snapshot):
-                manifest.watermark = max(manifest.watermark, snapshot.watermark)
-                guard let operatorID = stream.operatorID(of: subtask.position(in: stream) - 1) else { continue }
-                states.append((StateOwner(operatorID: operatorID, subtask: subtask.index), snapshot))
+            case .source(let progress): manifest.splits += progress
+            case .state(let snapshot): manifest.watermark = max(manifest.watermark, snapshot.watermark)
             }
+            states += part.states(of: subtask, checkpoint: number, in: stream)
         }
         self.job.addEntries(to: &manifest, hasForgottenSplits: self.hasForgottenSplits)
         // Splits that were fully read or deselected before a restart no longer belong to any subtask.
@@ -322,25 +316,6 @@ extension StreamRunner {
         let watermark = max(snapshot.watermark, part.inFlight?.watermark ?? WatermarkTracker.none)
         let id = stream.channelsID(before: subtask.position(in: stream) - 1)
         manifest.stageWatermarks[id] = max(manifest.stageWatermarks[id] ?? WatermarkTracker.none, watermark)
-    }
-
-    /// Wraps the in-flight records that an unaligned checkpoint barrier overtook, so that they are stored as channel
-    /// state of the receiving subtask.
-    private static func channels(
-        _ inFlight: InFlightElements,
-        before stage: Int,
-        _ subtask: Int,
-        _ number: Int64,
-        _ stream: CompiledStream
-    ) -> (owner: StateOwner, snapshot: StageSnapshot) {
-        let piece = StatePiece(
-            name: "elements",
-            id: PieceID(checkpoint: number, index: 0),
-            keyCount: 0,
-            content: inFlight.content
-        )
-        let owner = StateOwner(operatorID: stream.channelsID(before: stage), subtask: subtask)
-        return (owner, StageSnapshot(pieces: [piece], keyCount: 0, watermark: inFlight.watermark))
     }
 
     /// Starts delivering a checkpoint's output, and ends the checkpoint's span.

@@ -67,7 +67,11 @@ struct StreamRunner {
         self.job = job
         self.recovery = StreamRecovery.find(job)
         self.deliveries = StreamDeliveries(job)
-        self.worker = job.makeExecution(endpoints: self.deliveries.endpoints, begin: self.recovery.start)
+        self.worker = job.makeExecution(
+            endpoints: self.deliveries.endpoints,
+            begin: self.recovery.start,
+            output: self.deliveries.shared
+        )
         var configuration = job.options.checkpoints
         // In-flight records are keyed by their stage's position in a linear chain, so a dataflow, which is a graph,
         // takes only aligned checkpoints.
@@ -123,7 +127,7 @@ struct StreamRunner {
             try self.warnOfConstraints()
             Failpoint.sinksResumed.reach()
             self.deliveries.noteSplits(count: splits.count)
-            let newest = try self.deliveries.open(from: self.recovery.manifest)
+            let newest = try self.deliveries.open(from: self.recovery.manifest, lastNumber: self.recovery.lastNumber)
             self.coordinator.skipNumbers(through: newest)
             self.prepareView(splits)
             try self.startThreads(tables, splits)
@@ -164,7 +168,7 @@ struct StreamRunner {
             }
             self.witness = witness
             self.writer = try job.options.store.map { store in
-                try CheckpointWriter(store, base: base, witness: witness) { number, result in
+                try CheckpointWriter(store, base: base, witness: witness, members: job.members) { number, result in
                     job.state.withLock { $0.events.append(.stored(number, result)) }
                     job.wakeup.signal()
                 }
@@ -453,6 +457,7 @@ struct StreamRunner {
         let (failure, isCancelled) = self.job.state.withLock { ($0.failure, $0.isCancelled && $0.isStopping) }
         let outputs = self.ledger.remainder
         if failure != nil {
+            self.worker.close()
             self.deliveries.abandon()
             self.abortSinks()
             return self.job.state.withLock { $0.phase = .failed }
@@ -461,12 +466,14 @@ struct StreamRunner {
             try self.deliveries.finish()
             try self.writeEnd(outputs)
             try self.commit(outputs)
+            self.worker.close()
             self.deliveries.close()
             // A stopped stream's output is not marked as complete, but the data already written is kept.
             if self.isSuspended || isCancelled { self.abortSinks() } else { try self.endSinks() }
             self.removeSurplus()
         } catch {
             self.job.state.withLock { $0.failure = JobFailure(error) }
+            self.worker.close()
             self.abortSinks()
             return self.job.state.withLock { $0.phase = .failed }
         }

@@ -5,6 +5,7 @@ internal import Engine
 package import JobsCore
 internal import Platform
 internal import Storage
+package import WorkerService
 
 /// The command-line options for streams.
 package struct StreamingOptions: Sendable {
@@ -26,7 +27,10 @@ package struct StreamingOptions: Sendable {
     /// A callback that is invoked once a checkpoint is on disk and blocks until the checkpoint is committed.
     ///
     /// If nil, a checkpoint is committed as soon as it is on disk.
-    package var agree: (@Sendable (_ stream: String, _ number: Int64, _ digest: UInt64, _ position: Int64) -> Void)?
+    package var agree: (@Sendable (StreamCheckpoint, _ position: Int64) -> Void)?
+
+    /// Returns the places of the state that a stream's workers have written, if the program runs on a cluster.
+    package var locator: (@Sendable (_ stream: String) -> ShareLocator?)?
 
     /// The number of checkpoints to retain.
     package var retainedCheckpoints = 3
@@ -82,9 +86,18 @@ extension StreamingOptions {
             let store = DiskCheckpointStore(disk: LocalDisk(), directory: path)
             options.store = store
             if let agree {
-                options.store = AgreedCheckpointStore(store) { agree(name, $0.number, $0.digest, $0.positionSum) }
+                options.store = AgreedCheckpointStore(store) { manifest in
+                    var checkpoint = StreamCheckpoint(
+                        job: 0,
+                        stream: name,
+                        number: manifest.number,
+                        digest: manifest.digest
+                    )
+                    checkpoint.shares = manifest.shares
+                    agree(checkpoint, manifest.positionSum)
+                }
             }
-            options.stateDirectory = path
+            (options.stateDirectory, options.locator) = (path, self.locator?(name))
         }
         if let interval = settings.checkpointInterval { options.checkpoints.interval = interval }
         options.requestedInterval = settings.checkpointInterval

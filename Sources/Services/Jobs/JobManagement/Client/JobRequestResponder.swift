@@ -45,6 +45,7 @@ struct JobRequestResponder: Sendable {
             case .copy(let order, let job, let epoch):
                 let workers = self.workers
                 self.keeper.copy(order, job: job, epoch: epoch, isFree: { workers.endProgram(job) }, give)
+            case .share(let command, let job, let epoch): self.keeper.perform(command, job: job, epoch: epoch, give)
             case .keepOnly(let jobs, let newest):
                 self.keeper.keepOnly(jobs, through: newest)
                 give(.done)

@@ -7,6 +7,7 @@ package import JobsCore
 internal import Platform
 internal import Synchronization
 internal import WireFormat
+package import WorkerService
 
 /// A blocking client of a cluster's jobs and their checkpoints, for a node and for its child processes.
 package struct JobsLink: Sendable {
@@ -139,18 +140,31 @@ package struct JobsLink: Sendable {
 
     /// Returns the disk of a node, on which ``directory(of:)`` has that node's copy of a checkpoint.
     package func disk(of node: ReplicaID) -> any Disk {
-        if self.home.known.withLock({ $0 == nil }), let reply = try? self.call(.identity) {
-            var reader = ByteReader(reply[...])
-            let (id, directory) = (reader.readReplica(), String(decoding: reply.suffix(reader.count), as: UTF8.self))
-            self.home.known.withLock { $0 = id.map { ($0, StateDisk(nodeDirectory: directory)) } }
-        }
         // A request for each file would cost more than the rest of a small checkpoint.
-        if let (id, disk) = self.home.known.withLock({ $0 }), id == node { return disk }
+        if let (id, disk) = self.findHome(), id == node { return disk }
         return PeerDisk(peer: node, isWanted: self.isWanted) { requests, milliseconds in
             requests.map { request in
                 Result { () throws(ClusterError) in try self.ask(request, of: node, milliseconds: milliseconds) }
             }
         }
+    }
+
+    private func findHome() -> (id: ReplicaID, disk: StateDisk)? {
+        if self.home.known.withLock({ $0 == nil }), let reply = try? self.call(.identity) {
+            var reader = ByteReader(reply[...])
+            let (id, directory) = (reader.readReplica(), String(decoding: reply.suffix(reader.count), as: UTF8.self))
+            self.home.known.withLock { $0 = id.map { ($0, StateDisk(nodeDirectory: directory)) } }
+        }
+        return self.home.known.withLock { $0 }
+    }
+
+    /// Returns the disks of all nodes, for a worker of the node with the given data directory.
+    package func disks(nodeDirectory: String) -> NodeDisks {
+        NodeDisks(
+            directory: StateDisk(nodeDirectory: nodeDirectory).directory,
+            ownNode: { self.findHome()?.id },
+            disk: self.disk(of:)
+        )
     }
 
     package static func directory(of checkpoint: StreamCheckpoint) -> String {

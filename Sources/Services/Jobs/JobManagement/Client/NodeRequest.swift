@@ -23,6 +23,8 @@ enum NodeRequest: Hashable {
     ///
     /// A copy operation is identified by its run (`job` and `epoch`) and its number.
     case copy(StreamSupervisor.CopyCommand, job: UInt64, epoch: UInt64)
+    /// Copies or removes the files of a stream's workers, and is repeated like `copy`.
+    case share(ShareCommand, job: UInt64, epoch: UInt64)
     /// Removes the state of all jobs with IDs up to `through`, except the listed ones.
     case keepOnly([UInt64], through: UInt64)
     /// Returns the progress of a job that the node manages.
@@ -73,7 +75,7 @@ enum NodeRequest: Hashable {
     private enum Tag: UInt8 {
         case list = 1
         case size, read, copy, keepOnly, progress, save, log, trace, slots, runs, files, check, results, find,
-            hasDirectory, history, load, startups, inspect, health
+            hasDirectory, history, load, startups, inspect, health, share
     }
 
     var bytes: [UInt8] {
@@ -93,6 +95,11 @@ enum NodeRequest: Hashable {
         case .copy(let order, let job, let epoch):
             writer.write(Tag.copy.rawValue)
             order.write(to: &writer)
+            writer.write(job)
+            writer.write(epoch)
+        case .share(let command, let job, let epoch):
+            writer.write(Tag.share.rawValue)
+            command.write(to: &writer)
             writer.write(job)
             writer.write(epoch)
         case .keepOnly(let jobs, let through):
@@ -161,6 +168,7 @@ enum NodeRequest: Hashable {
         case .copy:
             let order = try StreamSupervisor.CopyCommand(from: &reader)
             self = .copy(order, job: try reader.read(), epoch: try reader.read())
+        case .share: self = .share(try ShareCommand(from: &reader), job: try reader.read(), epoch: try reader.read())
         case .keepOnly:
             let jobs = try reader.readArray { reader throws(MessageError) in try reader.read(UInt64.self) }
             self = .keepOnly(jobs, through: try reader.read())
@@ -338,55 +346,4 @@ package struct JobProgressReport: Hashable, Sendable {
 
     /// The startup status, or nil once the job has started.
     package var startup: JobStartup?
-}
-
-extension StreamSupervisor.CopyCommand {
-    fileprivate func write(to writer: inout MessageWriter) {
-        writer.write(self.number)
-        self.node.write(to: &writer)
-        writer.write(self.checkpoints) { checkpoint, writer in checkpoint.write(to: &writer) }
-        writer.write(self.spared) { checkpoint, writer in checkpoint.write(to: &writer) }
-        writer.write(self.isForWorker)
-    }
-
-    fileprivate init(from reader: inout MessageReader) throws(MessageError) {
-        self.init(
-            number: try reader.read(),
-            node: try ReplicaID(from: &reader),
-            checkpoints: try reader.readArray { reader throws(MessageError) in try StreamCheckpoint(from: &reader) }
-        )
-        self.spared = try reader.readArray { reader throws(MessageError) in try StreamCheckpoint(from: &reader) }
-        self.isForWorker = try reader.readFlag()
-    }
-}
-
-extension StreamCheckpoint {
-    fileprivate func write(to writer: inout MessageWriter) {
-        writer.write(self.job)
-        writer.write(self.stream)
-        writer.write(self.number)
-        writer.write(self.digest)
-        writer.write(self.holders) { holder, writer in holder.write(to: &writer) }
-    }
-
-    fileprivate init(from reader: inout MessageReader) throws(MessageError) {
-        self.init(
-            job: try reader.read(),
-            stream: try reader.readText(),
-            number: try reader.read(),
-            digest: try reader.read(),
-            holders: try reader.readArray { reader throws(MessageError) in try ReplicaID(from: &reader) }
-        )
-    }
-}
-
-extension ReplicaID {
-    fileprivate func write(to writer: inout MessageWriter) {
-        writer.write(self.node)
-        writer.write(self.incarnation)
-    }
-
-    fileprivate init(from reader: inout MessageReader) throws(MessageError) {
-        self.init(node: try reader.read(), incarnation: try reader.read())
-    }
 }

@@ -1,7 +1,8 @@
 internal import ConnectorKit
 internal import CoreTypes
-internal import JobExecution
+package import JobExecution
 internal import Platform
+internal import WireFormat
 internal import WorkerService
 
 /// A check that the nodes of a SQL job see the same input files as its manager.
@@ -54,5 +55,36 @@ struct SharedInput: Sendable {
             "cannot read '\(input.summary)': the files on node \(node) differ from those on node \(self.ownNode); "
                 + Self.advice
         )
+    }
+}
+
+extension FileSurvey {
+    /// Returns `home` and those candidates on which the inputs are the same files as on `home`.
+    func nodes(sharing inputs: [FilePatterns], with home: ReplicaID, among candidates: [ReplicaID]) -> Set<ReplicaID> {
+        var nodes = Set(candidates).union([home])
+        for input in inputs.flatMap(\.parts) where nodes.count > 1 {
+            let listing = FileListing(input: input, framing: .whole(lengthLimit: .max), targetBytes: 1 << 40)
+            let order = ListCommand(listing: listing, number: SystemEntropy().next())
+            guard case .success(let splits) = self.list(order, on: home) else { return [home] }
+            let digests = self.digests(of: order, among: nodes.sorted()).compactMapValues { try? $0.get() }
+            let listed = digests.filter { $0.value == splits.digest }.keys.sorted()
+            let contents = self.locality(of: Self.sample(of: splits), listing, among: listed, isVital: true).seeing
+            nodes = Set(contents.filter { $0.value == contents[home] }.keys).union([home])
+        }
+        return nodes
+    }
+}
+
+extension FilePatterns {
+    /// Returns the form in which a program's process sends the inputs of a batch job to its manager.
+    package static func bytes(of inputs: [FilePatterns]) -> [UInt8] {
+        var writer = MessageWriter()
+        writer.write(inputs) { input, writer in input.write(to: &writer) }
+        return writer.bytes
+    }
+
+    static func inputs(in bytes: [UInt8]) throws(MessageError) -> [FilePatterns] {
+        var reader = MessageReader(bytes)
+        return try reader.readArray { reader throws(MessageError) in try FilePatterns(from: &reader) }
     }
 }

@@ -1,4 +1,5 @@
 internal import ClusterService
+internal import CoreTypes
 internal import Environment
 internal import JobsCore
 internal import Platform
@@ -9,7 +10,9 @@ internal import Synchronization
 /// Isolation: any thread.
 final class CheckpointCopies: Sendable {
     private struct OpenCopy {
-        let order: StreamSupervisor.CopyCommand
+        let number: UInt64
+        let node: ReplicaID
+        let request: [UInt8]
         var isAsked = false
         var respondedAt: Duration
     }
@@ -37,25 +40,33 @@ final class CheckpointCopies: Sendable {
 
     var isEmpty: Bool { self.copies.withLock { $0.isEmpty } }
 
-    func add(_ order: StreamSupervisor.CopyCommand) {
-        self.copies.withLock { $0[order.number] = OpenCopy(order: order, respondedAt: self.clock.now) }
+    func add(_ order: StreamSupervisor.CopyCommand, epoch: UInt64) {
+        self.add(.copy(order, job: self.job, epoch: epoch), order.number, on: order.node)
+    }
+
+    func add(_ command: ShareCommand, epoch: UInt64) {
+        self.add(.share(command, job: self.job, epoch: epoch), command.number, on: command.node)
+    }
+
+    private func add(_ request: NodeRequest, _ number: UInt64, on node: ReplicaID) {
+        let copy = OpenCopy(number: number, node: node, request: request.bytes, respondedAt: self.clock.now)
+        self.copies.withLock { $0[number] = copy }
     }
 
     /// Polls the progress of every pending replication request.
-    func poll(epoch: UInt64, _ complete: @escaping Completion) {
+    func poll(_ complete: @escaping Completion) {
         let now = self.clock.now
         let (requests, lost) = self.copies.withLock { copies in
-            let lost = copies.values.filter { now - $0.respondedAt >= Self.silenceLimit }.map(\.order)
+            let lost = copies.values.filter { now - $0.respondedAt >= Self.silenceLimit }
             for order in lost { copies[order.number] = nil }
-            let due = copies.values.filter { !$0.isAsked }.map(\.order).sorted { $0.number < $1.number }
+            let due = copies.values.filter { !$0.isAsked }.sorted { $0.number < $1.number }
             for order in due { copies[order.number]?.isAsked = true }
             return (due, lost)
         }
         for order in lost { complete(order.number, "it is not responding") }
         for order in requests {
-            let request = NodeRequest.copy(order, job: self.job, epoch: epoch)
             self.node.post { node in
-                node.ask(request.bytes, of: order.node, .jobs, milliseconds: Self.requestMilliseconds) { result in
+                node.ask(order.request, of: order.node, .jobs, milliseconds: Self.requestMilliseconds) { result in
                     self.note((try? result.get()).flatMap { try? NodeReply($0) }, of: order.number, complete)
                 }
             }

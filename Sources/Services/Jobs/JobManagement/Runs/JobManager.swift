@@ -354,7 +354,7 @@ package final class JobManager: NodeService {
         case .order(let order):
             self.node.post { own in
                 var order = order
-                order.isClusterMixed = own.version(of: .jobs) < JobCatalog.settledSplitsVersion
+                order.isClusterMixed = own.version(of: .jobs) < JobCatalog.sharesVersion
                 self.workers.add(order, from: node)
                 self.wakeup.signal()
             }

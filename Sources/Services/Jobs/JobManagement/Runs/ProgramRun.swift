@@ -341,7 +341,7 @@ final class ProgramRun: ManagedRun {
             mayCommit: { self.command(.commit(self.job.id, epoch: epoch, outputs: $0)) != nil },
             keepsOutput: { self.state.withLock { $0.end == .abandoned } }
         )
-        cluster.job = self.job.id
+        (cluster.job, cluster.isMixed) = (self.job.id, self.workers.isClusterMixed)
         cluster.place = "node \(self.workers.id)"
         cluster.outputID = "job-\(self.job.id)-\(self.job.program.submittedAt ?? 0)"
         cluster.streams = self.streams

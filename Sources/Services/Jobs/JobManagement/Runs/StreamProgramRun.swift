@@ -36,15 +36,6 @@ final class StreamProgramRun: ManagedRun {
         var isOnTrial: Bool
         var unreadReport: [String]?
 
-        /// The node that runs the program.
-        ///
-        /// `requested` holds the additional workers of its streams, keyed by the numbers that the program assigned.
-        var home: ReplicaID?
-
-        /// The placement constraints for the workers.
-        var needs: NodeNeeds
-        var requested: [UInt64: any LaunchedWorker] = [:]
-
         /// The unfinished trace spans of the process that runs the program.
         var spans = OpenSpans()
     }
@@ -57,6 +48,7 @@ final class StreamProgramRun: ManagedRun {
     private let workers: ClusterWorkers
     private let traces: NodeTraces
     private let copies: CheckpointCopies
+    private let members: ProgramMembers
 
     /// The streams submitted by top-level code that runs on this node, or nil if the worker evaluates the top-level
     /// code.
@@ -85,7 +77,8 @@ final class StreamProgramRun: ManagedRun {
         self.catalog = CatalogClient(node: node, job: job.id)
         self.workers = workers
         self.traces = traces
-        self.state = Mutex(State(isOnTrial: job.handover != nil, needs: NodeNeeds(labels: job.program.labels)))
+        self.state = Mutex(State(isOnTrial: job.handover != nil))
+        self.members = ProgramMembers(of: job.id, on: node, workers, needs: NodeNeeds(labels: job.program.labels))
     }
 
     var epoch: UInt64? { self.state.withLock { $0.epoch } }
@@ -165,6 +158,9 @@ final class StreamProgramRun: ManagedRun {
         var workerNumber = 0
         var sent: [StreamRequest]?
         var sentToken: Int64 = 0
+
+        /// The places of each stream's shares, as the worker knows them.
+        var placements: [String: StreamCheckpoint] = [:]
     }
 
     func run() {
@@ -211,7 +207,7 @@ final class StreamProgramRun: ManagedRun {
                 return state.refused
             }
             for checkpoint in refused { self.log(checkpoint, epoch) }
-            self.copies.poll(epoch: epoch) { self.enqueue(.copied($0, problem: $1)) }
+            self.copies.poll { self.enqueue(.copied($0, problem: $1)) }
             if now - runState.aliveAt >= Self.aliveMilliseconds {
                 runState.aliveAt = now
                 runState.listener?.send(.alive)
@@ -225,7 +221,7 @@ final class StreamProgramRun: ManagedRun {
         if let ending = runState.ending { end(ending) }
         self.workers.placements.forget(self.id)
         runState.worker?.end()
-        self.dismissAll()
+        self.members.dismissAll()
         runState.listener?.close()
         self.endSpans(because: "the run ended")
         runState.spans.end()
@@ -241,17 +237,18 @@ final class StreamProgramRun: ManagedRun {
             let locality = FileSurvey(self.node) { [workers] node in workers.nodes.contains { $0.id == node } }
                 .locality(of: runState.inputs, among: labelled)
             runState.nextSurveyAt = locality.silent.isEmpty ? nil : now + Self.surveyInterval
-            self.state.withLock { state in
+            self.members.update { layout in
                 // Assume that a node that did not reply still sees the same files.
-                let before = state.needs.seeing?.intersection(locality.silent) ?? []
-                state.needs.seeing = runState.inputs.isEmpty ? nil : before.union(locality.seeingAll)
+                let before = layout.needs.seeing?.intersection(locality.silent) ?? []
+                layout.needs.seeing = runState.inputs.isEmpty ? nil : before.union(locality.seeingAll)
             }
         }
-        let places = nodes.meeting(self.state.withLock { $0.needs }).map(\.id)
+        let places = nodes.meeting(self.members.needs).map(\.id)
         guard ids != runState.nodes || places != runState.places else { return }
         runState.nodes = ids
         runState.places = places
         self.step(.present(ids, lacking: Set(ids).subtracting(places)), &runState)
+        for command in self.placements(&runState) { runState.listener?.send(command) }
         // A view's checkpoint may have gained copies since it was committed, which the next run finds in the log.
         if self.program.isView, let missing = runState.supervisor.missing,
             self.catalog.read()?.checkpoints.contains(missing) == false
@@ -275,7 +272,8 @@ final class StreamProgramRun: ManagedRun {
 
     private func perform(_ effect: StreamSupervisor.Effect, _ runState: inout RunState) {
         switch effect {
-        case .copy(let order): self.copies.add(order)
+        case .copy(let order): self.copies.add(order, epoch: runState.epoch)
+        case .share(let command): self.copies.add(command, epoch: runState.epoch)
         case .launch(let number, let node): self.launch(number, on: node, &runState)
         case .log(let checkpoint):
             // A reader may learn of the commit before this thread does. If the proposal fails, the run ends.
@@ -285,6 +283,8 @@ final class StreamProgramRun: ManagedRun {
         case .reply(let checkpoint, _):
             runState.spans.end(checkpoint)
             self.endTrial(&runState)
+            self.state.withLock { [shortages = runState.supervisor.shortages] in $0.reports.shortages = shortages }
+            for command in self.placements(&runState) { runState.listener?.send(command) }
             runState.listener?.send(.stored(stream: checkpoint.stream, number: checkpoint.number))
         case .stop: runState.listener?.send(.stop)
         case .endWorker: runState.worker?.end()
@@ -364,19 +364,34 @@ final class StreamProgramRun: ManagedRun {
         runState.sent = open
     }
 
+    /// Returns the commands that tell the worker where the shares are, as far as that has changed.
+    private func placements(_ runState: inout RunState) -> [ProgramCommand] {
+        let checkpoints = runState.supervisor.committed.values.filter { !$0.shares.isEmpty }.sorted {
+            $0.stream < $1.stream
+        }
+        guard let widest = checkpoints.max(by: { $0.shares.count < $1.shares.count }) else { return [] }
+        self.members.update { $0.shares = widest.shares }
+        let changed = checkpoints.map { $0.placement(among: runState.nodes) }.filter {
+            runState.placements[$0.stream] != $0
+        }
+        for placement in changed { runState.placements[placement.stream] = placement }
+        return changed.map { .placed($0) }
+    }
+
     private func launch(_ number: Int, on node: ReplicaID, _ runState: inout RunState) {
-        self.dismissAll()
+        self.members.dismissAll()
+        self.members.update { $0.home = node }
         runState.listener?.close()
         self.state.withLock { state in
             state.reports.noteRestart()
-            (state.unreadReport, state.home) = (nil, node)
+            state.unreadReport = nil
         }
-        (runState.workerNumber, runState.sent, runState.sentToken) = (number, nil, 0)
+        (runState.workerNumber, runState.sent, runState.sentToken, runState.placements) = (number, nil, 0, [:])
         if runState.trial != nil { runState.trial = ReplacementTrial() }
         let entropy = SystemEntropy()
         let token = JobToken(high: entropy.next(), low: entropy.next())
         let trace = runState.spans.launch(number, on: node)
-        var commands = [ProgramCommand.run(self.description)]
+        var commands = self.placements(&runState) + self.batchCapacity + [.run(self.description)]
         if self.workers.knowsTraces(node) {
             commands.insert(.trace(trace, place: "job-\(self.id) on node \(node)"), at: 0)
         }
@@ -415,16 +430,26 @@ final class StreamProgramRun: ManagedRun {
         description.source = self.program.source
         description.parameters = self.program.runParameters
         description.settings = self.program.settings
-        let needs = self.state.withLock { $0.needs }
+        let needs = self.members.needs
         let workerCount = self.workers.count(wanted: self.program.settings.workerCount ?? 1, on: needs)
         description.settings.workerCount = workerCount
         self.state.withLock { $0.workerCount = workerCount }
+        self.members.update { $0.workerCount = workerCount }
         let machineCount = self.workers.nodes.meeting(needs).machineCount
         description.machineCount = min(workerCount, machineCount)
         description.savepoint = self.program.savepoint
         description.job = self.delegated == nil ? self.program.job : StreamRequest.jobName
         description.optionValues = self.program.optionValues
         return description
+    }
+
+    /// The command that gives the program's batch jobs the workers that they would have without its streams.
+    private var batchCapacity: [ProgramCommand] {
+        guard !self.workers.isClusterMixed, !self.isView else { return [] }
+        let (needs, wanted) = (self.members.needs, self.program.settings.workerCount)
+        let nodes = self.workers.nodes.meeting(needs)
+        let count = self.workers.count(wanted: wanted ?? max(nodes.count, 1), on: needs)
+        return [.batchCapacity(workerCount: count, machineCount: max(min(count, nodes.machineCount), 1))]
     }
 
     /// Handles an event from the program's process.
@@ -437,6 +462,11 @@ final class StreamProgramRun: ManagedRun {
         case .published(let stream, let number, let digest):
             let checkpoint = StreamCheckpoint(job: self.id, stream: stream, number: number, digest: digest)
             self.enqueue(.published(checkpoint, incarnation: incarnation))
+        case .publishedShares(var checkpoint):
+            checkpoint.job = self.id
+            self.enqueue(.published(checkpoint, incarnation: incarnation))
+        case .reading(let token, let inputs):
+            self.members.noteReading(token, inputs: (try? FilePatterns.inputs(in: inputs)) ?? [])
         case .progress(let streams):
             self.state.withLock { state in
                 let notices = state.reports.note(streams)
@@ -448,8 +478,13 @@ final class StreamProgramRun: ManagedRun {
         case .ended(let state, let detail):
             self.enqueue(.programEnded(incarnation: incarnation, JobCatalog.Job.State(state), detail: detail))
         case .request(let number, let worker, let address, let token):
-            self.request(number, worker, ManagerAddress(host: address.host, port: address.port, token: token), reply)
-        case .release(let number): self.state.withLock { $0.requested.removeValue(forKey: number) }?.end()
+            self.members.request(
+                number,
+                worker,
+                ManagerAddress(host: address.host, port: address.port, token: token),
+                reply
+            )
+        case .release(let number): self.members.release(number)
         case .span(let span):
             self.state.withLock { $0.spans.note(span) }
             self.traces.store.add(span)
@@ -459,36 +494,5 @@ final class StreamProgramRun: ManagedRun {
     /// Ends the open spans of a process that has exited.
     private func endSpans(because reason: String) {
         for span in self.state.withLock({ $0.spans.end(failure: reason) }) { self.traces.store.add(span) }
-    }
-
-    /// Starts another worker for a stream of the program.
-    private func request(
-        _ number: UInt64,
-        _ worker: WorkerID,
-        _ manager: ManagerAddress,
-        _ reply: @escaping @Sendable (ProgramCommand) -> Void
-    ) {
-        let (home, needs) = self.state.withLock { ($0.home, $0.needs) }
-        guard let home else { return }
-        let requested = self.workers.launchMember(
-            worker,
-            of: self.id,
-            on: needs,
-            besides: home,
-            manager: manager
-        ) { end in
-            self.state.withLock { $0.requested[number] = nil }
-            reply(.workerEnded(number, how: end.text))
-        }
-        self.state.withLock { $0.requested[number] = requested }
-    }
-
-    /// Terminates all additional workers, because the process that requested them has exited.
-    private func dismissAll() {
-        let requested = self.state.withLock { state in
-            defer { state.requested = [:] }
-            return state.requested.values.map { $0 }
-        }
-        for member in requested { member.end() }
     }
 }

@@ -38,7 +38,7 @@ struct CheckpointFetcher {
                 )
                 do throws(CheckpointError) {
                     guard source.holds(checkpoint.number, digest: checkpoint.digest) else { continue }
-                    try store.adopt(checkpoint.number, from: source)
+                    try store.adopt(checkpoint.number, from: source, gathering: self.sources(of: checkpoint))
                     return checkpoint.number
                 } catch {
                     problem = error
@@ -49,5 +49,21 @@ struct CheckpointFetcher {
             checkpoint = newest
         }
         throw problem
+    }
+
+    private func sources(of checkpoint: StreamCheckpoint) -> ShareSources {
+        let (node, isWanted) = (self.node, self.isWanted)
+        let present =
+            checkpoint.shares.isEmpty ? [] : (try? JobsLink(node, isWanted: isWanted).generations().present) ?? []
+        return { share in
+            let holders = checkpoint.shares.indices.contains(share) ? checkpoint.shares[share].holders : []
+            // Each request to a node that is down would wait for its timeout.
+            return (holders.filter(present.contains) + holders.filter { !present.contains($0) }).map {
+                ShareDirectory(
+                    on: PeerDisk(node: node, peer: $0, isWanted: isWanted),
+                    in: JobsLink.directory(of: checkpoint)
+                )
+            }
+        }
     }
 }

@@ -78,7 +78,7 @@ final class StateKeeper: Sendable {
             case .size(let path): return .size(try self.files.openFile(path).size)
             case .read(let path, let offset, let count):
                 return .bytes(try self.files.openFile(path).read(at: offset, count: count))
-            case .copy, .keepOnly, .progress, .save, .log, .trace, .slots, .runs, .files, .check, .results,
+            case .copy, .share, .keepOnly, .progress, .save, .log, .trace, .slots, .runs, .files, .check, .results,
                 .find, .hasDirectory, .history, .load, .startups, .health, .inspect:
                 return .problem("the request is not a file request")
             }
@@ -205,6 +205,42 @@ final class StateKeeper: Sendable {
         }
         // If no node has the missing blob, the worker reports it.
         guard isHeld else { throw problem }
+    }
+
+    // MARK: Shares
+
+    /// Executes a command about the files of a stream's workers, and replies as for a copy command.
+    func perform(_ command: ShareCommand, job: UInt64, epoch: UInt64, _ give: @escaping @Sendable (NodeReply) -> Void) {
+        let key = CopyKey(job: job, epoch: epoch, order: command.number)
+        let known = self.state.withLock { state -> NodeReply? in
+            if let known = state.copies[key] { return known }
+            state.copies.begin(key)
+            return nil
+        }
+        if let known { return give(known) }
+        self.copier(of: job).post {
+            let reply: NodeReply
+            do { reply = try self.carryOut(command, job: job) } catch { reply = .problem("\(error)") }
+            self.state.withLock { $0.copies.end(key, with: reply) }
+            give(reply)
+        }
+    }
+
+    private func carryOut(_ command: ShareCommand, job: UInt64) throws -> NodeReply {
+        let own = ShareDirectory(on: self.disk, in: try self.files.path("\(Self.folder(of: job))/\(command.stream)"))
+        switch command.action {
+        case .prune(let digests):
+            return own.prune(through: command.checkpoint, keeping: digests)
+                ? .done : .problem("some files are still needed")
+        case .copy(_, let digest, let sources):
+            let local = sources.filter { $0.node == self.id && $0.job != job }
+            let directories = (local + sources.filter { $0.node != self.id }).map { source in
+                let disk: any Disk = source.node == self.id ? self.files : PeerDisk(node: self.node, peer: source.node)
+                return ShareDirectory(on: disk, in: "\(Self.folder(of: source.job))/\(command.stream)")
+            }
+            try own.adopt(command.checkpoint, digest: digest, from: directories)
+            return .done
+        }
     }
 
     // MARK: Removing

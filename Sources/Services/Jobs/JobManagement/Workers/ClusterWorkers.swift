@@ -42,6 +42,7 @@ final class ClusterWorkers: Sendable {
 
         /// Whether this node is shutting down.
         var isStopping = false
+        var isClusterMixed = true
     }
 
     private struct CommandedWorker {
@@ -143,6 +144,7 @@ final class ClusterWorkers: Sendable {
     func askForSlots(onEvent: @escaping @Sendable () -> Void) {
         for target in self.nodes.map(\.id) {
             self.node.post { node in
+                self.state.withLock { $0.isClusterMixed = node.version(of: .jobs) < JobCatalog.sharesVersion }
                 node.ask(NodeRequest.slots.bytes, of: target, .jobs, milliseconds: Self.slotMilliseconds) { result in
                     guard let bytes = try? result.get() else { return }
                     var count: Int?
@@ -156,6 +158,9 @@ final class ClusterWorkers: Sendable {
             }
         }
     }
+
+    /// Whether some node ran an earlier release at the last request for slots.
+    var isClusterMixed: Bool { self.state.withLock { $0.isClusterMixed } }
 
     private static let slotMilliseconds: Int64 = 1_000
 
@@ -195,27 +200,16 @@ final class ClusterWorkers: Sendable {
         return self.order(worker, of: job, on: target, needs, manager, onEnd)
     }
 
-    /// Starts an additional worker for a stream whose program runs on `home`.
-    ///
-    /// The worker is placed on another node if one is available.
+    /// Starts an additional worker for a program with streams, on the given node or else on any suitable one.
     func launchMember(
         _ worker: WorkerID,
         of job: UInt64,
         on needs: NodeNeeds,
-        besides home: ReplicaID,
+        at target: ReplicaID?,
         manager: ManagerAddress,
         onEnd: @escaping @Sendable (ProcessEnd) -> Void
     ) -> any LaunchedWorker {
-        let place = self.nodes.meeting(needs).firstIndex { $0.id == home } ?? 0
-        let target = self.place(place + worker.place, meeting: needs)
-        return self.order(worker, of: job, on: target, needs, manager, onEnd)
-    }
-
-    /// Returns a suitable node in round-robin order, or nil if there is none.
-    private func place(_ number: Int, meeting needs: NodeNeeds) -> ReplicaID? {
-        let nodes = self.nodes.meeting(needs)
-        guard nodes.isEmpty else { return nodes[number % nodes.count].id }
-        return needs.isEmpty ? self.id : nil
+        self.order(worker, of: job, on: target ?? (needs.isEmpty ? self.id : nil), needs, manager, onEnd)
     }
 
     /// Returns the nodes of a job's workers by worker index, or an empty array if any worker has no node yet.

@@ -11,11 +11,21 @@ extension ManagerMessage {
 
         // These cases extend `job` and `open` with the fields that only graph jobs use.
         case graphJob, openStage
+
+        // These cases wrap `job` and `open` for a graph whose stages adapt to summaries.
+        case adaptingJob, directedOpen
     }
 
     package var bytes: [UInt8] {
         var writer = MessageWriter()
         switch self {
+        case .job(var description) where description.adapts:
+            description.adapts = false
+            return [Tag.adaptingJob.rawValue] + Self.job(description).bytes
+        case .open(var plan, let attempts) where !plan.directive.isEmpty:
+            writer.write(Tag.directedOpen.rawValue)
+            writer.write(exchange(&plan.directive, with: []))
+            return writer.bytes + Self.open(plan, attempts).bytes
         case .job(let description):
             writer.write((description.hasGraphFields ? Tag.graphJob : .job).rawValue)
             description.write(to: &writer)
@@ -53,6 +63,19 @@ extension ManagerMessage {
         let tag = Tag(rawValue: try reader.read())
         switch tag {
         case .job, .graphJob: self = .job(try JobDescription(from: &reader, hasGraphFields: tag == .graphJob))
+        case .adaptingJob:
+            let inner = Tag(rawValue: try reader.read())
+            var description = try JobDescription(from: &reader, hasGraphFields: inner == .graphJob)
+            description.adapts = true
+            self = .job(description)
+        case .directedOpen:
+            let (directive, inner) = (try reader.readBytes(), Tag(rawValue: try reader.read()))
+            var plan = try ExchangePlan(from: &reader, hasGraphFields: inner == .openStage)
+            plan.directive = directive
+            self = .open(
+                plan,
+                try reader.readArray { reader throws(MessageError) in try SubtaskAttempt(from: &reader) }
+            )
         case .open, .openStage:
             self = .open(
                 try ExchangePlan(from: &reader, hasGraphFields: tag == .openStage),

@@ -16,6 +16,9 @@ extension WorkerMessage {
 
         /// A `piece` message whose sink index is too large for the original one-flag encoding.
         case indexedPiece
+
+        /// The form of `stored` for an output with a summary.
+        case summarised
     }
 
     package var bytes: [UInt8] {
@@ -53,7 +56,8 @@ extension WorkerMessage {
                 part.metrics.write(to: &writer)
             }
         case .stored(let stored, let attempt):
-            writer.write(Tag.stored.rawValue)
+            writer.write((stored.summary.isEmpty ? Tag.stored : .summarised).rawValue)
+            if !stored.summary.isEmpty { writer.write(stored.summary) }
             stored.write(to: &writer)
             attempt.write(to: &writer)
         case .lost(let output, let failure):
@@ -97,6 +101,11 @@ extension WorkerMessage {
                 }
             )
         case .stored: self = .stored(try StoredOutput(from: &reader), by: try SubtaskAttempt(from: &reader))
+        case .summarised:
+            let summary = try reader.readBytes()
+            var stored = try StoredOutput(from: &reader)
+            stored.summary = summary
+            self = .stored(stored, by: try SubtaskAttempt(from: &reader))
         case .lost: self = .lost(ShuffleOutput.ID(rawValue: try reader.read()), try JobFailure(from: &reader))
         case .note: self = .note(try reader.readText())
         case .stream: self = .stream(try StreamWorkerEvent(from: &reader))

@@ -55,6 +55,9 @@ package struct JobDescription: Hashable, Sendable {
     /// It is empty for other jobs.
     package var plan: [UInt8] = []
 
+    /// Whether the stages of a graph adapt to summaries, which the workers of earlier releases cannot do.
+    package var adapts = false
+
     package init() {}
 }
 

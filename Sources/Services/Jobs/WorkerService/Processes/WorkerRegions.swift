@@ -131,7 +131,7 @@ extension WorkerRegions {
         if !plan.consumers.isEmpty { self.closeRuns() }
         let stores = stages.count > 1 || work.graph != nil
         var share = WorkerShare(attempts, plan, storing: stores ? self.prepared.outputs : nil)
-        share.batchBytesLimit = self.prepared.batchBytesLimit
+        (share.batchBytesLimit, share.directive) = (self.prepared.batchBytesLimit, plan.directive)
         let producerCount = share.producerCount(threadCount: self.threadCount)
         let routes = plan.remoteConsumers.map { Links.Route(channel: $0, producerCount: producerCount) }
         share.routes = routes.map { ($0.channel, $0) }

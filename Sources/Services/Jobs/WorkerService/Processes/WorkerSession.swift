@@ -111,6 +111,7 @@ package final class WorkerSession: Sendable {
     private let token: JobToken
     private let manager: WorkerAddress
     private let host: String
+    private let disks: NodeDisks?
     private let onEnd: @Sendable () -> Void
     private let transport: Transport
     private let state = Mutex(State())
@@ -130,6 +131,7 @@ package final class WorkerSession: Sendable {
     ///   - manager: The address on which the manager listens.
     ///   - host: The local address on which to accept connections from other workers.
     ///   - security: The TLS configuration of the node that this process works for, or nil if the cluster has none.
+    ///   - disks: The state of streams on the cluster's nodes, or nil if this process belongs to no node.
     ///   - onEnd: Called as soon as the connection to the manager has ended, when the remaining work is no longer
     ///     needed.
     package init(
@@ -138,6 +140,7 @@ package final class WorkerSession: Sendable {
         manager: (host: String, port: Int),
         host: String = "127.0.0.1",
         security: NodeTLS? = nil,
+        disks: NodeDisks? = nil,
         onEnd: @escaping @Sendable () -> Void
     ) {
         self.transport = Transport(security)
@@ -145,6 +148,7 @@ package final class WorkerSession: Sendable {
         self.token = token
         self.manager = WorkerAddress(place: identity.place, host: manager.host, port: manager.port)
         self.host = host
+        self.disks = disks
         self.onEnd = onEnd
     }
 
@@ -268,7 +272,9 @@ package final class WorkerSession: Sendable {
                 prepared,
                 token: self.token,
                 transport: self.transport,
+                disks: self.disks,
                 note: { self.send(.note($0)) },
+                refuse: { self.send(.refused($0)) },
                 send: { self.send(.stream($0)) }
             )
         } catch {

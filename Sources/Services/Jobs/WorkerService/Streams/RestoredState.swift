@@ -4,7 +4,7 @@ package import Storage
 /// A verified checkpoint to restore from.
 package struct RestoredState: Sendable {
     package let manifest: CheckpointManifest
-    private let store: any CheckpointStore
+    private let store: any BlobStore
 
     /// The operators whose state is not restored.
     package let lost: Set<String>
@@ -14,7 +14,7 @@ package struct RestoredState: Sendable {
     /// If so, the files stay in place and are read while the stream is running.
     let isContinued: Bool
 
-    package init(manifest: CheckpointManifest, store: any CheckpointStore, lost: Set<String>, isContinued: Bool) {
+    package init(manifest: CheckpointManifest, store: any BlobStore, lost: Set<String>, isContinued: Bool) {
         self.manifest = manifest
         self.store = store
         self.lost = lost
@@ -172,7 +172,7 @@ struct AwaitedPieces: LazilyRestoredState {
     let pieces: [StatePiece]
     private var reader: CheckpointReader
 
-    init(of owner: StateOwner, in manifest: CheckpointManifest, of store: any CheckpointStore) {
+    init(of owner: StateOwner, in manifest: CheckpointManifest, of store: any BlobStore) {
         self.reader = CheckpointReader(of: owner, in: manifest, of: store)
         self.pieces = manifest.pieces.filter { $0.owner == owner }.map { StatePiece($0) }
     }

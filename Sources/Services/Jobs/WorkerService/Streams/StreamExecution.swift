@@ -3,7 +3,8 @@ package import Engine
 /// An executor that runs the subtasks of a stream on the threads of one or more processes.
 ///
 /// ## Order of calls
-/// Call `start` once, then `join` once. All other methods may be called from any thread in between, and do not block.
+/// Call `start` once, then `join`, and then `close`. All other methods may be called from any thread before `join`, and do
+/// not block.
 package protocol StreamExecution: Sendable {
     /// Starts the subtasks with the given lookup tables, possibly after waiting for other processes to become ready.
     ///
@@ -28,4 +29,11 @@ package protocol StreamExecution: Sendable {
 
     /// Waits until every local subtask has ended.
     func join()
+
+    /// Dismisses the other processes, which may have had to deliver the last output.
+    func close()
+}
+
+extension StreamExecution {
+    package func close() {}
 }

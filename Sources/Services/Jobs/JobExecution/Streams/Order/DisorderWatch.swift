@@ -2,10 +2,11 @@ internal import ConnectorKit
 internal import JobsCore
 internal import Platform
 internal import Synchronization
+internal import WorkerService
 
 /// The greatest distance in event time by which a record of a sink has followed a newer one, in milliseconds.
 struct OutputDisorder {
-    private var newest = Int64.min
+    private var (oldest, newest) = (Int64.max, Int64.min)
     private(set) var greatest: Int64 = 0
 
     mutating func add(_ records: OutputBlock, _ range: Range<Int>, now: Int64) {
@@ -13,8 +14,26 @@ struct OutputDisorder {
             // A time in the future does not advance the watermark of a reader.
             guard case let time = records.eventTime(index), (0...now).contains(time) else { continue }
             self.newest = max(self.newest, time)
-            self.greatest = max(self.greatest, self.newest - time)
+            (self.oldest, self.greatest) = (min(self.oldest, time), max(self.greatest, self.newest - time))
         }
+    }
+
+    /// Adds the disorder that another writer has measured among its own records.
+    mutating func note(_ disorder: Int64) { self.greatest = max(self.greatest, disorder) }
+
+    /// Adds records that another process has written after the known ones.
+    mutating func add(_ span: OutputSpan) {
+        guard span.oldest >= 0, span.oldest <= span.newest else { return }
+        self.note(max(span.disorder, max(self.newest, span.oldest) - span.oldest))
+        self.newest = max(self.newest, span.newest)
+    }
+
+    /// Returns the records since the last call, or nil if none of them has a time.
+    mutating func takeSpan() -> OutputSpan? {
+        guard self.oldest < .max else { return nil }
+        var span = OutputSpan()
+        (span.oldest, span.newest, span.disorder) = (exchange(&self.oldest, with: .max), self.newest, self.greatest)
+        return span
     }
 }
 

@@ -16,12 +16,12 @@ final class OutputOrder: Sendable {
     }
 
     private let directory: String
-    private let memoryBytes: Int
+    let memoryBytes: Int
     private let warn: @Sendable (String) -> Void
     private let state = Mutex(State())
 
     /// Whether each writer's order is always kept, so that waiting for a backlog would not improve the order.
-    private let onlyMerges: Bool
+    let onlyMerges: Bool
 
     /// The check of the delivered records, or nil if their times need not be in order.
     let disorder: DisorderWatch?
@@ -52,8 +52,13 @@ final class OutputOrder: Sendable {
         var output = CheckpointPostponement.Output(byteCount: records.byteCount)
         for index in first..<records.count { output.newest = max(output.newest, records.eventTime(index)) }
         output.newest = min(output.newest, SystemWallClock().millisecondsSince1970)
-        self.state.withLock { $0.pending.add(output) }
+        self.add(output)
     }
+
+    func add(_ output: CheckpointPostponement.Output) { self.state.withLock { $0.pending.add(output) } }
+
+    /// Returns the output since the last call, which a worker reports to its manager.
+    func takeOutput() -> CheckpointPostponement.Output { self.state.withLock { exchange(&$0.pending, with: .init()) } }
 
     func makeSorter() -> OutboxSorter {
         let now = SystemWallClock().millisecondsSince1970

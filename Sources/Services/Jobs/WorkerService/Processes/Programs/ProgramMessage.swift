@@ -31,7 +31,7 @@ package struct ProgramDescription: Hashable, Sendable {
     package var job = ""
     package var optionValues: [UInt8] = []
 
-    private static let machinesLimit = 65_536
+    fileprivate static let machinesLimit = 65_536
 
     package init() {}
 }
@@ -64,10 +64,16 @@ package enum ProgramCommand: Hashable, Sendable {
     case stream(StreamRequest)
     /// Commit a checkpoint of the materialized view that has all current input and records the token.
     case catchUp(token: Int64)
+    /// The shares of a stream's newest checkpoint are on the same nodes as those of this one.
+    case placed(StreamCheckpoint)
+    /// The batch jobs of the program may use this many workers on this many machines.
+    ///
+    /// This command precedes `run`, and is sent only if all nodes support it.
+    case batchCapacity(workerCount: Int, machineCount: Int)
 
     private enum Tag: UInt8 {
         case run = 1
-        case stored, stop, alive, workerEnded, trace, stream, catchUp
+        case stored, stop, alive, workerEnded, trace, stream, catchUp, placed, batchCapacity
     }
 
     package var bytes: [UInt8] {
@@ -90,6 +96,13 @@ package enum ProgramCommand: Hashable, Sendable {
         case .catchUp(let token):
             writer.write(Tag.catchUp.rawValue)
             writer.write(token)
+        case .placed(let checkpoint):
+            writer.write(Tag.placed.rawValue)
+            writer.write(checkpoint.bytes)
+        case .batchCapacity(let workerCount, let machineCount):
+            writer.write(Tag.batchCapacity.rawValue)
+            writer.write(Int64(workerCount))
+            writer.write(Int64(machineCount))
         case .stop: writer.write(Tag.stop.rawValue)
         case .alive: writer.write(Tag.alive.rawValue)
         case .workerEnded(let number, let how):
@@ -108,6 +121,13 @@ package enum ProgramCommand: Hashable, Sendable {
         case .stored: self = .stored(stream: try reader.readText(), number: try reader.read())
         case .stream: self = .stream(try StreamRequest(from: &reader))
         case .catchUp: self = .catchUp(token: try reader.read())
+        case .placed: self = .placed(try StreamCheckpoint(reader.readBytes()))
+        case .batchCapacity:
+            let limit = ProgramDescription.machinesLimit
+            self = .batchCapacity(
+                workerCount: try reader.readCount(limit: limit),
+                machineCount: try reader.readCount(limit: limit)
+            )
         case .stop: self = .stop
         case .alive: self = .alive
         case .workerEnded: self = .workerEnded(try reader.read(), how: try reader.readText())
@@ -123,6 +143,12 @@ package enum ProgramEvent: Hashable, Sendable {
     case join(JobToken, incarnation: Int)
     /// A checkpoint is on this worker's disk, and the worker is waiting for it to be committed.
     case published(stream: String, number: Int64, digest: UInt64)
+    /// The same for a checkpoint with shares, whose job and holders are left to the manager.
+    case publishedShares(StreamCheckpoint)
+    /// The workers with this token belong to a batch job that reads the given files, which are encoded patterns.
+    ///
+    /// This precedes their requests, so that they start only on nodes that have the same files as this worker.
+    case reading(JobToken, inputs: [UInt8])
     /// The ``StreamStatus`` of each stream as text, sent every second.
     case progress([String])
     /// The program has ended.
@@ -144,7 +170,7 @@ package enum ProgramEvent: Hashable, Sendable {
 
     private enum Tag: UInt8 {
         case join = 1
-        case published, progress, ended, request, release, span, streamEnded
+        case published, progress, ended, request, release, span, streamEnded, publishedShares, reading
     }
 
     /// The protocol version, which increases with every change to a message.
@@ -166,6 +192,14 @@ package enum ProgramEvent: Hashable, Sendable {
             writer.write(stream)
             writer.write(number)
             writer.write(digest)
+        case .publishedShares(let checkpoint):
+            writer.write(Tag.publishedShares.rawValue)
+            writer.write(checkpoint.bytes)
+        case .reading(let token, let inputs):
+            writer.write(Tag.reading.rawValue)
+            writer.write(token.high)
+            writer.write(token.low)
+            writer.write(inputs)
         case .progress(let streams):
             writer.write(Tag.progress.rawValue)
             writer.write(streams) { text, writer in writer.write(text) }
@@ -205,6 +239,9 @@ package enum ProgramEvent: Hashable, Sendable {
             self = .join(JobToken(high: try reader.read(), low: try reader.read()), incarnation: try reader.readCount())
         case .published:
             self = .published(stream: try reader.readText(), number: try reader.read(), digest: try reader.read())
+        case .publishedShares: self = .publishedShares(try StreamCheckpoint(reader.readBytes()))
+        case .reading:
+            self = .reading(JobToken(high: try reader.read(), low: try reader.read()), inputs: try reader.readBytes())
         case .progress:
             self = .progress(try reader.readArray { reader throws(MessageError) in try reader.readText() })
         case .ended:

@@ -1,73 +1,19 @@
 internal import ConnectorKit
-package import JobsCore
+internal import JobsCore
 internal import CoreTypes
 package import Engine
 internal import Environment
 internal import NIOCore
 internal import Platform
-package import SecureChannels
+internal import SecureChannels
 internal import Synchronization
 
 /// The execution of a stream whose subtasks are distributed over this process and others.
 ///
-/// It forwards commands from the stream's thread to the subtasks. This process owns the checkpoint store and the sinks,
-/// and the others send it their state and output. If one process is lost, all of them stop, and the caller restarts the
+/// It forwards commands from the stream's thread to the subtasks. This process commits the checkpoints and the output,
+/// which the others write themselves if the settings allow it, and otherwise send to it. If one process is lost, all of them stop, and the caller restarts the
 /// stream from its latest checkpoint.
 package final class DistributedStream: StreamExecution {
-    /// The settings for distributing a stream over processes.
-    package struct Settings: Sendable {
-        /// The number of processes including this one, at least 2.
-        package var processCount = 2
-
-        /// The incarnation of the stream, starting at 1.
-        package var incarnation = 1
-
-        /// The description from which the other processes build the stream.
-        package var description = JobDescription()
-
-        /// The host name or address that the other processes use to connect to this one.
-        package var host = "127.0.0.1"
-
-        /// The TLS configuration of this process's node, or nil if the cluster does not use TLS.
-        package var security: NodeTLS?
-
-        package init() {}
-    }
-
-    /// The callbacks for starting the other processes and reporting on them.
-    ///
-    /// They must not block.
-    package struct Events: Sendable {
-        /// Starts a worker process that connects to the given port and authenticates with the given token.
-        ///
-        /// When the process exits, the last argument is called with a description of its exit.
-        package let launch: Launch
-        /// Reports the reason why the stream cannot continue until it is restarted.
-        package let lose: @Sendable (String) -> Void
-        /// Reports that a subtask in another process has failed.
-        package let fail: @Sendable (JobFailure) -> Void
-        /// Logs a human-readable message.
-        package let note: @Sendable (String) -> Void
-        let warn: @Sendable (HealthWarning) -> Void
-
-        package typealias Launch =
-            @Sendable (WorkerID, _ port: Int, JobToken, _ onEnd: @escaping @Sendable (String) -> Void) throws -> Void
-
-        package init(
-            launch: @escaping Launch,
-            lose: @escaping @Sendable (String) -> Void,
-            fail: @escaping @Sendable (JobFailure) -> Void,
-            note: @escaping @Sendable (String) -> Void,
-            warn: @escaping @Sendable (HealthWarning) -> Void
-        ) {
-            self.launch = launch
-            self.lose = lose
-            self.fail = fail
-            self.note = note
-            self.warn = warn
-        }
-    }
-
     private enum Readiness {
         case awaited, ready, opened, begun
     }
@@ -96,6 +42,7 @@ package final class DistributedStream: StreamExecution {
         var problem: String?
         var queues: [UInt64: (place: Int, queue: ChunkQueue)] = [:]
         var lastQueue: UInt64 = 0
+        var isClosed = false
     }
 
     private let stream: CompiledStream
@@ -214,6 +161,7 @@ package final class DistributedStream: StreamExecution {
             self.send(.begin(addresses), to: place)
         }
         exchange.connect(self.transport, to: addresses)
+        self.settings.sharing?.calls.connect(MemberCalls.Link(send: { self.send($0, to: $1) }, lose: self.events.lose))
     }
 
     private func worker(_ place: Int) -> WorkerID { WorkerID(place: place, incarnation: self.settings.incarnation) }
@@ -238,6 +186,7 @@ package final class DistributedStream: StreamExecution {
         opening.stageWatermarks = self.begin.stageWatermarks
         opening.lastNumber = self.begin.lastNumber
         opening.sinks = self.endpoints.sinks.map { StreamOpening.Sink($0.name, form: $0.sink.recordForm) }
+        opening.sharing = self.settings.sharing?.plan
         return opening
     }
 
@@ -307,20 +256,19 @@ package final class DistributedStream: StreamExecution {
         self.sendAll(.cancel)
     }
 
-    package func join() {
-        self.local.join()
-        self.close()
-    }
+    package func join() { self.local.join() }
 
     /// Closes the connections to the other processes, which makes them exit.
-    private func close() {
-        let (members, queues, listener, exchange) = self.state.withLock { state in
+    package func close() {
+        guard !self.state.withLock({ exchange(&$0.isClosed, with: true) }) else { return }
+        self.settings.sharing?.calls.close()
+        let (members, queues, listener, channels) = self.state.withLock { state in
             defer { (state.members, state.queues, state.listener, state.exchange) = ([:], [:], nil, nil) }
             return (state.members.values.map { $0 }, state.queues.values.map(\.queue), state.listener, state.exchange)
         }
         for queue in queues { queue.end(problem: Self.lossOfState) }
         for member in members { member.server.close() }
-        exchange?.close()
+        channels?.close()
         listener?.close()
         self.transport.close()
     }
@@ -377,6 +325,8 @@ package final class DistributedStream: StreamExecution {
         case .ask(let number, let request):
             self.state.withLock { $0.members[place]?.server }?.add(number, request)
         case .lost(let reason): self.lose(reason)
+        case .answer(let number, let answer): self.settings.sharing?.calls.take(answer, to: number)
+        case .output(let sink, let span): self.settings.sharing?.noteOutput(sink, span)
         }
     }
 
@@ -444,6 +394,7 @@ package final class DistributedStream: StreamExecution {
             return (isNeeded, lost, queues.values.map(\.queue))
         }
         if isNeeded { self.events.lose(message) }
+        self.settings.sharing?.calls.lose(place, because: message)
         // Wake the waiting threads last, because they abort and their errors would be mistaken for the cause of the
         // stream's failure.
         self.state.withLock { state in

@@ -90,6 +90,10 @@ final class MemberServer: Sendable {
                 return .number(Int64(try self.writer(number).write(self.block, from: 0)))
             case .flush(let number): return .number(try self.writer(number).flush() ? 1 : 0)
             case .endEpoch(let number, let checkpoint): return .texts(try self.writer(number).endEpoch(checkpoint))
+            case .serve(let sink, let message):
+                guard let sharing = self.endpoints.sink(sink)?.capabilities.sharing else { throw Self.protocolError }
+                try sharing.serve(message)
+                return .number(0)
             case .close(let number):
                 self.writers.removeValue(forKey: number)?.close()
                 return .number(0)
@@ -152,7 +156,7 @@ final class MemberServer: Sendable {
 
 extension StreamEndpoints {
     /// Returns the sink with the given name, or nil if the stream has none.
-    func sink(_ name: WrittenOutput.Sink) -> (any StreamSink)? {
+    package func sink(_ name: WrittenOutput.Sink) -> (any StreamSink)? {
         switch name {
         case .output: self.sink
         case .alerts: self.alerts

@@ -3,6 +3,7 @@ package import JobsCore
 internal import CoreTypes
 package import Engine
 internal import Environment
+internal import Platform
 internal import Storage
 internal import Synchronization
 
@@ -16,6 +17,9 @@ package struct PreparedStream: Sendable {
 
     /// A function that converts an engine error into a human-readable failure.
     package let failure: @Sendable (EngineError) -> JobFailure
+
+    /// The worker's own sinks, or nil if it can only send its output to the manager.
+    package var output: (any WorkerOutput)?
 
     package init(
         stream: CompiledStream,
@@ -36,7 +40,7 @@ package struct PreparedStream: Sendable {
 
 /// A worker that runs some of a stream's subtasks.
 ///
-/// The stream's manager runs in another process and owns the checkpoint store and the sinks.
+/// The stream's manager runs in another process, and commits the checkpoints and the output.
 ///
 /// ## Order of calls
 ///
@@ -47,13 +51,19 @@ final class StreamMember: Sendable {
         var exchange: StreamExchange?
         var subtasks = 0..<0
         var reported: CounterReport?
+        var isOpening = false
+
+        /// The writer of the worker's state, or nil if the worker sends its state to the manager.
+        var share: MemberShare?
     }
 
     private let prepared: PreparedStream
     private let token: JobToken
     private let transport: Transport
+    private let disks: NodeDisks?
     private let send: @Sendable (StreamWorkerEvent) -> Void
     private let note: @Sendable (String) -> Void
+    private let refuse: @Sendable (String) -> Void
     private let counters: StreamCounters
     private let requests: ManagerRequests
     private let relay: SinkRelay
@@ -67,13 +77,16 @@ final class StreamMember: Sendable {
         _ prepared: PreparedStream,
         token: JobToken,
         transport: Transport,
+        disks: NodeDisks?,
         note: @escaping @Sendable (String) -> Void,
+        refuse: @escaping @Sendable (String) -> Void,
         send: @escaping @Sendable (StreamWorkerEvent) -> Void
     ) throws(EnvironmentError) {
-        self.note = note
+        (self.note, self.refuse) = (note, refuse)
         self.prepared = prepared
         self.token = token
         self.transport = transport
+        self.disks = disks
         self.send = send
         let stream = prepared.stream
         self.counters = StreamCounters(parallelism: stream.parallelism, stageCount: stream.stageCount)
@@ -89,7 +102,7 @@ final class StreamMember: Sendable {
 
     func take(_ order: StreamWorkerCommand) throws {
         switch order {
-        case .open(let opening): try self.open(opening)
+        case .open(let opening): try self.startOpening(opening)
         case .begin(let addresses): self.begin(addresses)
         case .post(let message, let subtask):
             guard self.state.withLock({ $0.subtasks }).contains(subtask) else {
@@ -97,7 +110,16 @@ final class StreamMember: Sendable {
             }
             self.worker?.post(message, to: subtask)
         case .settle(let checkpoint, let isStored):
-            self.states.settle(checkpoint) { self.worker?.settle(checkpoint, isStored: isStored) }
+            let end: @Sendable () -> Void = { self.worker?.settle(checkpoint, isStored: isStored) }
+            guard let share = self.share else { return self.states.settle(checkpoint, then: end) }
+            share.settle(checkpoint, isStored: isStored, then: end)
+        case .call(let number, .write(let order)):
+            guard let share = self.share else { throw StreamWorkerCommandError.otherStream }
+            share.write(order) { self.send(.answer(number, $0)) }
+        case .call(let number, .deliver(let order)):
+            guard let output = self.prepared.output else { throw StreamWorkerCommandError.otherStream }
+            output.deliver(order) { self.send(.answer(number, $0)) }
+        case .placed(let checkpoint): self.share?.files.locator?.placement = checkpoint
         case .unalign(let checkpoint): self.worker?.unalign(checkpoint)
         case .alignSources(let minimumTimes):
             self.worker?.board.note(minimumTimes, besides: self.state.withLock { $0.subtasks })
@@ -111,13 +133,43 @@ final class StreamMember: Sendable {
 
     private var worker: StreamWorker? { self.state.withLock { $0.worker } }
 
+    private var share: MemberShare? { self.state.withLock { $0.share } }
+
+    /// Opens the worker on another thread, because joining a sink may wait for an external system.
+    private func startOpening(_ opening: StreamOpening) throws {
+        let isFirst = self.state.withLock { !Swift.exchange(&$0.isOpening, with: true) }
+        guard isFirst, opening.share.parallelism == self.prepared.stream.parallelism else {
+            throw StreamWorkerCommandError.otherStream
+        }
+        guard opening.sharing != nil else { return try self.open(opening) }
+        try DetachedThread.start(name: "weir-open") {
+            do { try self.open(opening) } catch { self.refuse("\(error)") }
+        }
+    }
+
+    private func makeFiles(_ opening: StreamOpening) throws -> WorkerFiles? {
+        guard let plan = opening.sharing, let directory = plan.directory else { return nil }
+        let locator = try plan.job.map { job in
+            guard let disks else { throw StreamWorkerCommandError.otherStream }
+            let locator = ShareLocator(disks, job: job, stream: self.prepared.stream.name)
+            locator.placement = plan.placement
+            return locator
+        }
+        return WorkerFiles(index: opening.share.place, directory: directory, locator: locator)
+    }
+
+    private func restoringStore(in directory: String, _ files: WorkerFiles?) -> any BlobStore {
+        let relayed = DiskCheckpointStore(disk: ManagerDisk(requests: self.requests), directory: directory)
+        guard let files else { return relayed }
+        return files.locator?.restoring(relayed) ?? DiskCheckpointStore(disk: LocalDisk(), directory: directory)
+    }
+
     /// Creates this process's subtasks without starting them.
     ///
     /// Other processes may connect from then on.
     private func open(_ opening: StreamOpening) throws {
-        guard self.worker == nil, opening.share.parallelism == self.prepared.stream.parallelism else {
-            throw StreamWorkerCommandError.otherStream
-        }
+        let files = try self.makeFiles(opening)
+        let share = try files.map { try MemberShare($0) }
         var start = StreamStart()
         start.watermark = opening.watermark
         start.stageWatermarks = opening.stageWatermarks
@@ -126,14 +178,14 @@ final class StreamMember: Sendable {
         start.state = try opening.state.map { state in
             RestoredState(
                 manifest: try CheckpointManifest(parsing: state.manifest),
-                store: DiskCheckpointStore(disk: ManagerDisk(requests: self.requests), directory: state.directory),
+                store: self.restoringStore(in: state.directory, files),
                 lost: Set(state.lost),
                 isContinued: state.isContinued
             )
         }
         let worker = StreamWorker(
             stream: self.prepared.stream,
-            endpoints: try self.endpoints(opening.sinks),
+            endpoints: try self.endpoints(opening, files),
             begin: start,
             counters: self.counters,
             report: self,
@@ -141,22 +193,33 @@ final class StreamMember: Sendable {
         )
         let exchange = worker.makeExchange(self.token) { self.send(.lost($0)) }
         self.state.withLock { state in
-            state.worker = worker
+            (state.worker, state.share) = (worker, share)
             state.exchange = exchange
             state.subtasks = opening.share.subtasks
         }
         self.send(.opened)
     }
 
-    /// Returns the subtasks' sources, together with proxy sinks that send all output to the manager.
-    private func endpoints(_ sinks: [StreamOpening.Sink]) throws -> StreamEndpoints {
-        func find(_ sink: WrittenOutput.Sink) -> (any StreamSink)? {
-            sinks.first { $0.sink == sink }.map { RelayedStreamSink($0, self.relay) }
+    /// Returns the subtasks' sources, and their sinks, which are proxies unless the worker can write them itself.
+    private func endpoints(_ opening: StreamOpening, _ files: WorkerFiles?) throws -> StreamEndpoints {
+        func make(_ description: StreamOpening.Sink) -> any StreamSink {
+            let context = WorkerOutputContext(
+                files: files,
+                lastNumber: opening.lastNumber,
+                manager: { [requests] message throws(ConnectorError) in
+                    _ = try requests.ask(.serve(description.sink, message))
+                },
+                warn: { [note] in note(HealthWarning(.other, .note, $0).note) }
+            )
+            let plan = opening.sharing?.sinks.first { $0.sink == description.sink }
+            return plan.flatMap { self.prepared.output?.join($0, context) }
+                ?? RelayedStreamSink(description, self.relay)
         }
+        func find(_ sink: WrittenOutput.Sink) -> (any StreamSink)? { opening.sinks.first { $0.sink == sink }.map(make) }
         guard let output = find(.output), let alerts = find(.alerts) else { throw StreamWorkerCommandError.otherStream }
-        let sides = sinks.compactMap { description -> StreamEndpoints.Side? in
+        let sides = opening.sinks.compactMap { description -> StreamEndpoints.Side? in
             guard case .side(let name) = description.sink else { return nil }
-            return StreamEndpoints.Side(name: name, sink: RelayedStreamSink(description, self.relay))
+            return StreamEndpoints.Side(name: name, sink: make(description))
         }
         return StreamEndpoints(
             sources: self.prepared.sources,
@@ -186,6 +249,7 @@ final class StreamMember: Sendable {
     func sendMetrics() {
         self.state.withLock { state in
             guard let worker = state.worker else { return }
+            for (sink, span) in self.prepared.output?.takeSpans() ?? [] { self.send(.output(sink, span)) }
             if let changes = self.counters.ledger.takeChanges() {
                 self.send(.state(RecordLedger.requestNumber, changes, isLast: true))
             }
@@ -207,16 +271,27 @@ final class StreamMember: Sendable {
         worker?.cancelAll()
         worker?.join()
         self.states.close()
+        self.share?.close()
+        self.prepared.output?.close()
         exchange?.close()
     }
 }
 
 extension StreamMember: StreamReport {
     func snapshot(_ snapshot: SubtaskSnapshot, of subtask: StreamSubtaskID, checkpoint: Int64) {
-        if case .state(let state) = snapshot.content { self.states.keep(state, of: subtask, checkpoint: checkpoint) }
+        var sent = SentSnapshot(snapshot, of: subtask, checkpoint: checkpoint)
+        if let share = self.share {
+            share.keep(
+                snapshot.states(of: subtask, checkpoint: checkpoint, in: self.prepared.stream),
+                checkpoint: checkpoint
+            )
+            sent.inFlight?.chunks = []
+        } else if case .state(let state) = snapshot.content {
+            self.states.keep(state, of: subtask, checkpoint: checkpoint)
+        }
         // The manager must have the subtask's counts before it writes the checkpoint.
         self.sendMetrics()
-        self.send(.snapshot(SentSnapshot(snapshot, of: subtask, checkpoint: checkpoint)))
+        self.send(.snapshot(sent))
     }
 
     func finished(_ subtask: StreamSubtaskID, _ remainder: SubtaskRemainder) {

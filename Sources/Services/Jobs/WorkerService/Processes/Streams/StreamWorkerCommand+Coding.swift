@@ -1,18 +1,28 @@
 internal import ConnectorKit
 internal import CoreTypes
+internal import JobsCore
 internal import WireFormat
 
 extension StreamWorkerCommand {
     private enum Tag: UInt8 {
         case open = 1
-        case begin, post, settle, unalign, alignSources, encode, stateTaken, reply, wake, cancel
+        case begin, post, settle, unalign, alignSources, encode, stateTaken, reply, wake, cancel, openSharing, call,
+            placed
     }
 
     func write(to writer: inout MessageWriter) {
         switch self {
         case .open(let opening):
-            writer.write(Tag.open.rawValue)
+            writer.write((opening.sharing == nil ? Tag.open : .openSharing).rawValue)
             opening.write(to: &writer)
+            opening.sharing?.write(to: &writer)
+        case .call(let number, let call):
+            writer.write(Tag.call.rawValue)
+            writer.write(number)
+            call.write(to: &writer)
+        case .placed(let checkpoint):
+            writer.write(Tag.placed.rawValue)
+            writer.write(checkpoint.bytes)
         case .begin(let addresses):
             writer.write(Tag.begin.rawValue)
             writer.write(addresses) { address, writer in address.write(to: &writer) }
@@ -53,6 +63,12 @@ extension StreamWorkerCommand {
     init(from reader: inout MessageReader) throws(MessageError) {
         switch Tag(rawValue: try reader.read()) {
         case .open: self = .open(try StreamOpening(from: &reader))
+        case .openSharing:
+            var opening = try StreamOpening(from: &reader)
+            opening.sharing = try SharingPlan(from: &reader)
+            self = .open(opening)
+        case .call: self = .call(try reader.read(), try MemberCall(from: &reader))
+        case .placed: self = .placed(try StreamCheckpoint(reader.readBytes()))
         case .begin:
             self = .begin(try reader.readArray { reader throws(MessageError) in try WorkerAddress(from: &reader) })
         case .post:
@@ -240,8 +256,7 @@ extension StreamWorkerReply {
             writer.write(texts) { text, writer in writer.write(text) }
         case .failure(let failure):
             writer.write(Tag.failure.rawValue)
-            writer.write(failure.domain.rawValue)
-            writer.write(failure.message)
+            failure.write(to: &writer)
         }
     }
 
@@ -250,11 +265,7 @@ extension StreamWorkerReply {
         case .number: self = .number(try reader.read())
         case .bytes: self = .bytes(try reader.readBytes())
         case .texts: self = .texts(try reader.readArray { reader throws(MessageError) in try reader.readText() })
-        case .failure:
-            guard let domain = ConnectorError.Domain(rawValue: try reader.readText()) else {
-                throw .invalid("the domain of a failure", offset: reader.position)
-            }
-            self = .failure(SentFailure(domain, try reader.readText()))
+        case .failure: self = .failure(try SentFailure(from: &reader))
         case nil: throw .invalid("the kind of reply", offset: reader.position)
         }
     }

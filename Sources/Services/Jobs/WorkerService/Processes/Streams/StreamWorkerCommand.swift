@@ -1,6 +1,7 @@
 package import ConnectorKit
 internal import CoreTypes
 internal import Engine
+package import JobsCore
 package import Storage
 
 /// A command from the manager of a stream to a worker that runs some of its subtasks.
@@ -21,6 +22,10 @@ package enum StreamWorkerCommand: Hashable, Sendable {
     case reply(UInt64, StreamWorkerReply)
     /// A writer may have space again, or a flush may have finished.
     case wake(writer: Int)
+    /// A request with a number, which only a worker that was opened with a ``SharingPlan`` receives.
+    case call(UInt64, MemberCall)
+    /// The shares of the newest checkpoint are on the same nodes as those of this one.
+    case placed(StreamCheckpoint)
     case cancel
 }
 
@@ -63,6 +68,9 @@ package struct StreamOpening: Hashable, Sendable {
     /// All sinks that the subtasks write to.
     package var sinks: [Sink] = []
 
+    /// The plan by which the worker writes its own state and output, or nil if it sends them to the manager.
+    package var sharing: SharingPlan?
+
     package init(share: StreamShare) {
         self.share = share
     }
@@ -85,7 +93,7 @@ package struct StateRequest: Hashable, Sendable {
     }
 }
 
-/// A request from a worker to its stream's manager, which stores the state and owns the sinks.
+/// A request from a worker to its stream's manager, which has the manifests and commits the output.
 package enum StreamWorkerRequest: Hashable, Sendable {
     case fileSize(String)
     case read(String, offset: Int64, count: Int)
@@ -94,6 +102,8 @@ package enum StreamWorkerRequest: Hashable, Sendable {
     case flush(Int)
     case endEpoch(Int, Int64)
     case close(Int)
+    /// A message for ``WriterSharing/serve``.
+    case serve(WrittenOutput.Sink, [UInt8])
 }
 
 package enum StreamWorkerReply: Hashable, Sendable {
@@ -113,7 +123,7 @@ package struct SentFailure: Error, Hashable, Sendable {
         self.message = error.message
     }
 
-    init(_ domain: ConnectorError.Domain, _ message: String) {
+    package init(_ domain: ConnectorError.Domain, _ message: String) {
         self.domain = domain
         self.message = message
     }

@@ -10,22 +10,13 @@ extension StreamWorkerEvent {
         case snapshot, finished, failed, cancelled, metrics, state, stateEnd, ask, lost
         /// A snapshot that is followed by the absorbed pieces of each of its pieces.
         case absorbingSnapshot
+        case answer, output
     }
 
     func write(to writer: inout MessageWriter) {
         switch self {
         case .opened: writer.write(Tag.opened.rawValue)
-        case .snapshot(let snapshot):
-            // An earlier release must refuse pending pieces too, because it would list them in its manifest.
-            let isAbsorbing = snapshot.pieces.contains { !$0.absorbed.isEmpty || $0.name == StatePiece.pendingName }
-            writer.write((isAbsorbing ? Tag.absorbingSnapshot : .snapshot).rawValue)
-            snapshot.write(to: &writer)
-            for piece in snapshot.pieces where isAbsorbing {
-                writer.write(piece.absorbed) { id, writer in
-                    writer.write(id.checkpoint)
-                    writer.write(Int64(id.index))
-                }
-            }
+        case .snapshot(let snapshot): Self.write(snapshot, to: &writer)
         case .finished(let subtask, let remainder):
             writer.write(Tag.finished.rawValue)
             subtask.write(to: &writer)
@@ -56,6 +47,27 @@ extension StreamWorkerEvent {
         case .lost(let reason):
             writer.write(Tag.lost.rawValue)
             writer.write(reason)
+        case .answer(let number, let answer):
+            writer.write(Tag.answer.rawValue)
+            writer.write(number)
+            answer.write(to: &writer)
+        case .output(let sink, let span):
+            writer.write(Tag.output.rawValue)
+            writer.write(sink.rawValue)
+            span.write(to: &writer)
+        }
+    }
+
+    private static func write(_ snapshot: SentSnapshot, to writer: inout MessageWriter) {
+        // An earlier release must refuse pending pieces too, because it would list them in its manifest.
+        let isAbsorbing = snapshot.pieces.contains { !$0.absorbed.isEmpty || $0.name == StatePiece.pendingName }
+        writer.write((isAbsorbing ? Tag.absorbingSnapshot : .snapshot).rawValue)
+        snapshot.write(to: &writer)
+        for piece in snapshot.pieces where isAbsorbing {
+            writer.write(piece.absorbed) { id, writer in
+                writer.write(id.checkpoint)
+                writer.write(Int64(id.index))
+            }
         }
     }
 
@@ -83,6 +95,8 @@ extension StreamWorkerEvent {
                 problem: try reader.readOptional { reader throws(MessageError) in try reader.readText() }
             )
         case .ask: self = .ask(try reader.read(), try StreamWorkerRequest(from: &reader))
+        case .answer: self = .answer(try reader.read(), try MemberAnswer(from: &reader))
+        case .output: self = .output(try WrittenOutput.Sink(from: &reader), try OutputSpan(from: &reader))
         case .lost: self = .lost(try reader.readText())
         case nil: throw .invalid("the kind of event", offset: reader.position)
         }
@@ -214,7 +228,7 @@ extension SentRemainder {
 extension StreamWorkerRequest {
     private enum Tag: UInt8 {
         case fileSize = 1
-        case read, makeWriter, write, flush, endEpoch, close
+        case read, makeWriter, write, flush, endEpoch, close, serve
     }
 
     /// The maximum number of bytes in one read request.
@@ -247,6 +261,10 @@ extension StreamWorkerRequest {
             writer.write(Tag.endEpoch.rawValue)
             writer.write(Int64(number))
             writer.write(checkpoint)
+        case .serve(let sink, let message):
+            writer.write(Tag.serve.rawValue)
+            writer.write(sink.rawValue)
+            writer.write(message)
         case .close(let number):
             writer.write(Tag.close.rawValue)
             writer.write(Int64(number))
@@ -273,6 +291,7 @@ extension StreamWorkerRequest {
         case .write: self = .write(try reader.readCount(), try SentRecords(from: &reader))
         case .flush: self = .flush(try reader.readCount())
         case .endEpoch: self = .endEpoch(try reader.readCount(), try reader.read())
+        case .serve: self = .serve(try WrittenOutput.Sink(from: &reader), try reader.readBytes())
         case .close: self = .close(try reader.readCount())
         case nil: throw .invalid("the kind of request", offset: reader.position)
         }

@@ -23,6 +23,8 @@ package enum StreamWorkerEvent: Hashable, Sendable {
     case ask(UInt64, StreamWorkerRequest)
     /// The connection to another worker was lost, so the stream cannot continue.
     case lost(String)
+    case answer(UInt64, MemberAnswer)
+    case output(WrittenOutput.Sink, OutputSpan)
 }
 
 /// The wire form of a ``SubtaskSnapshot``.

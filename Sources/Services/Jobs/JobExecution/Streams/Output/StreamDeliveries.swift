@@ -15,9 +15,13 @@ struct StreamDeliveries {
 
     /// The error that prevents the stream from running, if any.
     private(set) var problem: ConnectorError?
+    let shared = SharedOutput()
     private let job: StreamJob
     private var deliveries: [OutboxDelivery] = []
     private var watches: [DisorderWatch] = []
+
+    /// The sinks that need no outbox.
+    private var directSinks: [(name: WrittenOutput.Sink, sink: any StreamSink, watch: DisorderWatch?)] = []
 
     /// The disk that holds undelivered output.
     private let disk: RetryingDisk
@@ -72,13 +76,12 @@ struct StreamDeliveries {
             transcoding.base = try self.outbox(before: transcoding.base, name)
             return transcoding
         }
-        guard let base = sink as? any ExactlyOnceSink else { return sink }
+        guard let base = sink as? any ExactlyOnceSink else { return self.direct(sink, name, nil) }
         let watch = base.wantsTimeOrder ? self.job.makeDisorderWatch(of: name, base.summary) : nil
         if let watch { self.watches.append(watch) }
-        let direct = watch.map { WatchedSink(base: sink, watch: $0) } ?? sink
-        guard base.wantsExactlyOnce != false else { return direct }
+        guard base.wantsExactlyOnce != false else { return self.direct(sink, name, watch) }
         guard let store = self.job.options.store, let directory = self.job.options.stateDirectory else {
-            guard base.wantsExactlyOnce == true else { return direct }
+            guard base.wantsExactlyOnce == true else { return self.direct(sink, name, watch) }
             let message =
                 "\(base.summary) cannot be written exactly once without checkpoints: set a checkpoint directory with "
                 + "--state DIR"
@@ -98,12 +101,29 @@ struct StreamDeliveries {
         let delivery = try base.makeDelivery(DeliveryIdentity(transactionalID: id, markerGroup: id))
         let job = self.job
         let order = base.wantsTimeOrder ? job.makeOrder(of: name, in: outbox, delivery, watch) : nil
+        let divided = DividedDelivery(base, named: name, identity: id, order: order, of: job)
         self.deliveries.append(
-            OutboxDelivery(sink: name, delivery: delivery, disk: LocalDisk(), directory: outbox, order: order) {
+            OutboxDelivery(
+                sink: name,
+                delivery: delivery,
+                disk: LocalDisk(),
+                directory: outbox,
+                order: order,
+                divided: divided
+            ) {
                 job.state.withLock { $0.isStopping }
             }
         )
-        return OutboxSink(base, disk: self.disk, directory: outbox, order: order)
+        return OutboxSink(base, disk: self.disk, directory: outbox, order: order, division: divided?.division)
+    }
+
+    private mutating func direct(
+        _ sink: any StreamSink,
+        _ name: WrittenOutput.Sink,
+        _ watch: DisorderWatch?
+    ) -> any StreamSink {
+        self.directSinks.append((name, sink, watch))
+        return watch.map { WatchedSink(base: sink, watch: $0) } ?? sink
     }
 
     var orders: [OutputOrder] { self.deliveries.compactMap(\.order) }
@@ -124,15 +144,15 @@ struct StreamDeliveries {
     /// Fences off earlier runs, and delivers the output of the checkpoint from which the job resumes.
     ///
     /// - Returns: The number of the newest checkpoint that has ever been delivered.
-    mutating func open(from manifest: CheckpointManifest?) throws(ConnectorError) -> Int64 {
+    mutating func open(from manifest: CheckpointManifest?, lastNumber: Int64) throws(ConnectorError) -> Int64 {
         let number = manifest?.number ?? 0
+        var newest = try self.newestPart(after: manifest)
         // Fencing stops the run that owns a sink, so a run with stale state is refused before it fences any sink.
         for delivery in self.deliveries where !self.job.options.allowsDuplicates && !self.isFirstRun {
             let marker = try self.waiting(for: delivery) { () throws(ConnectorError) in try delivery.peek() }
             // Only the marker that is read after fencing can be considered missing.
             try Self.check(marker ?? 0, try self.recorded(delivery.sink), against: number)
         }
-        var newest: Int64 = 0
         for delivery in self.deliveries {
             let marker = try self.waiting(for: delivery) { () throws(ConnectorError) in try delivery.open() }
             let recorded = try self.recorded(delivery.sink)
@@ -150,7 +170,42 @@ struct StreamDeliveries {
                 try self.redeliver([], checkpoint: recorded, recorded: recorded, by: delivery)
             }
         }
+        if self.job.members != nil { try self.planWorkers(lastNumber: lastNumber) }
         return newest
+    }
+
+    /// Returns the newest checkpoint of which a writer other than the first has delivered its part.
+    private func newestPart(after manifest: CheckpointManifest?) throws(ConnectorError) -> Int64 {
+        // On a cluster, the log guarantees that no later checkpoint exists.
+        guard !self.isFirstRun, self.job.options.allowsDuplicates || self.job.options.locator == nil else { return 0 }
+        var newest: Int64 = 0
+        for delivery in self.deliveries {
+            guard let divided = delivery.divided else { continue }
+            let tokens = manifest?.deliveries.filter { $0.sink == delivery.sink.rawValue }.map(\.token) ?? []
+            let marker = try self.waiting(for: delivery) { () throws(ConnectorError) in
+                try divided.newestMarker(besides: tokens)
+            }
+            if !self.job.options.allowsDuplicates { try Self.check(marker, nil, against: manifest?.number ?? 0) }
+            newest = max(newest, marker ?? 0)
+        }
+        return newest
+    }
+
+    /// Determines which sinks the workers write themselves.
+    private func planWorkers(lastNumber: Int64) throws(ConnectorError) {
+        for (name, sink, watch) in self.directSinks {
+            guard let sharing = sink.capabilities.sharing else { continue }
+            var plan = SinkPlan(name)
+            (plan.ticket, plan.isWatched) = (sharing.ticket(), watch != nil)
+            self.shared.add(plan, watch: watch)
+        }
+        for delivery in self.deliveries {
+            guard let divided = delivery.divided else { continue }
+            let plan = try self.waiting(for: delivery) { () throws(ConnectorError) in
+                try divided.prepare(lastNumber: lastNumber)
+            }
+            if let plan { self.shared.add(plan, order: delivery.order) }
+        }
     }
 
     /// Delivers what remains of the output of an earlier run's checkpoint, together with its marker.
@@ -161,7 +216,8 @@ struct StreamDeliveries {
         by delivery: OutboxDelivery
     ) throws(ConnectorError) {
         let allowsDuplicates = self.job.options.allowsDuplicates
-        let remaining = allowsDuplicates ? try delivery.remaining(of: tokens) : tokens
+        let hasShares = self.job.options.locator?.placement?.shares.isEmpty == false
+        let remaining = allowsDuplicates ? try delivery.remaining(of: tokens, hasShares: hasShares) : tokens
         // A run that is killed after a delivery may have removed the files without recording the delivery.
         if remaining.count < tokens.count, recorded ?? 0 < checkpoint {
             self.job.options.warn(

@@ -1,150 +1,10 @@
 internal import ConnectorKit
-internal import JobsCore
 internal import Environment
+internal import JobsCore
 internal import Platform
 internal import Storage
 internal import Synchronization
 internal import WorkerService
-
-/// A sink that buffers records in files until their checkpoint completes, so that they are then delivered exactly once.
-///
-/// The files are stored in `outbox/` in the stream's state directory, one for each subtask and epoch that wrote
-/// anything.
-final class OutboxSink: StreamSink, CapableSink {
-    private let base: any ExactlyOnceSink
-    private let disk: any Disk
-    private let directory: String
-    private let order: OutputOrder?
-
-    init(_ base: any ExactlyOnceSink, disk: any Disk, directory: String, order: OutputOrder?) {
-        self.order = order
-        self.base = base
-        self.disk = disk
-        self.directory = directory
-    }
-
-    var summary: String { self.base.summary }
-    var sinkCapabilities: SinkCapabilities { self.base.capabilities.wrapped() }
-
-    var recordForm: OutputForm { self.base.recordForm }
-
-    func prepareStream() throws(ConnectorError) {
-        try self.base.prepareStream()
-        try self.clean(keeping: [])
-    }
-
-    func resumeStream(keeping tokens: [String]) throws(ConnectorError) {
-        try self.base.resumeStream(keeping: tokens)
-        try self.clean(keeping: Set(tokens))
-    }
-
-    /// Removes the files left by earlier runs, except those that a checkpoint refers to.
-    private func clean(keeping tokens: Set<String>) throws(ConnectorError) {
-        do {
-            try self.disk.createDirectory(self.directory)
-            for name in try self.disk.list(self.directory) where !tokens.contains(name) {
-                try self.disk.remove("\(self.directory)/\(name)")
-            }
-        } catch {
-            throw ConnectorError(.external, retry: .never, "\(error)")
-        }
-    }
-
-    func makeStreamWriter(
-        subtask: Int,
-        content: SinkContent,
-        wake: @escaping @Sendable () -> Void
-    ) throws(ConnectorError) -> any StreamWriter {
-        OutboxWriter(
-            disk: self.disk,
-            directory: self.directory,
-            subtask: subtask,
-            validate: self.base.capabilities.validate,
-            order: self.order
-        )
-    }
-}
-
-/// A writer that stores the records of one subtask in outbox files.
-final class OutboxWriter: StreamWriter {
-    typealias Validation = (OutputBlock, Int) throws(ConnectorError) -> Void
-
-    private let disk: any Disk
-    private let directory: String
-    private let subtask: Int
-    private let validate: Validation?
-    private let order: OutputOrder?
-    private var file: RecordFileWriter?
-    private var draftCount = 0
-    private var hasTimes = false
-    private var writtenAt: Int64 = 0
-
-    init(disk: any Disk, directory: String, subtask: Int, validate: Validation? = nil, order: OutputOrder? = nil) {
-        self.order = order
-        self.validate = validate
-        self.disk = disk
-        self.directory = directory
-        self.subtask = subtask
-    }
-
-    private var draft: String { "\(self.directory)/draft-\(self.subtask)-\(self.draftCount)" }
-
-    func write(_ records: OutputBlock, from first: Int) throws(ConnectorError) -> Int {
-        try self.validate?(records, first)
-        self.noteTimes(of: records, from: first)
-        do throws(CheckpointError) {
-            let file = try self.openFile()
-            try file.append(records, from: first)
-        } catch {
-            throw Self.failure(error)
-        }
-        return records.count - first
-    }
-
-    /// Orders output without any times by the time at which it is written, as at-least-once output is.
-    private func noteTimes(of records: OutputBlock, from first: Int) {
-        guard let order = self.order else { return }
-        order.noteWritten(records, from: first)
-        self.hasTimes = self.hasTimes || (first..<records.count).contains { records.eventTime($0) != .min }
-        guard !self.hasTimes else { return }
-        self.writtenAt = max(self.writtenAt, SystemWallClock().millisecondsSince1970)
-        records.setEventTimes(milliseconds: self.writtenAt, from: first)
-    }
-
-    private func openFile() throws(CheckpointError) -> RecordFileWriter {
-        if let file = self.file { return file }
-        let file = try RecordFileWriter(path: self.draft, on: self.disk)
-        self.file = file
-        return file
-    }
-
-    func flush() throws(ConnectorError) -> Bool { true }
-
-    func endEpoch(_ checkpoint: Int64) throws(ConnectorError) -> [String] {
-        guard let file = self.file else { return [] }
-        let name = "\(checkpoint)-\(self.subtask)"
-        do {
-            Failpoint.outboxWritten.reach()
-            try file.finish()
-            try self.disk.rename(self.draft, to: "\(self.directory)/\(name)")
-            try self.disk.synchronizeDirectory(self.directory)
-            Failpoint.outboxSynced.reach()
-        } catch let error as CheckpointError {
-            throw Self.failure(error)
-        } catch {
-            throw ConnectorError(.external, retry: .never, "\(error)")
-        }
-        self.file = nil
-        self.draftCount += 1
-        return [name]
-    }
-
-    private static func failure(_ error: CheckpointError) -> ConnectorError {
-        ConnectorError(.external, retry: .never, "\(error)")
-    }
-
-    func close() { self.file = nil }
-}
 
 /// The component that delivers checkpointed records to an exactly-once sink.
 ///
@@ -169,6 +29,9 @@ final class OutboxDelivery: Sendable {
 
     let sink: WrittenOutput.Sink
     let order: OutputOrder?
+
+    /// The other writers of the sink, or nil if it cannot have any.
+    let divided: DividedDelivery?
     private let route: Route
     private let disk: any Disk
     private let directory: String
@@ -191,11 +54,12 @@ final class OutboxDelivery: Sendable {
         disk: any Disk,
         directory: String,
         order: OutputOrder? = nil,
+        divided: DividedDelivery? = nil,
         isStopping: @escaping @Sendable () -> Bool = { false }
     ) {
         self.sink = sink
         self.isStopping = isStopping
-        self.order = order
+        (self.order, self.divided) = (order, divided)
         self.route = Route(delivery: delivery)
         self.disk = disk
         self.directory = directory
@@ -211,9 +75,12 @@ final class OutboxDelivery: Sendable {
     func peek() throws(ConnectorError) -> Int64? { try self.route.delivery.capabilities.peek?() }
 
     /// Returns the tokens whose files have not been removed by a delivery.
-    func remaining(of tokens: [String]) throws(ConnectorError) -> [String] {
+    ///
+    /// The files in the shares of a checkpoint stay until it is obsolete.
+    func remaining(of tokens: [String], hasShares: Bool = false) throws(ConnectorError) -> [String] {
         do {
-            return tokens.filter(Set(try self.disk.list(self.directory)).contains)
+            let names = Set(try self.disk.list(self.directory))
+            return tokens.filter { names.contains($0) || hasShares && DividedFileName($0) != nil }
         } catch {
             throw ConnectorError(.external, retry: .never, "\(error)")
         }
@@ -274,32 +141,117 @@ final class OutboxDelivery: Sendable {
     }
 
     private func deliverOnce(_ tokens: [String], checkpoint: Int64, recorded: Int64?) throws(ConnectorError) {
+        let (names, capabilities) = (tokens.compactMap { DividedFileName($0) }, self.route.delivery.capabilities)
+        let plain = tokens.filter { DividedFileName($0) == nil }
+        capabilities.confine?(names.partitions(of: 0))
+        if names.isEmpty {
+            try self.send(checkpoint: checkpoint, recorded: recorded) { plain }
+        } else {
+            try self.send(names, and: plain, checkpoint: checkpoint, recorded: recorded)
+        }
+        for token in tokens { try? self.disk.remove("\(self.directory)/\(token)") }
+    }
+
+    /// Delivers a checkpoint together with the other writers, and commits after them.
+    private func send(
+        _ names: [DividedFileName],
+        and plain: [String],
+        checkpoint: Int64,
+        recorded: Int64?
+    ) throws(ConnectorError) {
+        guard let divided else {
+            let message =
+                "the output of checkpoint \(checkpoint) was written for another kind of sink; undo that change"
+            throw ConnectorError(.user, retry: .never, message)
+        }
+        let (own, others) = divided.divide(names, checkpoint: checkpoint)
+        let (isCancelled, include) = ({ self.isAbandoned }, self.route.delivery.capabilities.include)
+        defer { for name in own { try? self.disk.remove("\(self.directory)/\(name.stem)") } }
+        let finish = { () throws(ConnectorError) -> [String] in
+            let receipts = try divided.finish(isCancelled: isCancelled)
+            Failpoint.partsDelivered.reach()
+            return receipts
+        }
+        include?(
+            StagedParts(
+                start: { ticket throws(ConnectorError) in
+                    try divided.start(others, ticket: ticket, isCancelled: isCancelled)
+                },
+                finish: finish
+            )
+        )
+        defer { include?(nil) }
+        try self.send(checkpoint: checkpoint, recorded: recorded) { () throws(ConnectorError) in
+            if include == nil { try divided.start(others, ticket: nil, isCancelled: isCancelled) }
+            return plain + (try divided.extract(own, to: self.directory))
+        } beforeCommit: { () throws(ConnectorError) in
+            guard include == nil else { return }
+            divided.countPartitions()
+            _ = try finish()
+        }
+    }
+
+    /// Makes one attempt to deliver the records of a writer other than the first.
+    func deliverPart(_ tokens: [String], checkpoint: Int64, to partitions: WriterPartitions?) throws(ConnectorError) {
+        self.route.delivery.capabilities.confine?(partitions)
+        try self.send(checkpoint: checkpoint, recorded: nil) { tokens }
+    }
+
+    /// Stores the records of the given files for the manager's commit, and returns the receipt.
+    func stage(_ tokens: [String], ticket: String) throws(ConnectorError) -> String {
+        guard let stage = self.route.delivery.capabilities.stage else {
+            throw ConnectorError(.internal, retry: .never, "the sink cannot stage records")
+        }
+        var (reader, block) = (
+            RecordFileReader(paths: tokens.map { "\(self.directory)/\($0)" }, on: self.disk), OutputBlock()
+        )
+        return try stage(ticket) { () throws(ConnectorError) -> OutputBlock? in
+            do { try reader.read(into: block) } catch { throw ConnectorError(.external, retry: .never, "\(error)") }
+            return block.count > 0 ? block : nil
+        }
+    }
+
+    /// Runs one transaction of the sink; `files` returns the names of the record files once they are needed.
+    private func send(
+        checkpoint: Int64,
+        recorded: Int64?,
+        files: () throws(ConnectorError) -> [String],
+        beforeCommit: () throws(ConnectorError) -> Void = {}
+    ) throws(ConnectorError) {
         let block = OutputBlock()
-        var reader = RecordFileReader(paths: tokens.map { "\(self.directory)/\($0)" }, on: self.disk)
         let sorter = self.resumesByCount ? nil : self.order?.makeSorter()
         defer { sorter?.removeScratchFiles() }
-        var merge: RecordMerge?
+        var (reader, merge): (RecordFileReader?, RecordMerge?)
         // A failed attempt delivers nothing, so its records must not count as the newest ones.
         var disorder = self.order?.disorder?.measured
         let outcome = try self.route.delivery.deliver(checkpoint: checkpoint, recorded: recorded) {
             () throws(ConnectorError) -> OutputBlock? in
             // The sink has already begun its transaction by the time it requests records.
             Failpoint.transactionBegun.reach()
+            let tokens = reader == nil ? try files() : nil
             do throws(CheckpointError) {
-                if merge == nil, let sorter { merge = try self.order?.merge(tokens, with: sorter) }
-                if merge == nil { try reader.read(into: block) } else { try merge?.read(into: block) }
-                disorder?.add(block, 0..<block.count, now: SystemWallClock().millisecondsSince1970)
-                if block.count > 0 { return block }
-                Failpoint.recordsWritten.reach()
-                return nil
+                if let tokens {
+                    reader = RecordFileReader(paths: tokens.map { "\(self.directory)/\($0)" }, on: self.disk)
+                    if let sorter { merge = try self.order?.merge(tokens, with: sorter) }
+                }
+                if merge == nil { try reader?.read(into: block) } else { try merge?.read(into: block) }
             } catch {
                 throw ConnectorError(.external, retry: .never, "\(error)")
             }
+            disorder?.add(block, 0..<block.count, now: SystemWallClock().millisecondsSince1970)
+            if block.count > 0 { return block }
+            try beforeCommit()
+            Failpoint.recordsWritten.reach()
+            return nil
         }
         try Self.check(outcome, checkpoint: checkpoint)
         Failpoint.transactionCommitted.reach()
-        if let disorder { self.order?.disorder?.update { $0 = disorder } }
-        for token in tokens { try? self.disk.remove("\(self.directory)/\(token)") }
+        guard let disorder else { return }
+        self.order?.disorder?.update { known in
+            let others = known.greatest
+            known = disorder
+            known.note(others)
+        }
     }
 
     private static func check(_ outcome: DeliveryOutcome, checkpoint: Int64) throws(ConnectorError) {
@@ -337,7 +289,13 @@ final class OutboxDelivery: Sendable {
     ///
     /// ``isBusy`` is true until the renewal has finished.
     func startRenewal(then wake: @escaping @Sendable () -> Void) {
-        self.start(then: wake) { () throws(ConnectorError) in try self.route.delivery.renew() }
+        self.start(then: wake) { () throws(ConnectorError) in try self.renew() }
+    }
+
+    /// Renews the markers, of which the first writer's must expire first because it decides whether a run may resume.
+    func renew() throws(ConnectorError) {
+        try self.route.delivery.renew()
+        try self.divided?.renew { self.isAbandoned }
     }
 
     private func start(
