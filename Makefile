@@ -534,6 +534,10 @@ bench-stream: build ## Benchmark streams against reference programs (FILTER=slid
 	@scripts/setup --bench
 	scripts/bench-stream $(WEIR) $(if $(FILTER),--filter '$(FILTER)')
 
+.PHONY: bench-scale-out
+bench-scale-out: build test-broker sql-tools ## Estimate the speed-up of each kind of job on eight nodes (FILTER=sort selects rows)
+	$(SQL_PYTHON) scripts/bench-scale-out $(WEIR) --filter '$(FILTER)'
+
 .PHONY: bench-growth
 bench-growth: build ## Benchmark the cost of small updates at ten times the state (FILTER=session selects rows)
 	scripts/bench-growth $(WEIR) $(if $(FILTER),--filter '$(FILTER)')
