@@ -59,7 +59,8 @@ class Ranges(Queries):
         self.assert_spread("SELECT a.id, b.t FROM e a FULL JOIN e b ON a.id = b.id + 1 ORDER BY t, a.id")
 
     def test_ranks_continue_from_the_earlier_ranges(self):
-        calls = ", ".join(f"{call} OVER w" for call in ("row_number()", "rank()", "dense_rank()", "percent_rank()", "cume_dist()", "ntile(7)"))
+        functions = ("row_number()", "rank()", "dense_rank()", "percent_rank()", "cume_dist()", "ntile(7)")
+        calls = ", ".join(f"{call} OVER w" for call in functions)
         self.assert_spread(f"SELECT id, {calls} FROM e WINDOW w AS (ORDER BY k DESC)")
 
     def test_running_aggregates_continue_from_the_earlier_ranges(self):
@@ -110,7 +111,8 @@ class Skew(Queries):
 class OnACluster(harness.WithCluster):
     def test_a_sort_whose_workers_are_killed_keeps_its_ranges(self):
         output = self.directory / "sorted"
-        job = self.submit("sort.sql", f"COPY (SELECT i * 7919 % 3000017 AS n FROM range(3000017) r(i) ORDER BY n) TO '{output}' (FORMAT csv, HEADER false)")
+        query = "SELECT i * 7919 % 3000017 AS n FROM range(3000017) r(i) ORDER BY n"
+        job = self.submit("sort.sql", f"COPY ({query}) TO '{output}' (FORMAT csv, HEADER false)")
         eventually(lambda: sum(path.stat().st_size for path in self.directory.glob(f"cluster/*/streams/{job}/shuffle/*")) > 1e6,
                    "the rows are being divided")
         os.kill(nodes.workers_of(self.nodes)[0], signal.SIGKILL)

@@ -9,10 +9,11 @@ import Testing
         var (load, random, keys) = (TableLoad(), SplitMix64(seed: 1), Set<Int>())
         var (held, sent, largest) = (0, 0, 0)
         for _ in 0..<400_000 {
-            load.add(records: 1, entries: keys.insert(random.next(in: 0..<keyCount)).inserted ? 1 : 0)
+            keys.insert(random.next(in: 0..<keyCount))
+            load.add(records: 1)
             (held, largest) = (held + 1, max(largest, keys.count))
-            guard load.isFutile else { continue }
-            load.remove(records: held, entries: keys.count)
+            guard load.isFutile(keyCount: keys.count) else { continue }
+            load.remove(records: held)
             (sent, held, keys) = (sent + keys.count, 0, [])
         }
         return (sent + keys.count, largest)

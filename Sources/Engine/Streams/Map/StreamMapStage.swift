@@ -355,7 +355,7 @@ package struct StreamMapStage: ~Copyable {
         self.metrics.steps.sent += count
         self.machine.host.removeAll()
         self.pairTimes.removeAll(keepingCapacity: true)
-        guard self.tables.bytes > MemoryShare.scaled(self.tableBytesLimit) || self.tables.load.isFutile else { return }
+        guard self.tables.bytes > MemoryShare.scaled(self.tableBytesLimit) || self.tables.areFutile else { return }
         self.drain()
     }
 

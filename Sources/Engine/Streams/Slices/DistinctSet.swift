@@ -18,7 +18,9 @@ struct DistinctValues: ~Copyable {
     /// The number of inserted values that were already present.
     private(set) var repeatCount = 0
     let keepsRepeats: Bool
-    /// The hash table, in which each slot holds an entry index plus one, or 0 if it is empty.
+    /// The hash table, in which each slot holds an entry index plus one in the bits of `mask`, or 0 if it is empty.
+    ///
+    /// The other bits are a part of the hash, so that a collision rarely loads the entry.
     private var table: UnsafeMutablePointer<UInt32>
     private var mask: UInt64
     private var store = ByteStore(firstChunkBytes: 256)
@@ -57,6 +59,17 @@ struct DistinctValues: ~Copyable {
 
     private static func hash(_ value: KeyWords, _ key: UInt64) -> UInt64 {
         KeyWords.mix(value.hash, key ^ 0x9E37_79B9_7F4A_7C15)
+    }
+
+    @inline(__always)
+    private func tag(of hash: UInt64) -> UInt32 { UInt32(truncatingIfNeeded: hash &>> 32 & ~self.mask) }
+
+    /// Loads a small set into the CPU cache, which it may have left while other slices were being filled.
+    func warm() {
+        guard self.isCached else { return }
+        for word in stride(from: 0, to: self.count * Self.entryWords, by: 8) {
+            unsafe weir_prefetch(self.entries + word)
+        }
     }
 
     /// Whether the set is small enough to stay in the CPU cache, so that prefetching costs more than it saves.
@@ -132,17 +145,19 @@ struct DistinctValues: ~Copyable {
     mutating func insert(_ value: KeyWords, _ bytes: Bytes, key: UInt64, newest: inout UInt64) -> Bool {
         if self.count == self.capacity { self.grow() }
         if !self.keepsRepeats {
-            var index = Self.hash(value, key) & self.mask
+            let hash = Self.hash(value, key)
+            var index = hash & self.mask
             while true {
-                let number = unsafe self.table[Int(index)]
-                if number == 0 { break }
-                if self.isEntry(Int(number) - 1, value, bytes, key: key) {
+                let slot = unsafe self.table[Int(index)]
+                if slot == 0 { break }
+                let number = UInt64(slot ^ self.tag(of: hash))
+                if number <= self.mask, self.isEntry(Int(number) - 1, value, bytes, key: key) {
                     self.repeatCount &+= 1
                     return false
                 }
                 index = (index &+ 1) & self.mask
             }
-            unsafe self.table[Int(index)] = UInt32(self.count + 1)
+            unsafe self.table[Int(index)] = UInt32(self.count + 1) | self.tag(of: hash)
         }
         let entry = unsafe self.entries + self.count * Self.entryWords
         unsafe entry[0] = value.a
@@ -229,9 +244,10 @@ struct DistinctValues: ~Copyable {
         self.mask = UInt64(tableCount - 1)
         for number in 0..<self.count {
             let entry = unsafe self.entries + number * Self.entryWords
-            var index = unsafe Self.hash(KeyWords(a: entry[0], b: entry[1]), entry[2]) & self.mask
+            let hash = unsafe Self.hash(KeyWords(a: entry[0], b: entry[1]), entry[2])
+            var index = hash & self.mask
             while unsafe self.table[Int(index)] != 0 { index = (index &+ 1) & self.mask }
-            unsafe self.table[Int(index)] = UInt32(number + 1)
+            unsafe self.table[Int(index)] = UInt32(number + 1) | self.tag(of: hash)
         }
     }
 }
@@ -258,6 +274,8 @@ final class DistinctSet {
     var repeatCount: Int { unsafe self.values.pointee.repeatCount }
     var bytes: Int { unsafe self.values.pointee.bytes }
     var isCached: Bool { unsafe self.values.pointee.isCached }
+
+    func warm() { unsafe self.values.pointee.warm() }
 
     @inline(__always)
     func prefetch(_ value: KeyWords, key: UInt64) { unsafe self.values.pointee.prefetch(value, key: key) }

@@ -16,11 +16,14 @@ internal import WireFormat
 /// | span     | i64 earliest, i64 latest time                                                              |
 extension SliceTable {
     func encode(_ states: UnsafePointer<UInt64>, into buffer: inout ByteBuffer) {
-        for column in self.layout.columns {
-            let words = unsafe states + column.offset
-            switch column.storage {
+        // A loop over the array would copy and release each column for each key.
+        let all = self.layout.columns
+        let columns = all.span
+        for index in columns.indices {
+            let words = unsafe states + columns[index].offset
+            switch columns[index].storage {
             case .counter: unsafe buffer.append(littleEndian: words[0])
-            case .number: unsafe Self.encodeNumber(words, column, into: &buffer)
+            case .number: unsafe Self.encodeNumber(words, columns[index], into: &buffer)
             case .ordered:
                 guard let node = unsafe UnsafeRawPointer(bitPattern: UInt(words[1])) else {
                     buffer.append(0)
@@ -52,6 +55,7 @@ extension SliceTable {
 
     /// Appends a row for each key, containing the key's encoded states.
     func appendRows(to rows: inout RowOutput, through buffer: inout ByteBuffer) {
+        for set in self.distincts { set.warm() }
         self.forEachRowFetched { row in
             buffer.removeAll()
             unsafe self.encode(row.payload.assumingMemoryBound(to: UInt64.self), into: &buffer)
@@ -212,11 +216,13 @@ extension SliceTable {
         _ waiting: inout WaitingEntries<WaitingInsert>
     ) throws(ValueDecodingError) {
         var reader = StateReader(encoded)
-        for column in self.layout.columns {
-            let words = unsafe states + column.offset
-            switch column.storage {
+        let all = self.layout.columns
+        let columns = all.span
+        for index in columns.indices {
+            let words = unsafe states + columns[index].offset
+            switch columns[index].storage {
             case .counter: unsafe words[0] &+= try reader.number(UInt64.self)
-            case .number: unsafe try self.mergeNumber(&reader, into: words, column, &arena)
+            case .number: unsafe try self.mergeNumber(&reader, into: words, columns[index], &arena)
             case .ordered(let takesLast):
                 guard try reader.flag() else { continue }
                 let time = try reader.number(Int64.self)

@@ -26,10 +26,10 @@ struct OpenTables {
     private(set) var bytes = 0
     private(set) var keyCount = 0
 
-    /// The number of records in the tables, and of the keys or distinct values that they have become.
-    ///
-    /// They are counted only if the tables are sent as rows.
-    private(set) var load = TableLoad()
+    private var load = TableLoad()
+
+    /// Whether the tables should be sent before they grow further.
+    var areFutile: Bool { !self.areHandedOver && self.load.isFutile(keyCount: self.keyCount) }
 
     /// The start of the oldest unsent slice, or nil if there is none.
     var firstStart: Int64? { self.slices.first?.start }
@@ -66,11 +66,10 @@ struct OpenTables {
         guard self.tableCount > 1 else {
             self.countRecords(count, of: host, in: position)
             let box = self.box(0, of: position)
-            let entryCount = self.areHandedOver ? 0 : box.table.entryCount
             self.keyCount -= box.table.keyCount
             self.bytes += box.add(PairSelection(count: count), of: host, times: times)
             self.keyCount += box.table.keyCount
-            if !self.areHandedOver { self.load.add(records: count, entries: box.table.entryCount - entryCount) }
+            self.load.add(records: count)
             return
         }
         for first in stride(from: 0, to: count, by: Self.selectedLimit) {
@@ -190,10 +189,8 @@ struct OpenTables {
             self.bytes -= box.table.bytes
             self.keyCount -= box.table.keyCount
             self.expectation.learn(from: box.table)
-            if !self.areHandedOver {
-                self.load.remove(records: oldest.recordCounts.reduce(0, +), entries: box.table.entryCount)
-            }
         }
+        self.load.remove(records: oldest.recordCounts.reduce(0, +))
         return self.slices.removeFirst()
     }
 }
