@@ -78,6 +78,19 @@ class Ranges(Queries):
         for table, count in ((self.table, 2), (self.table.replace("WITH (", "WITH (on_error = 'skip', "), 1)):
             self.assertEqual(self.weir("explain", self.write("distinct.sql", table + query), "--workers", 2).count("  scan "), count)
 
+    def test_a_window_with_few_partitions_can_be_sorted(self):
+        self.assert_spread("SELECT id % 20 AS g, id, rank() OVER (PARTITION BY id % 20 ORDER BY id) FROM e ORDER BY 1, 2")
+
+    def test_a_file_that_must_be_converted_is_sampled_once(self):
+        (self.directory / "wide.csv").write_text("id\n" + "".join(f"{number}\n" for number in range(ROWS)), encoding="utf-16")
+        self.assert_spread(f"FROM '{self.directory}/wide.csv' ORDER BY id DESC")
+
+    def test_the_empty_array_of_an_empty_range_can_be_read(self):
+        copy = f"COPY (SELECT id, k IS NULL AS z FROM e ORDER BY z) TO '{self.directory}/arrays' (FORMAT json, ARRAY true)"
+        self.weir("run", self.write("arrays.sql", self.table + copy), "--parallelism", 4, "--processes", 2)
+        self.assertIn("[]\n", [part.read_text() for part in self.directory.glob("arrays/part-*")])
+        self.assertIn(str(ROWS), self.weir("sql", f"SELECT count(*) FROM '{self.directory}/arrays'", "--format", "csv"))
+
     def test_a_printed_result_is_in_order(self):
         program = self.write("print.sql", self.table + "SELECT id FROM e ORDER BY t DESC, id")
         self.assertTrue(self.weir("run", program, "--parallelism", 1) == self.weir("run", program, "--parallelism", 4, "--processes", 2))
@@ -97,6 +110,13 @@ class Skew(Queries):
         for join in ("JOIN", "LEFT JOIN"):
             query = f"SELECT a.id, b.t FROM e a {join} e b ON b.id = CASE WHEN a.id % 5 < 4 THEN 7 ELSE a.id + 1 END"
             self.assert_spread(query, "--memory", "32MiB", is_ordered=False)
+
+    def test_a_hot_key_in_many_small_files_is_shared_too(self):
+        for part in range(24):
+            keys = (7 if number % 5 < 4 else number for number in range(part, self.rows, 24))
+            self.write(f"small-{part}.jsonl", "".join(f'{{"key":{key},"note":"{key:020}"}}\n' for key in keys))
+        query = f"SELECT note, t FROM '{self.directory}/small-*.jsonl' JOIN e ON id = key"
+        self.assert_spread(query, "--memory", "32MiB", is_ordered=False)
 
     def test_every_kind_of_skewed_join_gives_the_result_of_one_process(self):
         hot = "CASE WHEN a.id % 5 < 4 THEN 7 WHEN a.id % 7 = 0 THEN NULL ELSE a.id * 2 END"
@@ -119,6 +139,12 @@ class OnACluster(harness.WithCluster):
         eventually(lambda: self.job(job)["state"] == "finished", "the job finishes")
         found = [int(line) for part in sorted(output.glob("part-*")) for line in part.read_text().split()]
         self.assertTrue(found == list(range(3000017)))
+
+    def test_why_names_a_serial_stage_while_it_runs(self):
+        query = "SELECT md5(repeat('x' || lag(i) OVER (ORDER BY i), 9000)) FROM range(3000000) r(i)"
+        job = self.submit("serial.sql", f"COPY ({query}) TO '{self.directory}/serial' (FORMAT csv)", "--parallelism", 3)
+        eventually(lambda: "runs in one subtask, so more workers will not help" in self.weir("why", job).stdout, "the stage is named")
+        self.cancel(job)
 
     def test_the_batch_jobs_of_a_program_with_streams_use_every_node(self):
         table = write_events(self.directory)

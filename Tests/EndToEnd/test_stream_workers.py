@@ -148,6 +148,14 @@ class State(DistinctKeys):
         self.weir("verify", self.name)
         self.assert_tidy()
 
+    def test_a_replacement_with_more_workers_than_threads_uses_all_of_them(self):
+        self.submit("", "--parallelism", 2, workers=2)
+        self.assert_exact()
+        self.submit("", "--replace", workers=4)
+        self.feed()
+        self.assert_exact()
+        self.assertEqual(len(nodes.workers_of(self.nodes)), 4)
+
     def test_a_checkpoint_with_too_few_copies_is_a_warning(self):
         self.submit()
         self.assert_exact()
@@ -234,7 +242,9 @@ class Failpoints(harness.WithDirectory):
             self.write(f"{name}-{part}.jsonl", "".join(f'{{"k":{key},"pad":"{key:060}"}}\n' for key in range(part, rows, 6)))
         table = f"CREATE TABLE o (k BIGINT, pad TEXT) WITH ({sink});"
         program = self.write(f"{name}.sql", f"SET mode = 'stream'; {table} INSERT INTO o FROM '{self.directory}/{name}-*.jsonl'")
-        for workers, point in points:
+        for workers, point, *change in points:
+            for function in change:
+                function(program)
             command = [WEIR, "run", program, "--state", self.directory / name, "--resume", "--parallelism", "3", *options,
                        *["--processes", str(workers)] * (workers > 1)]
             done = subprocess.run(command, env=os.environ | {"WEIR_FAILPOINT": point}, capture_output=True, text=True,
@@ -244,15 +254,28 @@ class Failpoints(harness.WithDirectory):
         self.assertEqual(subprocess.run(count, capture_output=True, text=True).stdout.split()[-1], f"{rows},{rows}")
 
     def topic(self):
-        address = self.enterContext(broker.Broker(self.enterContext(tempfile.TemporaryDirectory()))).address
-        broker.create_topic(address, "t", 4)
-        return f"connector = 'kafka', brokers = '{address}', topic = 't'"
+        self.address = self.enterContext(broker.Broker(self.enterContext(tempfile.TemporaryDirectory()))).address
+        broker.create_topic(self.address, "t", 4)
+        return f"connector = 'kafka', brokers = '{self.address}', topic = 't'"
 
     def test_one_process_finishes_the_delivery_of_a_manager_that_was_lost_after_its_writers_committed(self):
         self.copy(self.topic(), 60_000, [(3, "parts-delivered"), (1, "")])
 
     def test_fewer_workers_finish_the_delivery_of_a_manager_that_was_lost_before_it(self):
         self.copy(self.topic(), 60_000, [(3, "transaction-begun"), (2, "")])
+
+    def test_pending_output_is_delivered_to_a_topic_with_fewer_partitions(self):
+        def shrink(_):
+            broker.delete_topic(self.address, "t")
+            broker.create_topic(self.address, "t", 2)
+
+        self.copy(self.topic(), 6_000, [(3, "transaction-begun"), (3, "", shrink)])
+
+    def test_pending_output_is_delivered_although_the_sink_is_no_longer_exactly_once(self):
+        def edit(program):
+            program.write_text(program.read_text().replace("topic = 't'", "topic = 't', exactly_once = false"))
+
+        self.copy(self.topic(), 6_000, [(3, "transaction-begun"), (1, "", edit)])
 
     def test_an_iceberg_table_gets_the_files_of_all_workers_in_one_snapshot(self):
         with iceberg_catalog.Catalog(self.directory / "warehouse") as catalog:

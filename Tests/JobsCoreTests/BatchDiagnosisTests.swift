@@ -6,6 +6,17 @@ import Testing
         #expect(BatchDiagnosis(.healthy).verdicts == [.noProblems, .saturated(operator: "map", count: 2)])
     }
 
+    @Test func `more workers do not help a stage whose last split keeps one subtask busy`() {
+        var status = BatchStatus.healthy
+        status.finishedSplitCount = status.splitCount - 1
+        (status.operators[0].busyPercent, status.operators[1].busyPercent) = (50, 0)
+        status.operators[0].record([
+            SubtaskStatus(number: 0, records: 9, bytes: 9, busyPercent: 99), .with(0, number: 1),
+        ])
+
+        #expect(BatchDiagnosis(status).verdicts.last == .fewSplits(operator: "map", count: 1))
+    }
+
     @Test func `more workers do not help a stage that has one subtask`() {
         var status = BatchStatus.healthy
         status.operators[1].record([.with(50_000, number: 0)])

@@ -1,4 +1,5 @@
 import ConnectorKit
+import Environment
 import Storage
 import Testing
 

@@ -143,6 +143,9 @@ package struct ScanRequest: Hashable, Sendable {
     /// The only files that can have matching rows, or nil if any file can.
     package var resources: Set<String>?
 
+    /// The size into which text files should be divided, or nil for the usual size.
+    package var splitBytes: Int64?
+
     package init(columns: [Int], bounds: [ColumnBound] = []) {
         self.columns = columns
         self.bounds = bounds

@@ -55,6 +55,9 @@ package enum JSONLayout: Sendable {
     /// Returns whether an array on one line contains records, rather than being a record itself.
     private static func holdsRecords(_ text: Bytes, _ start: Int, _ use: RecordUse, lineEnd: Int?) -> Bool {
         let first = JSONScan.skipSpace(text, start + 1, limit: text.count)
+        if first < text.count, text[first] == UInt8(ascii: "]"), case .fields = use {
+            return JSONScan.skipSpace(text, first + 1, limit: text.count) == text.count
+        }
         guard first < text.count, text[first] == UInt8(ascii: "{") else { return false }
         switch use {
         case .fields: return true

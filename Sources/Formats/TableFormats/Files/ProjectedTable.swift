@@ -69,7 +69,7 @@ final class ProjectedTable: Table {
 
     func splits(for request: ScanRequest) throws(QueryError) -> [TableSplit] {
         var stored = self.storedRequest(for: request)
-        stored.resources = request.resources
+        (stored.resources, stored.splitBytes) = (request.resources, request.splitBytes)
         if stored.resources == nil, !self.remoteFiles.isEmpty {
             stored.resources = Set(try self.partitions(for: request).map(\.resource))
         }

@@ -66,20 +66,24 @@ final class TableInput: Sendable {
     func splits() throws(QueryError) -> [Split] {
         try self.listing.withLock { listing throws(QueryError) in
             if let listing { return listing }
-            do throws(ConnectorError) {
-                let splits = try self.source.enumerateSplits(framing: self.framing, targetBytes: self.splitBytes) {
-                    self.warnings.report($0.inSQLTerms, about: $0)
-                }
-                // Read a single-split file to its end, because a compressed file may expand beyond its listed size.
-                let whole = splits.indices.map { index in
-                    let isLast = index + 1 == splits.count || splits[index + 1].start == 0
-                    return self.isFiles && splits[index].start == 0 && isLast ? splits[index].unlimited : splits[index]
-                }
-                listing = whole
-                return whole
-            } catch {
-                throw QueryError(error)
+            let splits = try self.splits(ofBytes: self.splitBytes)
+            listing = splits
+            return splits
+        }
+    }
+
+    func splits(ofBytes targetBytes: Int64) throws(QueryError) -> [Split] {
+        do throws(ConnectorError) {
+            let splits = try self.source.enumerateSplits(framing: self.framing, targetBytes: targetBytes) {
+                self.warnings.report($0.inSQLTerms, about: $0)
             }
+            // Read a single-split file to its end, because a compressed file may expand beyond its listed size.
+            return splits.indices.map { index in
+                let isLast = index + 1 == splits.count || splits[index + 1].start == 0
+                return self.isFiles && splits[index].start == 0 && isLast ? splits[index].unlimited : splits[index]
+            }
+        } catch {
+            throw QueryError(error)
         }
     }
 

@@ -92,7 +92,9 @@ final class TextTable: Table {
             guard let doubt = self.schema.columns[column].doubt else { continue }
             self.input.warnings.report(doubt, about: "column \(column)")
         }
-        return try self.input.splits().map {
+        let splits =
+            if let bytes = request.splitBytes { try self.input.splits(ofBytes: bytes) } else { try self.input.splits() }
+        return splits.map {
             TableSplit(
                 resource: $0.resource,
                 start: $0.start,

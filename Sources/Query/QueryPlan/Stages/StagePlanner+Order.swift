@@ -89,8 +89,10 @@ extension StagePlanner {
         running: [WindowCall] = []
     ) -> Edge {
         var fragment = fragment
-        // One partition of ranges is no sample of the others.
-        if fragment.isInRanges {
+        // One partition of ranges is no sample of the others, and neither is one with a few partitions of a window.
+        if fragment.isInRanges
+            || fragment.stages.contains(where: { if case .window = $0.source { true } else { false } })
+        {
             fragment = self.read(self.spread(fragment), as: fragment.layout, rows: fragment.estimatedRows)
         }
         var (sample, sampleKeys) = (fragment, keys)

@@ -31,6 +31,9 @@ final class KafkaDelivery: CapableDelivery {
     private var partitions: WriterPartitions?
     private var turn = 0
 
+    /// The topic's number of partitions, which is lower than that of ``partitions`` if it has been created again.
+    private var topicSize: Int?
+
     init(topic: String, _ identity: DeliveryIdentity, _ configuration: KafkaConfiguration) {
         self.topic = topic
         self.identity = identity
@@ -43,6 +46,7 @@ final class KafkaDelivery: CapableDelivery {
         // A producer refuses a partition that was added after it had read the topic's metadata.
         if let partitions, let known = self.partitions, partitions.partitionCount > known.partitionCount {
             self.session = nil
+            self.topicSize = nil
         }
         self.partitions = partitions
     }
@@ -125,6 +129,7 @@ final class KafkaDelivery: CapableDelivery {
         _ records: () throws(ConnectorError) -> OutputBlock?
     ) throws(ConnectorError) {
         var isReading = false
+        if self.partitions != nil, self.topicSize == nil { self.topicSize = try self.countPartitions() }
         do {
             try self.session?.begin()
             while true {
@@ -133,9 +138,10 @@ final class KafkaDelivery: CapableDelivery {
                 isReading = false
                 guard let block else { break }
                 self.turn += 1
+                let size = self.topicSize ?? .max
                 try self.session?.write(
                     block,
-                    to: self.partitions.map { ($0.partitionCount, $0.partition(inTurn: self.turn)) }
+                    to: self.partitions.map { (min($0.partitionCount, size), $0.partition(inTurn: self.turn) % size) }
                 )
             }
             try self.session?.flush()
@@ -146,6 +152,10 @@ final class KafkaDelivery: CapableDelivery {
         } catch {
             throw self.endSession(after: error, isFromKafka: !isReading)
         }
+    }
+
+    private func countPartitions() throws(ConnectorError) -> Int {
+        max(try TopicDirectory(self.configuration).partitions(of: self.topic).count, 1)
     }
 
     /// Aborts and discards the session after an error.
@@ -160,6 +170,15 @@ final class KafkaDelivery: CapableDelivery {
                 .external,
                 retry: .after(.milliseconds(10)),
                 "a batch was too large for topic \(self.topic)"
+            )
+        }
+        if let size = self.topicSize.take(), isFromKafka, error.retry == .never,
+            (try? self.countPartitions()) ?? size < size
+        {
+            return ConnectorError(
+                .external,
+                retry: .after(.milliseconds(10)),
+                "topic \(self.topic) has lost partitions"
             )
         }
         if isFromKafka, error.retry == .never { self.permanentError = error }

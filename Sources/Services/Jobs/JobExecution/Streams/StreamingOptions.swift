@@ -150,8 +150,10 @@ extension StreamingOptions {
     package func parallelism(of name: String, _ settings: RunSettings, threadCount: Int) throws(ConnectorError) -> Int {
         let standard = min(threadCount, CompiledStream.keyGroupCount)
         guard settings.parallelism == nil else { return standard }
-        let manifest = try self.startingManifest(of: name, settings)
-        return manifest.map { min(max($0.parallelism, 1), CompiledStream.keyGroupCount) } ?? standard
+        guard let manifest = try self.startingManifest(of: name, settings) else { return standard }
+        // Each worker needs a subtask.
+        let least = manifest.channelIDs.isEmpty ? settings.workerCount ?? 1 : 1
+        return min(max(manifest.parallelism, least, 1), CompiledStream.keyGroupCount)
     }
 
     /// Returns the parallelism of the stream's own checkpoint, if the stream resumes from it and it is unaligned.

@@ -15,6 +15,8 @@ package struct BatchDiagnosis: Hashable, Sendable {
         case serial(operator: String)
         /// All of the `count` subtasks of the running stage are busy.
         case saturated(operator: String, count: Int64)
+        /// Some subtasks of the running stage are idle, because only `count` splits are left.
+        case fewSplits(operator: String, count: Int64)
         case rejectedRecords(Int64)
         case retrying(String)
         case noProblems
@@ -63,9 +65,13 @@ package struct BatchDiagnosis: Hashable, Sendable {
     /// Returns whether more workers would speed up the stage that is running.
     private static func limit(of status: BatchStatus) -> [Verdict] {
         guard let busiest = status.operators.max(by: { $0.busyPercent < $1.busyPercent }),
-            let count = busiest.subtaskCount,
-            busiest.busyPercent >= OperatorStatus.saturatedPercent
+            let count = busiest.subtaskCount, busiest.busiestPercent >= OperatorStatus.saturatedPercent
         else { return [] }
+        guard busiest.busyPercent >= OperatorStatus.saturatedPercent else {
+            let left = status.splitCount - status.finishedSplitCount
+            return busiest.readsSplits != false && left > 0 && left < count
+                ? [.fewSplits(operator: busiest.name, count: left)] : []
+        }
         let hasOthers = status.operators.contains { $0.subtaskCount ?? 0 > 1 }
         return [
             count == 1 && hasOthers ? .serial(operator: busiest.name) : .saturated(operator: busiest.name, count: count)
@@ -77,7 +83,7 @@ extension BatchDiagnosis.Verdict: CustomStringConvertible {
     package var weight: HealthWarning.Severity {
         switch self {
         case .noProblems: .none
-        case .starting, .spilling, .serial, .saturated: .note
+        case .starting, .spilling, .serial, .saturated, .fewSplits: .note
         case .uneven, .slowInput, .retrying: .warning
         case .rejectedRecords: .problem
         }
@@ -99,9 +105,15 @@ extension BatchDiagnosis.Verdict: CustomStringConvertible {
                 + "read faster together"
         case .serial(let name):
             "the job is waiting for \(name), which runs in one subtask, so more workers will not help; weir explain shows why"
+        case .saturated(let name, 1):
+            "processing is the limit: the one subtask of \(name) is busy; more workers will not help if "
+                + "weir explain --workers 2 marks its stage as serial"
         case .saturated(let name, let count):
-            "processing is the limit: \(count == 1 ? "the subtask" : "the \(count) subtasks") of \(name) "
-                + "\(count == 1 ? "is" : "are") busy, so more workers or a higher --parallelism should help"
+            "processing is the limit: the \(count) subtasks of \(name) are busy, so more workers or a higher "
+                + "--parallelism should help"
+        case .fewSplits(let name, let count):
+            "\(name) has only \(count == 1 ? "1 split" : "\(count) splits") left, and one subtask reads each, so more "
+                + "workers will not help; divide compressed input into more files"
         case .spilling(let bytes):
             "\(Quantity.bytes(bytes)) did not fit in memory and spilled to disk; increase :memory to speed the job up"
         case .rejectedRecords(let count): StreamDiagnosis.Verdict.text(ofRejected: count, by: [])

@@ -129,7 +129,7 @@ extension BatchDiagnosis.Verdict {
             case .uneven, .slowInput: .slow
             case .retrying: .retrying
             case .rejectedRecords: .rejectedRecords
-            case .starting, .spilling, .serial, .saturated, .noProblems: nil
+            case .starting, .spilling, .serial, .saturated, .fewSplits, .noProblems: nil
             }
         return kind.map { HealthWarning($0, self.weight, self.description) }
     }

@@ -170,6 +170,8 @@ package struct StreamDiagnosis: Hashable, Sendable {
         return isStarting || warning.severity != .note ? [.finding(warning)] : []
     }
 
+    private static let overloadedPercent: Int64 = 90
+
     private static func pressure(_ status: StreamStatus) -> [Verdict] {
         var found: [Verdict] = []
         if let milliseconds = status.delivering, milliseconds > self.deliveryMilliseconds {
@@ -179,6 +181,9 @@ package struct StreamDiagnosis: Hashable, Sendable {
             found.append(.slowSink(percent: percent))
         } else if let percent = status.sourcePressure, percent >= self.pressureLimit {
             found.append(self.slowSubtask(status) ?? .slowWindows(percent: percent))
+        } else if let verdict = self.slowSubtask(status, busyPercent: self.overloadedPercent) {
+            // The pressure is a mean over all source subtasks, some of which may have no split.
+            found.append(verdict)
         }
         return found
     }
@@ -201,8 +206,8 @@ package struct StreamDiagnosis: Hashable, Sendable {
     /// Returns a subtask that is slow because of key skew.
     ///
     /// The first operator is skipped because splits are not assigned by key.
-    private static func slowSubtask(_ status: StreamStatus) -> Verdict? {
-        for known in status.operators.dropFirst() {
+    private static func slowSubtask(_ status: StreamStatus, busyPercent: Int64 = 0) -> Verdict? {
+        for known in status.operators.dropFirst() where known.busiestPercent >= busyPercent {
             guard let uneven = known.uneven, let count = known.subtaskCount else { continue }
             return .slowSubtask(operator: known.name, subtask: uneven.subtask, count: count, percent: uneven.percent)
         }

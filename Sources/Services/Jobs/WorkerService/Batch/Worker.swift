@@ -173,14 +173,9 @@ package final class Worker: Sendable {
     private func step(_ member: Member) -> SubtaskStep {
         guard let counters = member.counters, let attempt = member.attempt else { return member.subtask.step() }
         let start = self.clock.nanoseconds
+        counters.beginStep(at: start, isReader: self.work.stages[attempt.subtask.stage.rawValue].readsSplits)
         let outcome = member.subtask.step()
-        let nanoseconds = self.clock.nanoseconds - start
-        if outcome != .waiting {
-            counters.addBusy(
-                nanoseconds: nanoseconds,
-                isReader: self.work.stages[attempt.subtask.stage.rawValue].readsSplits
-            )
-        }
+        counters.endStep(busyFor: outcome == .waiting ? 0 : self.clock.nanoseconds - start)
         return outcome
     }
 

@@ -1,3 +1,4 @@
+internal import Platform
 internal import Synchronization
 
 /// Counters of the work that a job's subtasks have done so far, for progress displays.
@@ -18,6 +19,13 @@ package final class WorkerCounters: Sendable {
     private let receivedByteCount = Atomic<Int64>(0)
     private let mapTime = Atomic<Int64>(0)
     private let reduceTime = Atomic<Int64>(0)
+
+    /// The start of the step in progress, or 0, and whether its subtask reads splits.
+    private let stepStart = Atomic<Int64>(0)
+    private let isReading = Atomic(false)
+
+    /// The time after which a step counts as busy before it has ended, as a sort does that emits all of its rows.
+    private static let longStepNanoseconds: Int64 = 50_000_000
 
     package init() {}
 
@@ -51,7 +59,10 @@ package final class WorkerCounters: Sendable {
 
     /// An approximate snapshot of all counters.
     package var metrics: WorkMetrics {
-        WorkMetrics(
+        let (start, isReading) = (self.stepStart.load(ordering: .relaxed), self.isReading.load(ordering: .relaxed))
+        let elapsed = start == 0 ? 0 : SystemMonotonicClock().nanoseconds - start
+        let pending = elapsed < Self.longStepNanoseconds ? 0 : elapsed
+        return WorkMetrics(
             inputBytes: self.inputBytes,
             inputRecords: self.inputRecords,
             mappedPairs: self.mappedPairs,
@@ -64,8 +75,8 @@ package final class WorkerCounters: Sendable {
             rejectedRecords: self.rejectedRecords,
             receivedRows: self.receivedRowCount.load(ordering: .relaxed),
             receivedBytes: self.receivedByteCount.load(ordering: .relaxed),
-            mapNanoseconds: self.mapTime.load(ordering: .relaxed),
-            reduceNanoseconds: self.reduceTime.load(ordering: .relaxed)
+            mapNanoseconds: self.mapTime.load(ordering: .relaxed) + (isReading ? pending : 0),
+            reduceNanoseconds: self.reduceTime.load(ordering: .relaxed) + (isReading ? 0 : pending)
         )
     }
 
@@ -91,8 +102,14 @@ package final class WorkerCounters: Sendable {
         self.receivedByteCount.wrappingAdd(bytes, ordering: .relaxed)
     }
 
-    func addBusy(nanoseconds: Int64, isReader: Bool) {
-        if isReader {
+    func beginStep(at nanoseconds: Int64, isReader: Bool) {
+        self.isReading.store(isReader, ordering: .relaxed)
+        self.stepStart.store(nanoseconds, ordering: .relaxed)
+    }
+
+    func endStep(busyFor nanoseconds: Int64) {
+        self.stepStart.store(0, ordering: .relaxed)
+        if self.isReading.load(ordering: .relaxed) {
             self.mapTime.wrappingAdd(nanoseconds, ordering: .relaxed)
         } else {
             self.reduceTime.wrappingAdd(nanoseconds, ordering: .relaxed)

@@ -1,3 +1,4 @@
+internal import ConnectorKit
 internal import Engine
 package import Storage
 
@@ -136,7 +137,7 @@ struct RestoredChunks {
                 self.readers.append(part)
                 return (chunk, piece.name)
             } catch {
-                throw .corrupt("\(error)")
+                throw error.whileRestoring
             }
         }
         return nil
@@ -185,7 +186,15 @@ struct AwaitedPieces: LazilyRestoredState {
                 (next.chunk, PieceID(checkpoint: next.piece.checkpoint, index: next.piece.index))
             }
         } catch {
-            throw .corrupt("\(error)")
+            throw error.whileRestoring
         }
+    }
+}
+
+extension CheckpointError {
+    /// The same error for a subtask, in which a failure of a disk or of another node is not an internal error.
+    fileprivate var whileRestoring: EngineError {
+        guard case .disk = self else { return .corrupt("\(self)") }
+        return .connector(ConnectorError(.external, retry: .never, "cannot restore the state: \(self)"))
     }
 }

@@ -140,10 +140,12 @@ package final class QueryJob: GraphJob {
     package func splits(ofStage stage: Int) throws(JobFailure) -> [Split] {
         guard let scan = self.graph.stages[stage].scan else { return [] }
         do {
-            var splits = try scan.orderedSplits()
+            let splits: [(position: Int, split: TableSplit)]
             if self.graph.stages[stage].isSample {
                 let rangeCount = self.graph.stages.first { $0.observedStages.contains(stage) }?.partitionCount ?? 1
-                splits = splits.map(\.split).sampled(forRanges: rangeCount).enumerated().map { ($0, $1) }
+                splits = try scan.sampledSplits(forRanges: rangeCount).enumerated().map { ($0, $1) }
+            } else {
+                splits = try scan.orderedSplits()
             }
             return splits.map { position, split in
                 Split(

@@ -87,7 +87,7 @@ final class QueryTask: StageTask {
         }
     }
 
-    /// The size below which splits share a lane, because each change of the lane ends all batches.
+    /// The input that consecutive small splits give to one lane, because each change of the lane ends all batches.
     private static let laneBytesMinimum: Int64 = 1 << 20
 
     func open(_ split: Split, position: Int) throws(JobFailure) {
@@ -95,7 +95,11 @@ final class QueryTask: StageTask {
             guard let runner = self.runner else { return }
             if self.stage.laneCount > 1, let output = self.output as? EdgeOutput {
                 // The lane depends only on the split, so that a recomputed output has the same rows in each channel.
-                let lane = split.weightBytes < Self.laneBytesMinimum ? 0 : position % self.stage.laneCount
+                let doublings = max(
+                    split.weightBytes.leadingZeroBitCount - Self.laneBytesMinimum.leadingZeroBitCount - 1,
+                    0
+                )
+                let lane = (position >> doublings) % self.stage.laneCount
                 if self.hasUnflushedSplit, lane != output.lane { try runner.flush() }
                 output.lane = lane
             }

@@ -71,7 +71,7 @@ final class RecordTable: Table {
             let framing = isCSV ? Self.lines : self.framing
             var splits = try self.source.enumerateSplits(
                 framing: framing,
-                targetBytes: Self.splitBytes,
+                targetBytes: request.splitBytes ?? Self.splitBytes,
                 noting: self.note
             )
             if isCSV { splits = TableParts.withWholeTables(splits) }

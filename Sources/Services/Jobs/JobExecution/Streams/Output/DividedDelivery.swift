@@ -192,13 +192,15 @@ final class DividedDelivery: Sendable {
         _ = try self.finish(isCancelled: isCancelled)
     }
 
-    /// Looks for added partitions now and then, which the next delivery announces to the workers.
+    /// Counts the partitions now and then, which the next delivery announces to the workers.
     func countPartitions() {
         let now = SystemMonotonicClock().now
         guard let division, now - self.state.withLock({ $0.countedAt }) >= Self.countInterval else { return }
         let count = try? division.partitioning?.count()
         self.state.withLock {
-            ($0.countedAt, $0.newCount) = (now, count ?? 0 > division.partitionCount ? count : $0.newCount)
+            ($0.countedAt, $0.newCount) = (
+                now, count ?? 0 > 0 && count != division.partitionCount ? count : $0.newCount
+            )
         }
     }
 }

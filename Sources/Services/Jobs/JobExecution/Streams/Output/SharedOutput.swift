@@ -1,4 +1,5 @@
 internal import JobsCore
+internal import Platform
 private import Synchronization
 internal import WorkerService
 
@@ -10,11 +11,21 @@ final class SharedOutput: Sendable {
         var plans: [SinkPlan] = []
         var orders: [WrittenOutput.Sink: OutputOrder] = [:]
         var watches: [WrittenOutput.Sink: DisorderWatch] = [:]
+        var hindrance: (text: String, time: Duration)?
     }
 
     private let state = Mutex(State())
 
     var plans: [SinkPlan] { self.state.withLock { $0.plans } }
+
+    /// How long a hindrance lasts unless its worker reports it again.
+    private static let hindranceLifetime = Duration.seconds(2)
+
+    /// The error that is blocking a worker's writes, if any.
+    var hindrance: String? {
+        guard let (text, time) = self.state.withLock({ $0.hindrance }) else { return nil }
+        return SystemMonotonicClock().now - time < Self.hindranceLifetime ? text : nil
+    }
 
     /// Adds a sink, with the order of its outbox or the watch of its direct writes.
     func add(_ plan: SinkPlan, order: OutputOrder? = nil, watch: DisorderWatch? = nil) {
@@ -25,6 +36,9 @@ final class SharedOutput: Sendable {
     }
 
     func note(_ sink: WrittenOutput.Sink, _ span: OutputSpan) {
+        if !span.hindrance.isEmpty {
+            return self.state.withLock { $0.hindrance = (span.hindrance, SystemMonotonicClock().now) }
+        }
         let (order, watch) = self.state.withLock { ($0.orders[sink], $0.watches[sink]) }
         order?.add(CheckpointPostponement.Output(newest: span.newest, byteCount: span.byteCount))
         watch?.update { $0.add(span) }

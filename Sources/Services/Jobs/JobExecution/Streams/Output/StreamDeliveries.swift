@@ -87,6 +87,24 @@ struct StreamDeliveries {
                 + "--state DIR"
             throw ConnectorError(.user, retry: .never, message)
         }
+        let delivery = try self.addDelivery(to: base, name, watch, store: store, directory: directory)
+        let outbox = "\(directory)/outbox-\(name.rawValue)"
+        return OutboxSink(
+            base,
+            disk: self.disk,
+            directory: outbox,
+            order: delivery.order,
+            division: delivery.divided?.division
+        )
+    }
+
+    private mutating func addDelivery(
+        to base: any ExactlyOnceSink,
+        _ name: WrittenOutput.Sink,
+        _ watch: DisorderWatch?,
+        store: any CheckpointStore,
+        directory: String
+    ) throws(ConnectorError) -> OutboxDelivery {
         let lineage: String
         do {
             lineage = try store.lineage {
@@ -114,7 +132,21 @@ struct StreamDeliveries {
                 job.state.withLock { $0.isStopping }
             }
         )
-        return OutboxSink(base, disk: self.disk, directory: outbox, order: order, division: divided?.division)
+        return self.deliveries[self.deliveries.count - 1]
+    }
+
+    /// Adds deliveries for the pending output of the sinks that were exactly-once when the checkpoint was taken.
+    private mutating func addFormerDeliveries(of manifest: CheckpointManifest?) throws(ConnectorError) {
+        guard let store = self.job.options.store, let directory = self.job.options.stateDirectory else { return }
+        for (name, sink, _) in self.directSinks {
+            guard let base = sink as? any ExactlyOnceSink else { continue }
+            let files = Set((try? LocalDisk().list("\(directory)/outbox-\(name.rawValue)")) ?? [])
+            let hasShares = self.job.options.locator?.placement?.shares.isEmpty == false
+            let isPending = manifest?.deliveries.contains {
+                $0.sink == name.rawValue && (files.contains($0.token) || hasShares && DividedFileName($0.token) != nil)
+            }
+            if isPending == true { _ = try self.addDelivery(to: base, name, nil, store: store, directory: directory) }
+        }
     }
 
     private mutating func direct(
@@ -145,7 +177,8 @@ struct StreamDeliveries {
     ///
     /// - Returns: The number of the newest checkpoint that has ever been delivered.
     mutating func open(from manifest: CheckpointManifest?, lastNumber: Int64) throws(ConnectorError) -> Int64 {
-        let number = manifest?.number ?? 0
+        let (number, lastingCount) = (manifest?.number ?? 0, self.deliveries.count)
+        try self.addFormerDeliveries(of: manifest)
         var newest = try self.newestPart(after: manifest)
         // Fencing stops the run that owns a sink, so a run with stale state is refused before it fences any sink.
         for delivery in self.deliveries where !self.job.options.allowsDuplicates && !self.isFirstRun {
@@ -170,6 +203,7 @@ struct StreamDeliveries {
                 try self.redeliver([], checkpoint: recorded, recorded: recorded, by: delivery)
             }
         }
+        while self.deliveries.count > lastingCount { self.deliveries.removeLast().close() }
         if self.job.members != nil { try self.planWorkers(lastNumber: lastNumber) }
         return newest
     }
@@ -289,7 +323,9 @@ struct StreamDeliveries {
 
     /// The reason why output cannot be stored or a delivery is being retried, if any.
     var hindrance: String? {
-        if let full = self.disk.hindrance { return "output is waiting for disk space: \(full)" }
+        if let full = self.disk.hindrance ?? self.shared.hindrance {
+            return "output is waiting for disk space: \(full)"
+        }
         let delivery = self.deliveries.first { self.inProgress[$0.sink] != nil && $0.isBusy && $0.failure != nil }
         return delivery.flatMap { delivery in
             delivery.failure.map { "retrying delivery to \(delivery.sink.rawValue): \($0.message)" }

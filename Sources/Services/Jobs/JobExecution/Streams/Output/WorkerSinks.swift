@@ -15,11 +15,15 @@ package final class WorkerSinks: WorkerOutput {
         var watch: DisorderWatch?
         var division: OutboxDivision?
         var writer: OutboxPartWriter?
+        var disk: RetryingDisk?
     }
 
     private let open: Open
     private let scratchDirectory: String
     private let joined = Mutex<[WrittenOutput.Sink: Joined]>([:])
+
+    /// Whether the stream has been asked to stop, or nil if its output is no longer needed.
+    private let isStopping = Mutex<Bool?>(false)
 
     /// The reason why each sink could not be joined.
     private let problems = Mutex<[WrittenOutput.Sink: ConnectorError]>([:])
@@ -83,8 +87,8 @@ package final class WorkerSinks: WorkerOutput {
         )
         if files.index < min(outbox.writerCount, outbox.partitionCount) { writer.startOpening() }
         let order = OutputOrder(outbox, in: self.scratchDirectory, warn: context.warn)
-        self.joined.withLock { $0[plan.sink] = Joined(order: order, division: division, writer: writer) }
-        let disk = RetryingDisk(LocalDisk()) { false }
+        let disk = RetryingDisk(LocalDisk()) { [weak self] in self?.isStopping.withLock { $0 } }
+        self.joined.withLock { $0[plan.sink] = Joined(order: order, division: division, writer: writer, disk: disk) }
         return OutboxSink(base, disk: disk, directory: files.outbox(of: plan.sink), order: order, division: division)
     }
 
@@ -102,6 +106,11 @@ package final class WorkerSinks: WorkerOutput {
     package func takeSpans() -> [(sink: WrittenOutput.Sink, span: OutputSpan)] {
         self.joined.withLock { $0 }.compactMap { sink, joined in
             var span: OutputSpan?
+            if let hindrance = joined.disk?.hindrance {
+                span = OutputSpan()
+                span?.hindrance = "worker \(joined.division?.files.index ?? 0): \(hindrance)"
+                return span.map { (sink, $0) }
+            }
             joined.watch?.update { span = $0.takeSpan() }
             if let output = joined.order?.takeOutput(), output.byteCount > 0 {
                 span = OutputSpan()
@@ -112,7 +121,12 @@ package final class WorkerSinks: WorkerOutput {
         }
     }
 
+    package func noteStop(isCancelled: Bool) {
+        self.isStopping.withLock { $0 = isCancelled ? nil : $0.map { _ in true } }
+    }
+
     package func close() {
+        self.noteStop(isCancelled: true)
         for joined in self.joined.withLock({ exchange(&$0, with: [:]) }).values { joined.writer?.close() }
     }
 }

@@ -108,6 +108,10 @@ final class StreamMember: Sendable {
             guard self.state.withLock({ $0.subtasks }).contains(subtask) else {
                 throw StreamWorkerCommandError.unknownSubtask
             }
+            switch message {
+            case .stop, .checkpoint(_, isLast: true): self.prepared.output?.noteStop(isCancelled: false)
+            default: break
+            }
             self.worker?.post(message, to: subtask)
         case .settle(let checkpoint, let isStored):
             let end: @Sendable () -> Void = { self.worker?.settle(checkpoint, isStored: isStored) }
@@ -127,7 +131,9 @@ final class StreamMember: Sendable {
         case .stateTaken(let byteCount): self.states.take(byteCount: byteCount)
         case .reply(let number, let reply): self.requests.take(reply, to: number)
         case .wake(let writer): self.relay.wake(writer)
-        case .cancel: self.worker?.cancelAll()
+        case .cancel:
+            self.prepared.output?.noteStop(isCancelled: true)
+            self.worker?.cancelAll()
         }
     }
 

@@ -19,6 +19,9 @@ package protocol WorkerOutput: Sendable {
     /// Returns what has been written since the last call, for the sinks whose order the manager watches.
     func takeSpans() -> [(sink: WrittenOutput.Sink, span: OutputSpan)]
 
+    /// Limits the time for which writes wait for disk space, or ends their wait if the stream is cancelled.
+    func noteStop(isCancelled: Bool)
+
     /// Abandons the deliveries in progress.
     func close()
 }
@@ -69,9 +72,14 @@ final class MemberShare: Sendable {
 
     /// Releases the snapshots of a checkpoint, and calls `end` once they are no longer being read.
     func settle(_ checkpoint: Int64, isStored: Bool, then end: @escaping @Sendable () -> Void) {
+        // A stored checkpoint has been written, and its subtasks must learn of it before the next barrier.
+        guard !isStored else {
+            self.frozen.withLock { $0[checkpoint] = nil }
+            return end()
+        }
         self.thread.post {
             self.frozen.withLock { $0[checkpoint] = nil }
-            if !isStored { self.files.abandon(checkpoint) }
+            self.files.abandon(checkpoint)
             end()
         }
     }

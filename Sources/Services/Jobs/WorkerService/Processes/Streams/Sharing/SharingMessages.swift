@@ -56,6 +56,9 @@ package struct OutputSpan: Hashable, Sendable {
     package var newest = Int64.min
     package var disorder: Int64 = 0
 
+    /// The error that is blocking the worker's writes, or nothing.
+    package var hindrance = ""
+
     package init() {}
 }
 
@@ -158,11 +161,12 @@ extension SharingPlan {
 extension OutputSpan {
     func write(to writer: inout MessageWriter) {
         for number in [Int64(self.byteCount), self.oldest, self.newest, self.disorder] { writer.write(number) }
+        writer.write(self.hindrance)
     }
 
     init(from reader: inout MessageReader) throws(MessageError) {
         (self.byteCount, self.oldest) = (try reader.readCount(limit: 1 << 50), try reader.read())
-        (self.newest, self.disorder) = (try reader.read(), try reader.read())
+        (self.newest, self.disorder, self.hindrance) = (try reader.read(), try reader.read(), try reader.readText())
     }
 }
 
