@@ -155,7 +155,8 @@ class NodeMemory(WithCluster):
         shared, fixed = self.keyed("shared"), self.keyed("fixed", ':memory "512MiB"')
         self.until(lambda: all(self.holders().get(job, {}).get("usedBytes", 0) > 80 * MIB for job in (shared, fixed)), "the state is built")
 
-        for name in "one", "two", "three":
+        # With three newer jobs, the share can be as large as the first job's state.
+        for name in "one", "two", "three", "four":
             self.keyed(name)
         self.until(lambda: self.holders()[shared]["usedBytes"] < 70 * MIB, "the first job has spilled")
         self.input.append("a", range(0, 80_000, 1000))

@@ -3,12 +3,12 @@ import QueryPlan
 import Testing
 
 @Suite struct JoinBalanceTests {
-    private static let (partitionCount, laneCount, subtaskCount) = (16, 8, 4)
+    private static let (partitionCount, shardCount, subtaskCount) = (16, 8, 4)
 
     /// Returns the rows of each channel, with a few oversized partitions.
     private static func rows(_ random: inout SplitMix64) -> [Int] {
         let hot = (0..<random.next(in: 0..<3)).map { _ in random.next(in: 0..<Self.partitionCount) }
-        return (0..<Self.partitionCount * Self.laneCount).map {
+        return (0..<Self.partitionCount * Self.shardCount).map {
             random.next(in: 0..<(hot.contains($0 % Self.partitionCount) ? 90_000 : 300))
         }
     }
@@ -34,7 +34,7 @@ import Testing
                 share.build.filter { ($0 - left) % Self.partitionCount == 0 }.map { [left, $0] }
             }
         }
-        #expect(Set(pairs).count == pairs.count && pairs.count == probe.count * Self.laneCount)
+        #expect(Set(pairs).count == pairs.count && pairs.count == probe.count * Self.shardCount)
     }
 
     @Test(arguments: 0..<UInt64(20)) func `a side whose unmatched rows are output is never repeated`(seed: UInt64) {
@@ -50,7 +50,7 @@ import Testing
     }
 
     @Test func `the rows of one hot key are spread over all subtasks`() {
-        let probe = (0..<Self.partitionCount * Self.laneCount).map { $0 % Self.partitionCount == 3 ? 100_000 : 100 }
+        let probe = (0..<Self.partitionCount * Self.shardCount).map { $0 % Self.partitionCount == 3 ? 100_000 : 100 }
 
         let shares = Self.balance(.inner, probe, probe.map { _ in 10 }).shares
 

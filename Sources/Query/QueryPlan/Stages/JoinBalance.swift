@@ -1,7 +1,7 @@
 /// The assignment of the partitions of a join to its subtasks, by their sizes.
 ///
-/// A channel is the number of a partition plus its lane times the number of partitions. An oversized partition is split
-/// by the lanes of one side, and each part gets all rows of the other side.
+/// A channel is the number of a partition plus its shard times the number of partitions. An oversized partition is split
+/// by the shards of one side, and each part gets all rows of the other side.
 package struct JoinBalance: Hashable, Sendable {
     /// The channels that one subtask reads from each side.
     package struct Share: Hashable, Sendable {
@@ -79,18 +79,18 @@ package struct JoinBalance: Hashable, Sendable {
         // A part that is smaller than the side that it repeats would add more work than it moves.
         let count = min((piece.rowCount + limit - 1) / limit, rows / max(repeated, 1))
         guard count > 1 else { return [piece] }
-        let lanes = (splitsProbe ? piece.share.probe : piece.share.build).map { channel in
-            var lane = Piece(rowCount: splitsProbe ? probe[channel] : build[channel])
-            if splitsProbe { lane.share.probe = [channel] } else { lane.share.build = [channel] }
-            return lane
+        let shards = (splitsProbe ? piece.share.probe : piece.share.build).map { channel in
+            var shard = Piece(rowCount: splitsProbe ? probe[channel] : build[channel])
+            if splitsProbe { shard.share.probe = [channel] } else { shard.share.build = [channel] }
+            return shard
         }
-        return Self.pack(lanes, into: min(count, lanes.count)).filter { !($0.share.probe + $0.share.build).isEmpty }.map
-        { part in
-            var part = part
-            if splitsProbe { part.share.build = piece.share.build } else { part.share.probe = piece.share.probe }
-            part.rowCount += repeated
-            return part
-        }
+        return Self.pack(shards, into: min(count, shards.count)).filter { !($0.share.probe + $0.share.build).isEmpty }
+            .map { part in
+                var part = part
+                if splitsProbe { part.share.build = piece.share.build } else { part.share.probe = piece.share.probe }
+                part.rowCount += repeated
+                return part
+            }
     }
 }
 

@@ -88,7 +88,7 @@ extension QueryStage {
 
     fileprivate var outputText: String {
         switch self.output {
-        case .hash(_, let count): "hash into \(count) partitions" + (self.laneCount > 1 ? ", balanced by size" : "")
+        case .hash(_, let count): "hash into \(count) partitions" + (self.shardCount > 1 ? ", balanced by size" : "")
         case .ranges(let step): "divide into \(step.partitionCount) ranges"
         case .sample: "sample the keys"
         case .peerCount: "count the distinct keys"

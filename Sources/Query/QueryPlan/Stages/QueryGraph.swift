@@ -37,8 +37,8 @@ package struct Edge: Hashable, Sendable {
     /// In a consuming stage with `n` subtasks, subtask `i` reads each partition `p` for which `p % n == i`.
     package var partitionCount: Int
 
-    /// The number of lanes into which each partition is divided by its producers, so that several subtasks can share it.
-    package var laneCount = 1
+    /// The number of shards into which each partition is divided by its producers, so that several subtasks can share it.
+    package var shardCount = 1
 
     package init(stages: [Int], types: [SQLType], partitionCount: Int) {
         self.stages = stages
@@ -120,8 +120,8 @@ package struct QueryStage: Sendable {
     package var types: [SQLType]
     package var parallelism: Int
 
-    /// The ``Edge/laneCount`` of the output.
-    package var laneCount = 1
+    /// The ``Edge/shardCount`` of the output.
+    package var shardCount = 1
 
     /// The earlier stages that send no rows to this one, but whose summaries determine how it runs.
     package var observedStages: [Int] = []
@@ -159,7 +159,9 @@ extension QueryStage {
     package var isSample: Bool { if case .sample = self.output { true } else { false } }
 
     /// Whether the manager assigns the stage's partitions to its subtasks by their sizes.
-    package var isBalanced: Bool { if case .join(let probe, _, _) = self.source { probe.laneCount > 1 } else { false } }
+    package var isBalanced: Bool {
+        if case .join(let probe, _, _) = self.source { probe.shardCount > 1 } else { false }
+    }
 
     /// Returns the partitions of its inputs from which a subtask may receive rows.
     package func partitions(ofSubtask subtask: Int) -> StrideTo<Int> {

@@ -47,7 +47,7 @@ extension StagePlanner {
         let added = self.project(&build, keeping: kept, adding: join.keys.map(\.build) + limits.map(\.value))
         let buildKeys = Array(added.prefix(join.keys.count))
         let count = self.partitionCount(for: join, build: build)
-        let buildEdge = self.addingLanes(to: self.close(build, keys: buildKeys, partitionCount: count ?? 1))
+        let buildEdge = self.addingShards(to: self.close(build, keys: buildKeys, partitionCount: count ?? 1))
         let bounding = zip(limits, added.suffix(limits.count)).map {
             KeyHint(column: $0.column, edge: buildEdge, key: $1, buildRows: 1, comparison: $0.comparison)
         }
@@ -80,7 +80,7 @@ extension StagePlanner {
             probe.append(.probe(build: buildEdge, step), label, layout: layout, rows: rows)
             return probe
         }
-        let probeEdge = self.addingLanes(to: self.close(probe, keys: probeKeys, partitionCount: count))
+        let probeEdge = self.addingShards(to: self.close(probe, keys: probeKeys, partitionCount: count))
         let source = QueryStage.Source.join(probe: probeEdge, build: buildEdge, step)
         return Fragment(source, label, layout: layout, parallelism: self.parallelism(of: probeEdge), rows: rows)
     }

@@ -108,16 +108,16 @@ final class StagePlanner {
         )
     }
 
-    /// Divides the partitions of an edge into lanes, so that the join that reads it can be balanced.
-    func addingLanes(to edge: Edge) -> Edge {
+    /// Divides the partitions of an edge into shards, so that the join that reads it can be balanced.
+    func addingShards(to edge: Edge) -> Edge {
         guard self.options.adapts, self.parallelism(of: edge) > 1, edge.partitionCount > 1 else { return edge }
         var edge = edge
-        edge.laneCount = min(self.options.parallelism, Self.laneLimit)
-        for stage in edge.stages { self.stages[stage].laneCount = edge.laneCount }
+        edge.shardCount = min(self.options.parallelism, Self.shardLimit)
+        for stage in edge.stages { self.stages[stage].shardCount = edge.shardCount }
         return edge
     }
 
-    private static let laneLimit = 32
+    private static let shardLimit = 32
 
     /// Closes a fragment and partitions its output for parallel reading, preserving row order if it has a single
     /// subtask.

@@ -180,12 +180,12 @@ package final class QueryJob: GraphJob {
         }
     }
 
-    /// Returns the exchange channels that each subtask reads, which are the lanes of its partitions.
+    /// Returns the exchange channels that each subtask reads, which are the shards of its partitions.
     package func channels(ofStage index: Int, directive: [UInt8]) -> ChannelMap {
         let (stage, balance) = (self.graph.stages[index], (try? StageDirective(directive))?.balance)
         return { subtask, producer in
             if let edge = stage.wholeInputs.first(where: { $0.stages.contains(producer) }) {
-                return Array(0..<edge.partitionCount * edge.laneCount)
+                return Array(0..<edge.partitionCount * edge.shardCount)
             }
             guard let edge = stage.partitionedInputs.first(where: { $0.stages.contains(producer) }) else { return [] }
             if stage.isBalanced, !stage.isSample {
@@ -194,7 +194,7 @@ package final class QueryJob: GraphJob {
                 return edge == stage.partitionedInputs.first ? share.probe : share.build
             }
             return stage.partitions(ofSubtask: subtask).flatMap { partition in
-                (0..<edge.laneCount).map { partition + $0 * edge.partitionCount }
+                (0..<edge.shardCount).map { partition + $0 * edge.partitionCount }
             }
         }
     }

@@ -87,21 +87,21 @@ final class QueryTask: StageTask {
         }
     }
 
-    /// The input that consecutive small splits give to one lane, because each change of the lane ends all batches.
-    private static let laneBytesMinimum: Int64 = 1 << 20
+    /// The input that consecutive small splits give to one shard, because each change of the shard ends all batches.
+    private static let shardBytesMinimum: Int64 = 1 << 20
 
     func open(_ split: Split, position: Int) throws(JobFailure) {
         try self.work { () throws(QueryError) in
             guard let runner = self.runner else { return }
-            if self.stage.laneCount > 1, let output = self.output as? EdgeOutput {
-                // The lane depends only on the split, so that a recomputed output has the same rows in each channel.
+            if self.stage.shardCount > 1, let output = self.output as? EdgeOutput {
+                // The shard depends only on the split, so that a recomputed output has the same rows in each channel.
                 let doublings = max(
-                    split.weightBytes.leadingZeroBitCount - Self.laneBytesMinimum.leadingZeroBitCount - 1,
+                    split.weightBytes.leadingZeroBitCount - Self.shardBytesMinimum.leadingZeroBitCount - 1,
                     0
                 )
-                let lane = (position >> doublings) % self.stage.laneCount
-                if self.hasUnflushedSplit, lane != output.lane { try runner.flush() }
-                output.lane = lane
+                let shard = (position >> doublings) % self.stage.shardCount
+                if self.hasUnflushedSplit, shard != output.shard { try runner.flush() }
+                output.shard = shard
             }
             if let output = self.output as? EdgeOutput, self.ordersSplits, !runner.defersRows {
                 if self.hasUnflushedSplit { try runner.flush() }

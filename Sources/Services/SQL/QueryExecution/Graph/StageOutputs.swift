@@ -61,8 +61,8 @@ final class EdgeOutput: StageOutput {
     /// It may change only immediately after a flush.
     var order: Int
 
-    /// The lane of the current rows, which may also change only immediately after a flush.
-    var lane: Int
+    /// The shard of the current rows, which may also change only immediately after a flush.
+    var shard: Int
     private let partitionCount: Int
 
     /// The rows in each channel since the last summary, or nil if no later stage depends on them.
@@ -95,8 +95,8 @@ final class EdgeOutput: StageOutput {
         )
         self.spreadCount = keys == nil ? stage.partitionCount : nil
         self.order = subtask
-        (self.lane, self.partitionCount) = (subtask % stage.laneCount, stage.partitionCount)
-        self.rowCounts = stage.laneCount > 1 ? [:] : nil
+        (self.shard, self.partitionCount) = (subtask % stage.shardCount, stage.partitionCount)
+        self.rowCounts = stage.shardCount > 1 ? [:] : nil
         self.batchCount = subtask
         self.counters = counters
         self.store = store
@@ -105,7 +105,7 @@ final class EdgeOutput: StageOutput {
     /// Sends each batch to another process as soon as it is complete, instead of buffering it.
     func send(with sender: EdgeSender) {
         self.writer.destination = { [unowned self] batch, partition throws(QueryError) in
-            let channel = partition + self.lane * self.partitionCount
+            let channel = partition + self.shard * self.partitionCount
             self.rowCounts?[channel, default: 0] += batch.count
             try sender.send(batch, partition: partition, channel: channel, order: self.order)
         }

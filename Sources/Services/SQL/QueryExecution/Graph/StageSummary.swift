@@ -59,7 +59,7 @@ struct StageDirective {
         previous: StageDirective?
     ) throws(QueryError) {
         func rowCounts(of edge: Edge) -> [Int] {
-            var counts = Array(repeating: 0, count: edge.partitionCount * edge.laneCount)
+            var counts = Array(repeating: 0, count: edge.partitionCount * edge.shardCount)
             for summary in edge.stages.flatMap({ summaries[$0] ?? [] }) {
                 for (channel, count) in summary.rowCounts where channel < counts.count { counts[channel] += count }
             }
