@@ -277,6 +277,16 @@ class Failpoints(harness.WithDirectory):
 
         self.copy(self.topic(), 6_000, [(3, "transaction-begun"), (1, "", edit)])
 
+    def test_a_stream_does_not_resume_without_the_sink_of_its_pending_output(self):
+        def rename_and_restore(program):
+            text = program.read_text()
+            program.write_text(text.replace("TABLE o ", "TABLE other ").replace("INTO o ", "INTO other "))
+            refused = subprocess.run([WEIR, "run", program, "--state", program.with_suffix(""), "--resume"], capture_output=True, text=True)
+            self.assertIn("which has been removed or changed; run the earlier program", refused.stderr)
+            program.write_text(text)
+
+        self.copy(self.topic(), 6_000, [(3, "transaction-begun"), (1, "", rename_and_restore)])
+
     def test_an_iceberg_table_gets_the_files_of_all_workers_in_one_snapshot(self):
         with iceberg_catalog.Catalog(self.directory / "warehouse") as catalog:
             self.copy(f"connector = 'iceberg', catalog = '{catalog.url}', table_name = 'a.whole'", 300_000, [(3, "")])

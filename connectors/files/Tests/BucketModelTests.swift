@@ -148,7 +148,7 @@ private final class StreamModel {
                 var spool = FolderSpool()
                 unsafe [own.rowCount].withUnsafeBytes { unsafe spool.append($0, to: "") }
                 own.rowCount += 1
-                own.tokens.append(sink.token(for: try sink.upload(spool, of: subtask), checkpoint: own.number))
+                own.tokens.append(try sink.token(for: sink.upload(spool, of: subtask), checkpoint: own.number))
             }
             guard self.newestRun == name else { throw Stopped() }
             self.stored = own

@@ -137,16 +137,42 @@ struct StreamDeliveries {
 
     /// Adds deliveries for the pending output of the sinks that were exactly-once when the checkpoint was taken.
     private mutating func addFormerDeliveries(of manifest: CheckpointManifest?) throws(ConnectorError) {
-        guard let store = self.job.options.store, let directory = self.job.options.stateDirectory else { return }
-        for (name, sink, _) in self.directSinks {
-            guard let base = sink as? any ExactlyOnceSink else { continue }
-            let files = Set((try? LocalDisk().list("\(directory)/outbox-\(name.rawValue)")) ?? [])
-            let hasShares = self.job.options.locator?.placement?.shares.isEmpty == false
-            let isPending = manifest?.deliveries.contains {
-                $0.sink == name.rawValue && (files.contains($0.token) || hasShares && DividedFileName($0.token) != nil)
-            }
-            if isPending == true { _ = try self.addDelivery(to: base, name, nil, store: store, directory: directory) }
+        guard let manifest, let store = self.job.options.store, let directory = self.job.options.stateDirectory else {
+            return
         }
+        for (name, sink, _) in self.directSinks {
+            guard let base = sink as? any ExactlyOnceSink, self.hasOutbox(of: name.rawValue, in: manifest) else {
+                continue
+            }
+            _ = try self.addDelivery(to: base, name, nil, store: store, directory: directory)
+        }
+        for name in Set(manifest.deliveries.map(\.sink)).subtracting(self.deliveries.map(\.sink.rawValue)).sorted() {
+            guard (try? store.deliveredCheckpoint(of: name)) ?? 0 < manifest.number else { continue }
+            try self.reportUnclaimedOutput(of: name, in: manifest)
+        }
+    }
+
+    private func hasOutbox(of sink: String, in manifest: CheckpointManifest) -> Bool {
+        let files = Set((try? LocalDisk().list("\(self.job.options.stateDirectory ?? "")/outbox-\(sink)")) ?? [])
+        let hasShares = self.job.options.locator?.placement?.shares.isEmpty == false
+        return manifest.deliveries.contains {
+            $0.sink == sink && (files.contains($0.token) || hasShares && DividedFileName($0.token) != nil)
+        }
+    }
+
+    /// Refuses to lose the pending output of a sink that has been removed, renamed or given another connector.
+    ///
+    /// Only a warning is possible if the output may have been delivered, as by another node or to a directory.
+    private func reportUnclaimedOutput(of sink: String, in manifest: CheckpointManifest) throws(ConnectorError) {
+        let hasOutbox = self.hasOutbox(of: sink, in: manifest)
+        guard hasOutbox || !manifest.isSavepoint && !self.directSinks.contains(where: { $0.name.rawValue == sink })
+        else { return }
+        let subject = "checkpoint \(manifest.number) has output for the sink \(sink), which has been removed or changed"
+        guard hasOutbox, self.job.options.locator == nil, !self.job.options.allowsDrop else {
+            return self.job.options.warn("\(subject); that output is lost unless the earlier run has delivered it")
+        }
+        let advice = "run the earlier program once to deliver it, or pass --allow-drop to discard it"
+        throw ConnectorError(.user, retry: .never, "cannot resume: \(subject); \(advice)")
     }
 
     private mutating func direct(
