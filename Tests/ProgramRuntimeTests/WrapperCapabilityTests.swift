@@ -33,7 +33,7 @@ struct WrapperCapabilityTests {
     ]
     private static let ofSink: Set<String> = [
         "constraints", "writesFiles", "probe", "checkpointInterval", "validate", "existingEntriesWarning",
-        "publishedOutput",
+        "publishedOutput", "sharing", "partitioning", "staging",
     ]
 
     static let rows = [
@@ -180,6 +180,9 @@ private struct CompleteSink: FileSink, RowSink, ExactlyOnceSink, ConstrainedSink
         all.validate = { _, _ in }
         all.existingEntriesWarning = { nil }
         all.publishedOutput = { _ in .empty }
+        all.sharing = WriterSharing()
+        all.partitioning = OutputPartitioning(count: { 1 }, assign: { _, _, _, _ in })
+        all.staging = DeliveryStaging(ticket: { "" }, reaches: { _ in true })
         (all.variants.files, all.variants.transcoding) = (self, self.transcoding)
         all.variants.encoded = { _ in self }
         return all

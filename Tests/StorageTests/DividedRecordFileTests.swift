@@ -31,8 +31,12 @@ import Testing
             on: scratch
         )
         var reader = RecordFileReader(paths: ["t/part"], on: scratch)
-        try reader.read(into: block)
-        return (0..<block.count).map { block.storedTime($0) }
+        var times: [Int64] = []
+        repeat {
+            try reader.read(into: block)
+            times += (0..<block.count).map { block.storedTime($0) }
+        } while block.count > 0
+        return times
     }
 
     @Test(arguments: 0..<3) func `a writer gets exactly its own records, in their order`(writer: Int) throws {
