@@ -7,8 +7,7 @@ internal import WorkerService
 
 /// The manager's side of an exactly-once sink whose checkpoints are delivered by several writers.
 ///
-/// The manager is writer 0 and commits last, so its marker shows that all writers have delivered a checkpoint. The
-/// markers of the others matter only for the one checkpoint that it has not reached.
+/// The markers of the other writers matter only for the one checkpoint that the manager's has not reached.
 ///
 /// Source: docs/decisions/0178-workers-write-their-own-state-and-output.md
 ///
@@ -16,7 +15,7 @@ internal import WorkerService
 final class DividedDelivery: Sendable {
     private struct State {
         /// The calls whose answers are outstanding.
-        var calls: [MemberCalls.Pending] = []
+        var round: WriterRound?
 
         /// The number of partitions that the workers have not been told yet, and the time of the last query.
         var newCount: Int?
@@ -37,9 +36,6 @@ final class DividedDelivery: Sendable {
 
     /// The size below which the manager stages all records itself, so that a small commit adds few files.
     private static let stagingMinimumBytes: Int64 = 8 << 20
-
-    /// The number of writers of an earlier run that this process runs at the same time.
-    private static let substituteLimit = 8
     private static let countInterval = Duration.seconds(10)
 
     /// Creates the delivery, or returns nil if the sink has only one writer.
@@ -108,48 +104,44 @@ final class DividedDelivery: Sendable {
     func start(_ orders: [Int: DeliveryOrder], ticket: String?, isCancelled: () -> Bool) throws(ConnectorError) {
         // The writers of a failed attempt may still be busy.
         _ = try? self.finish(isCancelled: isCancelled)
-        let orders = orders.sorted { $0.key < $1.key }
         guard let members = self.liveMembers else {
-            _ = try self.substitute(orders.map(\.key), isCancelled: isCancelled) { index, writer, answer in
-                writer.start(orders[index].value, answer)
+            _ = try self.substitute(orders.keys, isCancelled: isCancelled) { index, writer, answer in
+                if let order = orders[index] { writer.start(order, answer) }
             }
             return
         }
-        let calls = orders.map { place, order in
-            var order = order
+        let round = WriterRound(SharedCommit(writers: orders.keys, hasWorkers: true)) { [sink] place in
+            var order = orders[place] ?? DeliveryOrder(sink: sink, checkpoint: 0)
             order.ticket = ticket
-            return members.start(.deliver(order), at: place)
+            return (members.start(.deliver(order), at: place), nil)
         }
-        self.state.withLock { ($0.calls, $0.newCount) = (calls, nil) }
+        self.state.withLock { ($0.round, $0.newCount) = (round, nil) }
     }
 
     /// Waits for all writers that have been started, and returns their receipts.
     func finish(isCancelled: () -> Bool) throws(ConnectorError) -> [String] {
-        let calls = self.state.withLock { exchange(&$0.calls, with: []) }
-        let answers = calls.map { call in
-            Result { () throws(ConnectorError) in try call.wait(isCancelled: isCancelled) }
-        }
-        // An error that a retry cannot correct is the one to report.
-        for case .failure(let error) in answers where error.retry == .never { throw error }
-        return try answers.map { answer throws(ConnectorError) in
-            guard case .delivered(let receipt, let disorder) = try answer.get() else { return "" }
+        try self.receipts(of: self.state.withLock { $0.round.take() }, isCancelled: isCancelled)
+    }
+
+    private func receipts(of round: WriterRound?, isCancelled: () -> Bool) throws(ConnectorError) -> [String] {
+        (try round?.finish(isCancelled: isCancelled) ?? []).map { answer in
+            guard case .delivered(let receipt, let disorder) = answer else { return "" }
             self.order?.disorder?.update { $0.note(disorder) }
             return receipt
         }
     }
 
     private func substitute(
-        _ writers: [Int],
+        _ writers: some Sequence<Int>,
         isCancelled: () -> Bool,
-        _ begin: (_ index: Int, OutboxPartWriter, @escaping @Sendable (MemberAnswer) -> Void) -> Void
+        _ begin:
+            @escaping @Sendable (_ index: Int, OutboxPartWriter, @escaping @Sendable (MemberAnswer) -> Void) -> Void
     ) throws(ConnectorError) -> [String] {
-        var receipts: [String] = []
-        for first in stride(from: 0, to: writers.count, by: Self.substituteLimit) {
-            var running: [OutboxPartWriter] = []
-            defer { for writer in running { writer.close() } }
-            for index in writers.indices.dropFirst(first).prefix(Self.substituteLimit) {
+        let round = WriterRound(SharedCommit(writers: writers, hasWorkers: false)) { index in
+            let answer = MemberCalls.Pending()
+            do throws(ConnectorError) {
                 let writer = try OutboxPartWriter(
-                    writers[index],
+                    index,
                     of: self.base,
                     named: self.sink,
                     self.plan,
@@ -157,14 +149,14 @@ final class DividedDelivery: Sendable {
                     scratchDirectory: LocalScratchSpace.standardDirectory,
                     warn: self.warn
                 )
-                let call = MemberCalls.Pending()
-                running.append(writer)
-                self.state.withLock { $0.calls.append(call) }
-                begin(index, writer, call.give)
+                begin(index, writer, answer.give)
+                return (answer, writer)
+            } catch {
+                answer.give(MemberAnswer(error))
+                return (answer, nil)
             }
-            receipts += try self.finish(isCancelled: isCancelled)
         }
-        return receipts
+        return try self.receipts(of: round, isCancelled: isCancelled)
     }
 
     // MARK: Markers and partitions
@@ -174,7 +166,7 @@ final class DividedDelivery: Sendable {
         guard self.base.capabilities.partitioning != nil else { return nil }
         let count = max(self.plan.writerCount, tokens.compactMap { DividedFileName($0)?.writerCount }.max() ?? 1)
         let isCancelled = ConnectorCaller.current?.isCancelled ?? { false }
-        return try self.substitute(Array(1..<count), isCancelled: isCancelled) { _, writer, answer in
+        return try self.substitute(1..<count, isCancelled: isCancelled) { _, writer, answer in
             writer.peek(answer)
         }
         .compactMap { Int64($0) }.max()

@@ -222,11 +222,18 @@ struct StreamDeliveries {
                 try Self.check(delivery.partialCheckpoint ?? marker, recorded, against: number)
             }
             let tokens = manifest?.deliveries.filter { $0.sink == delivery.sink.rawValue }.map(\.token) ?? []
-            if !tokens.isEmpty, marker ?? 0 < number {
-                try self.redeliver(tokens, checkpoint: number, recorded: recorded, by: delivery)
-            } else if let recorded, marker ?? 0 < recorded, delivery.partialCheckpoint == nil {
-                // The sink refuses an outdated marker. With --allow-duplicates, it restores the marker for later runs.
-                try self.redeliver([], checkpoint: recorded, recorded: recorded, by: delivery)
+            let recovery = DeliveryRecovery(
+                checkpoint: number,
+                hasOutput: !tokens.isEmpty,
+                marker: marker,
+                recorded: recorded,
+                isPartial: delivery.partialCheckpoint != nil
+            )
+            switch recovery {
+            case .nothing: break
+            case .redeliver: try self.redeliver(tokens, checkpoint: number, recorded: recorded, by: delivery)
+            // The sink refuses an outdated marker. With --allow-duplicates, it restores the marker for later runs.
+            case .restoreMarker(let last): try self.redeliver([], checkpoint: last, recorded: last, by: delivery)
             }
         }
         while self.deliveries.count > lastingCount { self.deliveries.removeLast().close() }
@@ -302,7 +309,9 @@ struct StreamDeliveries {
     }
 
     private static func check(_ marker: Int64?, _ recorded: Int64?, against number: Int64) throws(ConnectorError) {
-        if let delivered = [marker, recorded].compactMap(\.self).max(), delivered > number {
+        switch DeliveryRecovery.refusal(checkpoint: number, marker: marker, recorded: recorded) {
+        case nil: return
+        case .duplicates(let delivered):
             let place = number == 0 ? "the beginning" : "checkpoint \(number)"
             throw ConnectorError(
                 .user,
@@ -310,8 +319,7 @@ struct StreamDeliveries {
                 "cannot resume from \(place): the output of checkpoint \(delivered) has already been delivered and "
                     + "would be duplicated; restore that checkpoint, or pass --allow-duplicates"
             )
-        }
-        if let recorded, marker == nil {
+        case .markerMissing(let recorded):
             throw ConnectorError(
                 .external,
                 retry: .never,
