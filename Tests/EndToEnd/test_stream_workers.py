@@ -249,7 +249,9 @@ class Failpoints(harness.WithDirectory):
                        *["--processes", str(workers)] * (workers > 1)]
             done = subprocess.run(command, env=os.environ | {"WEIR_FAILPOINT": point}, capture_output=True, text=True,
                                   timeout=WAIT_SECONDS)
-            self.assertEqual(done.returncode, -signal.SIGKILL if point else 0, done.stderr)
+            # The run reports the loss of a worker as a failure.
+            status = 1 if point in ("part-delivered", "share-written") else -signal.SIGKILL
+            self.assertEqual(done.returncode, status if point else 0, done.stderr)
         count = [WEIR, "sql", table + "SELECT count(*), count(DISTINCT k) FROM o", "--mode", "batch", "--format", "csv"]
         self.assertEqual(subprocess.run(count, capture_output=True, text=True).stdout.split()[-1], f"{rows},{rows}")
 
@@ -297,3 +299,28 @@ class Failpoints(harness.WithDirectory):
         with iceberg_catalog.Catalog(self.directory / "warehouse") as catalog:
             sink = f"connector = 'iceberg', catalog = '{catalog.url}', table_name = 'a.lost'"
             self.copy(sink, 300_000, [(3, "parts-delivered"), (2, "")])
+
+    def test_the_iceberg_files_of_lost_runs_are_removed(self):
+        with iceberg_catalog.Catalog(self.directory / "warehouse") as catalog:
+            sink = f"connector = 'iceberg', catalog = '{catalog.url}', table_name = 'a.tidy'"
+            self.copy(sink, 300_000, [(3, "parts-delivered"), (2, "parts-delivered"), (1, "")])
+            (snapshot,) = catalog.tables["a.tidy"]["snapshots"]
+            names = [path.name for path in Path(catalog.tables["a.tidy"]["location"].removeprefix("file://")).glob("*/*")]
+            self.assertEqual([name for name in names if str(snapshot["snapshot-id"]) not in name and not name.endswith(".json")], [])
+            self.assertEqual(sum(name.endswith(".parquet") for name in names), int(snapshot["summary"]["added-data-files"]))
+
+    def test_a_worker_that_is_lost_before_it_reports_its_commit_does_not_repeat_it(self):
+        self.copy(self.topic(), 60_000, [(3, "part-delivered"), (2, "")])
+
+    def test_a_worker_that_is_lost_before_it_reports_its_state_costs_no_row(self):
+        self.copy(self.topic(), 60_000, [(3, "share-written"), (2, "")])
+
+    def test_a_stream_warns_when_it_drops_the_pending_output_of_a_renamed_sink(self):
+        def rename(program):
+            program.write_text(program.read_text().replace("TABLE o ", "TABLE other ").replace("INTO o ", "INTO other "))
+            state = shutil.copytree(program.with_suffix(""), self.directory / "renamed")
+            done = subprocess.run([WEIR, "run", program, "--state", state, "--resume", "--allow-drop"], capture_output=True, text=True)
+            self.assertIn("that output is lost unless the earlier run has delivered it", done.stderr)
+            program.write_text(program.read_text().replace(" other ", " o "))
+
+        self.copy(self.topic(), 6_000, [(3, "transaction-begun"), (1, "", rename)])

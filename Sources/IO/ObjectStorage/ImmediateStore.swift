@@ -167,19 +167,18 @@ extension ImmediateStore {
         self.request { () throws(ConnectorError) in try self.discard(upload) }
     }
 
-    private func discard(_ upload: ObjectUpload) throws(ConnectorError) {
+    func discard(_ upload: ObjectUpload) throws(ConnectorError) {
         for key in try self.keys(prefix: self.prefix(of: upload)).sorted(by: >) { try self.delete(key) }
     }
 
     package func uploads(prefix: String) -> Pending<[ObjectUpload]> {
-        self.request { () throws(ConnectorError) in
-            try self.keys(prefix: prefix).sorted().compactMap { key -> ObjectUpload? in
-                guard key.hasSuffix(".0"), let mark = key.firstRange(of: Self.hiddenMark) else { return nil }
-                return ObjectUpload(
-                    key: String(key[..<mark.lowerBound]),
-                    id: String(key[mark.upperBound...].dropLast(2))
-                )
-            }
+        self.request { () throws(ConnectorError) in try self.openUploads(prefix: prefix) }
+    }
+
+    func openUploads(prefix: String) throws(ConnectorError) -> [ObjectUpload] {
+        try self.keys(prefix: prefix).sorted().compactMap { key -> ObjectUpload? in
+            guard key.hasSuffix(".0"), let mark = key.firstRange(of: Self.hiddenMark) else { return nil }
+            return ObjectUpload(key: String(key[..<mark.lowerBound]), id: String(key[mark.upperBound...].dropLast(2)))
         }
     }
 }

@@ -94,7 +94,7 @@ package struct LocalStore: ImmediateStore {
         }
         return try Self.access(key) {
             try disk.createDirectory(folder)
-            let draft = folder + Self.hiddenMark + ObjectUpload.randomText()
+            let draft = Self.draftPrefix(of: key) + "." + ObjectUpload.randomText()
             let file = try disk.createFile(draft)
             defer { _ = PathCalls.unlink(draft) }
             while let chunk = try next() { try unsafe chunk.withUnsafeBytes { try unsafe file.append($0) } }
@@ -113,6 +113,32 @@ package struct LocalStore: ImmediateStore {
             try disk.synchronizeDirectory(folder)
             version.key = key
             return version
+        }
+    }
+
+    /// Returns the start of the paths under which files whose keys start with `prefix` are written.
+    private static func draftPrefix(of prefix: String) -> String {
+        let folder = Self.folder(of: prefix)
+        return folder + Self.hiddenMark
+            + String(decoding: prefix.utf8.dropFirst(folder.utf8.count).prefix(100), as: UTF8.self)
+    }
+
+    /// Lists the open uploads, and as uploads without an ID the drafts of files whose names start as the prefix does.
+    package func uploads(prefix: String) -> Pending<[ObjectUpload]> {
+        self.request { () throws(ConnectorError) in
+            let (folder, start) = (Self.folder(of: prefix), Self.draftPrefix(of: prefix))
+            let drafts = folder == prefix ? [] : try self.keys(prefix: start)
+            let skipped = (folder + Self.hiddenMark).count
+            return try self.openUploads(prefix: prefix)
+                + drafts.map { ObjectUpload(key: folder + $0.dropFirst(skipped), id: "") }
+        }
+    }
+
+    package func abort(_ upload: ObjectUpload) -> Pending<Void> {
+        self.request { () throws(ConnectorError) in
+            guard upload.id.isEmpty else { return try self.discard(upload) }
+            let folder = Self.folder(of: upload.key)
+            try self.delete(folder + Self.hiddenMark + upload.key.dropFirst(folder.count))
         }
     }
 

@@ -39,12 +39,12 @@ final class DataWriter {
     private var entries: [AvroRecord] = []
     private var manifests: [AvroRecord] = []
 
-    init(_ table: LoadedTable, schemaID: Int, snapshotID: Int) throws(QueryError) {
+    init(_ table: LoadedTable, schemaID: Int, attempt: CommitAttempt) throws(QueryError) {
         let metadata = table.metadata
         self.schema = try metadata.schema(schemaID)
         self.storages = self.schema.columns.map(\.type.storage)
         let spec = try metadata.spec(metadata.defaultSpecID, in: self.schema)
-        self.manifest = ManifestWriter(table, spec, snapshotID: snapshotID)
+        self.manifest = ManifestWriter(table, spec, attempt: attempt)
         let (store, key) = try table.files.locate(metadata.folder("data") + "/")
         (self.objects, self.folderKey) = (ObjectWriter(store, publishes: true), key)
         self.fileBytes = metadata.setting("write.target-file-size-bytes", or: 512 << 20)
@@ -106,7 +106,7 @@ final class DataWriter {
             try self.closeFile()
         }
         if self.file == nil {
-            let name = String.randomUUID() + ".parquet"
+            let name = self.manifest.attempt.makeName() + ".parquet"
             do { try self.objects.open(self.folderKey + name) } catch { throw QueryError(error) }
             let encoder = try ParquetEncoder(fields: self.schema.columns.map(\.field), options: self.options)
             self.file = OpenFile(name: name, partition: partition, encoder: encoder, start: self.byteCount)

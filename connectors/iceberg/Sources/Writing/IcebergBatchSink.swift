@@ -24,7 +24,7 @@ struct IcebergBatchSink: RowSink {
         let frames = FrameWriter(
             try self.target.writing(self.target.table),
             fields: self.target.fields,
-            snapshotID: self.snapshotID
+            attempt: CommitAttempt(snapshotID: self.snapshotID)
         )
         return Writer(self.target, frames, partition: partition, attempt: attempt)
     }
@@ -36,7 +36,7 @@ struct IcebergBatchSink: RowSink {
                 tableUUID: table.metadata.uuid,
                 schema: table.metadata.schema,
                 fields: self.target.fields,
-                snapshotID: self.snapshotID
+                attempt: CommitAttempt(snapshotID: self.snapshotID)
             )
             try staged.add(parts)
             try staged.checkAreVisible(in: table)

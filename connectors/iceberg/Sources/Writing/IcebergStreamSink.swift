@@ -132,6 +132,9 @@ final class SnapshotDelivery: CapableDelivery {
     /// The files of the checkpoint whose commit has failed, which a retry does not write again.
     private var pending: (checkpoint: Int64, files: StagedFiles, marker: CommitMarker)?
 
+    /// Whether an attempt of this run or of an earlier one may have left files for the next checkpoint.
+    private var mayHaveFailed = true
+
     /// The other processes that write files for the current delivery.
     private var parts: StagedParts?
 
@@ -181,6 +184,7 @@ final class SnapshotDelivery: CapableDelivery {
                 return delivered == checkpoint ? .wasDelivered : .markerAbove(delivered)
             }
             guard delivered >= recorded ?? 0 else { throw QueryError.markerChanged(self.key) }
+            let followsFailure = exchange(&self.mayHaveFailed, with: true)
             if self.pending?.checkpoint != checkpoint { try self.stage(checkpoint, records) }
             do throws(QueryError) {
                 if let pending = self.pending { try pending.files.commit(to: self.catalog, marker: pending.marker) }
@@ -188,15 +192,20 @@ final class SnapshotDelivery: CapableDelivery {
                 if error.code == SchemaChange.code { self.pending = nil }
                 throw error
             }
-            self.marker = self.pending.take()?.marker.value
+            let done = self.pending.take()
+            (self.marker, self.mayHaveFailed) = (done?.marker.value, false)
+            if followsFailure {
+                ConnectorCaller.cleaningUp { try done?.files.attempt.removeFailed(from: self.catalog) }
+            }
             return .delivered
         }
     }
 
     private func stage(_ checkpoint: Int64, _ records: () throws(ConnectorError) -> OutputBlock?) throws(QueryError) {
-        let (table, snapshotID) = (try self.catalog.table(), StagedFiles.randomID())
-        do { try self.parts?.start(String(snapshotID)) } catch { throw QueryError(error) }
-        var (files, digest) = try self.write(records, to: table, snapshotID: snapshotID)
+        let table = try self.catalog.table()
+        let attempt = CommitAttempt(stream: self.key, checkpoint: checkpoint, in: table.metadata)
+        do { try self.parts?.start(attempt.ticket) } catch { throw QueryError(error) }
+        var (files, digest) = try self.write(records, to: table, attempt: attempt)
         let receipts: [String]
         do { receipts = try self.parts?.finish() ?? [] } catch { throw QueryError(error) }
         for receipt in receipts {
@@ -221,8 +230,10 @@ final class SnapshotDelivery: CapableDelivery {
         _ records: () throws(ConnectorError) -> OutputBlock?
     ) throws(ConnectorError) -> String {
         try self.call { () throws(QueryError) in
-            guard let snapshotID = Int(ticket) else { throw .damaged("the ID of the snapshot is invalid") }
-            let (files, digest) = try self.write(records, to: self.catalog.table(), snapshotID: snapshotID)
+            guard let attempt = CommitAttempt(ticket: ticket) else {
+                throw .damaged("the ID of the snapshot is invalid")
+            }
+            let (files, digest) = try self.write(records, to: self.catalog.table(), attempt: attempt)
             return "\(digest) \(files.byteCount) \(try files.token())"
         }
     }
@@ -230,9 +241,9 @@ final class SnapshotDelivery: CapableDelivery {
     private func write(
         _ records: () throws(ConnectorError) -> OutputBlock?,
         to table: LoadedTable,
-        snapshotID: Int
+        attempt: CommitAttempt
     ) throws(QueryError) -> (files: StagedFiles, digest: UInt64) {
-        let writer = FrameWriter(table, fields: self.target.fields, snapshotID: snapshotID, hasDigest: true)
+        let writer = FrameWriter(table, fields: self.target.fields, attempt: attempt, hasDigest: true)
         defer { writer.discard() }
         while let block = try Result(catching: records).mapError({ QueryError($0) }).get() {
             guard ConnectorCaller.current?.isCancelled() != true else { throw .cancelled }

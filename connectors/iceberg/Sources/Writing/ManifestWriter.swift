@@ -10,10 +10,12 @@ struct ManifestWriter {
     let table: LoadedTable
     let spec: PartitionSpec
     let partition: [AvroField]
-    let snapshotID: Int
+    let attempt: CommitAttempt
 
-    init(_ table: LoadedTable, _ spec: PartitionSpec, snapshotID: Int) {
-        (self.table, self.spec, self.snapshotID) = (table, spec, snapshotID)
+    var snapshotID: Int { self.attempt.snapshotID }
+
+    init(_ table: LoadedTable, _ spec: PartitionSpec, attempt: CommitAttempt) {
+        (self.table, self.spec, self.attempt) = (table, spec, attempt)
         self.partition = spec.fields.map { AvroField($0) }
     }
 
@@ -40,7 +42,7 @@ struct ManifestWriter {
             declaring: schema,
             metadata: header
         )
-        let path = "\(metadata.folder("metadata"))/\(String.randomUUID())-m0.avro"
+        let path = "\(metadata.folder("metadata"))/\(self.attempt.makeName())-m0.avro"
         try self.table.files.put(bytes, at: path)
         var manifest = AvroRecord()
         for field in AvroField.counts + [.manifestContent] { manifest[field] = .int64(0) }

@@ -99,10 +99,10 @@ final class FrameWriter {
     /// A checksum of the frames that does not depend on their order, or nil if the caller needs none.
     private(set) var digest: UInt64?
 
-    init(_ table: LoadedTable, fields: [Field], snapshotID: Int = StagedFiles.randomID(), hasDigest: Bool = false) {
+    init(_ table: LoadedTable, fields: [Field], attempt: CommitAttempt = CommitAttempt(), hasDigest: Bool = false) {
         (self.table, self.checksum, self.digest) = (table, RowFrame.checksum(of: table.metadata), hasDigest ? 0 : nil)
         self.fields = fields
-        self.staged = StagedFiles(tableUUID: table.metadata.uuid, schema: table.metadata.schema, snapshotID: snapshotID)
+        self.staged = StagedFiles(tableUUID: table.metadata.uuid, schema: table.metadata.schema, attempt: attempt)
     }
 
     /// Consumes bytes, which need not end with a frame.
@@ -134,7 +134,7 @@ final class FrameWriter {
         }
         let writer =
             if let known = self.writers[id] { known } else {
-                try DataWriter(self.table, schemaID: id, snapshotID: self.staged.snapshotID)
+                try DataWriter(self.table, schemaID: id, attempt: self.staged.attempt)
             }
         self.writers[id] = writer
         self.digest = self.digest.map {

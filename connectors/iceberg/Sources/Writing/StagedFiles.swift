@@ -16,9 +16,11 @@ struct StagedFiles: Sendable {
     /// The table's schema when the files were written, and the fields that they fill if these are known.
     let schema: TableSchema
     var fields: [Field]?
-    let snapshotID: Int
+    let attempt: CommitAttempt
     var manifests: [AvroRecord] = []
     var byteCount = 0
+
+    var snapshotID: Int { self.attempt.snapshotID }
 
     static func randomID() -> Int { .random(in: 1...Int.max) }
 
@@ -91,7 +93,7 @@ struct StagedFiles: Sendable {
             let writer = ManifestWriter(
                 table,
                 try metadata.spec(metadata.defaultSpecID, in: metadata.schema),
-                snapshotID: self.snapshotID
+                attempt: self.attempt
             )
             older[oldest] = Self.numbered(try writer.merge(merged.map { older[$0] }), sequence)
             for index in merged.dropFirst() { older.remove(at: index) }
