@@ -118,6 +118,9 @@ class Skew(Queries):
         query = f"SELECT note, t FROM '{self.directory}/small-*.jsonl' JOIN e ON id = key"
         self.assert_spread(query, "--memory", "32MiB", is_ordered=False)
 
+    def test_the_groups_of_a_rollup_are_sorted_in_ranges(self):
+        self.assert_spread("SELECT k, id, count(*) FROM e GROUP BY ROLLUP (k, id) ORDER BY 1, 2, 3")
+
     def test_every_kind_of_skewed_join_gives_the_result_of_one_process(self):
         hot = "CASE WHEN a.id % 5 < 4 THEN 7 WHEN a.id % 7 = 0 THEN NULL ELSE a.id * 2 END"
         queries = [f"SELECT a.id, b.t FROM e a {kind} JOIN e b ON b.id = {hot}" for kind in ("RIGHT", "FULL")]

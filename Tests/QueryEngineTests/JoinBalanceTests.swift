@@ -49,6 +49,14 @@ import Testing
         }
     }
 
+    @Test func `a full join spreads a hot key that the other side lacks`() {
+        let probe = (0..<Self.partitionCount * Self.shardCount).map { $0 % Self.partitionCount == 3 ? 100_000 : 0 }
+
+        let shares = Self.balance(.full, probe, probe.indices.map { $0 == 5 ? 1 : 0 }).shares
+
+        #expect(shares.allSatisfy { $0.probe.reduce(0) { $0 + probe[$1] } == 200_000 })
+    }
+
     @Test func `the rows of one hot key are spread over all subtasks`() {
         let probe = (0..<Self.partitionCount * Self.shardCount).map { $0 % Self.partitionCount == 3 ? 100_000 : 100 }
 

@@ -28,13 +28,7 @@ package struct JoinBalance: Hashable, Sendable {
 
     /// Balances a join, given the number of rows in each channel of its sides.
     package init(_ kind: JoinStep.Kind, probe: [Int], build: [Int], partitionCount: Int, subtaskCount: Int) {
-        let whole = (0..<partitionCount).map { partition in
-            var piece = Piece()
-            piece.share.probe = Array(stride(from: partition, to: probe.count, by: partitionCount))
-            piece.share.build = Array(stride(from: partition, to: build.count, by: partitionCount))
-            piece.rowCount = Self.sum(probe, piece.share.probe) + Self.sum(build, piece.share.build)
-            return piece
-        }
+        let whole = Self.partitions(probe: probe, build: build, count: partitionCount)
         var fixed = Array(repeating: Piece(), count: subtaskCount)
         for (partition, piece) in whole.enumerated() { Self.add(piece, to: &fixed[partition % subtaskCount]) }
         let total = whole.reduce(0) { $0 + $1.rowCount }
@@ -49,6 +43,25 @@ package struct JoinBalance: Hashable, Sendable {
             var share = Share()
             (share.probe, share.build) = (Set(piece.share.probe).sorted(), Set(piece.share.build).sorted())
             return share
+        }
+    }
+
+    /// Chooses the channels of a sample: a partition of ordinary size, or else a part of the largest one.
+    package init(sampling kind: JoinStep.Kind, probe: [Int], build: [Int], partitionCount: Int) {
+        let whole = Self.partitions(probe: probe, build: build, count: partitionCount)
+        let mean = whole.reduce(0) { $0 + $1.rowCount } / partitionCount
+        let ordinary = whole.first { (mean / 8...2 * mean).contains($0.rowCount) }
+        let parts = whole.flatMap { Self.split($0, kind, probe: probe, build: build, limit: max(mean, 1)) }
+        self.shares = [(ordinary ?? parts.max { $0.rowCount < $1.rowCount })?.share ?? Share()]
+    }
+
+    private static func partitions(probe: [Int], build: [Int], count: Int) -> [Piece] {
+        (0..<count).map { partition in
+            var piece = Piece()
+            piece.share.probe = Array(stride(from: partition, to: probe.count, by: count))
+            piece.share.build = Array(stride(from: partition, to: build.count, by: count))
+            piece.rowCount = Self.sum(probe, piece.share.probe) + Self.sum(build, piece.share.build)
+            return piece
         }
     }
 
@@ -74,8 +87,8 @@ package struct JoinBalance: Hashable, Sendable {
     {
         let (probeRows, buildRows) = (Self.sum(probe, piece.share.probe), Self.sum(build, piece.share.build))
         let splitsProbe = probeRows >= buildRows
-        guard splitsProbe ? kind.canRepeatBuildRows : kind.canRepeatProbeRows else { return [piece] }
         let (rows, repeated) = splitsProbe ? (probeRows, buildRows) : (buildRows, probeRows)
+        guard repeated == 0 || (splitsProbe ? kind.canRepeatBuildRows : kind.canRepeatProbeRows) else { return [piece] }
         // A part that is smaller than the side that it repeats would add more work than it moves.
         let count = min((piece.rowCount + limit - 1) / limit, rows / max(repeated, 1))
         guard count > 1 else { return [piece] }

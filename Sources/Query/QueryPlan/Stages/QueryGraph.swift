@@ -165,7 +165,7 @@ extension QueryStage {
 
     /// Returns the partitions of its inputs from which a subtask may receive rows.
     package func partitions(ofSubtask subtask: Int) -> StrideTo<Int> {
-        let count = self.isSample ? 1 : self.partitionedInputs.first?.partitionCount ?? 1
+        let count = self.isSample && !self.isBalanced ? 1 : self.partitionedInputs.first?.partitionCount ?? 1
         return self.isBalanced
             ? stride(from: 0, to: count, by: 1) : stride(from: subtask, to: count, by: self.parallelism)
     }

@@ -188,7 +188,7 @@ package final class QueryJob: GraphJob {
                 return Array(0..<edge.partitionCount * edge.shardCount)
             }
             guard let edge = stage.partitionedInputs.first(where: { $0.stages.contains(producer) }) else { return [] }
-            if stage.isBalanced, !stage.isSample {
+            if stage.isBalanced {
                 // Without its directive, the subtask fails.
                 guard let share = balance?.shares.dropFirst(subtask).first else { return [] }
                 return edge == stage.partitionedInputs.first ? share.probe : share.build

@@ -71,16 +71,19 @@ struct StageDirective {
                 previous?.boundaries
                 ?? KeySample.boundaries(of: observed.map(\.sample), rangeCount: step.partitionCount)
         }
-        if stage.isBalanced, !stage.isSample, case .join(let probe, let build, let step) = stage.source {
-            self.balance =
-                previous?.balance
-                ?? JoinBalance(
+        if stage.isBalanced, case .join(let probe, let build, let step) = stage.source {
+            let (left, right, count) = (rowCounts(of: probe), rowCounts(of: build), probe.partitionCount)
+            let balance =
+                stage.isSample
+                ? JoinBalance(sampling: step.kind, probe: left, build: right, partitionCount: count)
+                : JoinBalance(
                     step.kind,
-                    probe: rowCounts(of: probe),
-                    build: rowCounts(of: build),
-                    partitionCount: probe.partitionCount,
+                    probe: left,
+                    build: right,
+                    partitionCount: count,
                     subtaskCount: stage.parallelism
                 )
+            self.balance = previous?.balance ?? balance
         }
         guard case .window(let edge, _) = stage.source, let step = graph.rangeStep(of: edge) else { return }
         self.rowCounts = rowCounts(of: edge)
@@ -159,7 +162,7 @@ extension QueryStage {
     var needsDirective: Bool {
         if case .ranges = self.output { return true }
         if case .window = self.source, self.readsRanges { return true }
-        return self.isBalanced && !self.isSample
+        return self.isBalanced
     }
 }
 
