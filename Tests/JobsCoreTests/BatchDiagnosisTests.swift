@@ -22,7 +22,7 @@ import Testing
         status.operators[1].record([.with(50_000, number: 0)])
         status.operators[1].busyPercent = 99
 
-        #expect(BatchDiagnosis(status).verdicts.last == .serial(operator: "reduce"))
+        #expect(BatchDiagnosis(status).verdicts == [.serial(operator: "reduce")])
     }
 
     @Test func `a job that has read nothing is reported only as starting`() {

@@ -9,6 +9,24 @@ import Testing
         #expect(StreamDiagnosis(.healthy(Self.now), now: Self.now + 900).verdicts == [.noProblems])
     }
 
+    @Test func `a busy source that reports no lag gets advice about workers`() {
+        var status = StreamStatus.healthy(Self.now)
+        var source = OperatorStatus(
+            name: "read",
+            records: 9,
+            bytes: 9,
+            busyPercent: 99,
+            pressurePercent: 0,
+            watermark: nil
+        )
+        source.record([SubtaskStatus(number: 0, records: 9, bytes: 9, busyPercent: 99)])
+        (status.operators, status.lagRecords) = ([source], nil)
+
+        let verdicts = StreamDiagnosis(status, now: Self.now).verdicts
+
+        #expect(verdicts.last?.description.hasSuffix("should help, up to 4 subtasks") == true)
+    }
+
     @Test(arguments: StreamStatus.symptoms)
     func `each symptom has its verdict`(_ symptom: StreamStatus.Symptom) {
         var status = StreamStatus.healthy(Self.now)

@@ -59,7 +59,9 @@ package struct BatchDiagnosis: Hashable, Sendable {
         }
         if status.spilledBytes > 0 { found.append(.spilling(bytes: status.spilledBytes)) }
         let isExplained = found.contains { $0.weight == .warning }
-        self.verdicts = (found.isEmpty ? [.noProblems] : found) + (isExplained ? [] : Self.limit(of: status))
+        let limit = isExplained ? [] : Self.limit(of: status)
+        let leavesSubtasksIdle = limit.contains { if case .saturated = $0 { false } else { true } }
+        self.verdicts = (found.isEmpty && !leavesSubtasksIdle ? [.noProblems] : found) + limit
     }
 
     /// Returns whether more workers would speed up the stage that is running.

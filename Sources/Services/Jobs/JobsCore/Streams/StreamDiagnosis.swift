@@ -84,7 +84,9 @@ package struct StreamDiagnosis: Hashable, Sendable {
         found += reported.filter { $0.isAboutRestart || $0.kind == .failed }.map(Verdict.finding)
         found += Self.evaluate(status, now: now)
         found += reported.filter { !$0.isAboutRestart && $0.kind != .failed }.map(Verdict.finding)
-        let notes = status.warnings.filter { $0.severity == .note }.map(Verdict.finding)
+        var notes = status.warnings.filter { $0.severity == .note }.map(Verdict.finding)
+        // Files do not report how far behind the stream is.
+        if found.isEmpty, status.lagRecords == nil { notes += Self.readingLimit(status) }
         self.verdicts = (found.isEmpty ? [.noProblems] : found) + notes
     }
 
@@ -116,7 +118,8 @@ package struct StreamDiagnosis: Hashable, Sendable {
             // The finding about open windows already mentions the splits without records.
             found += [waiting] + (Self.time(status) + Self.input(status)).filter { !$0.isAboutSilence }
         } else {
-            found += Self.time(status) + Self.input(status) + Self.readingLimit(status)
+            let isBehind = status.lagRecords ?? 0 > Self.lagSeconds * max(status.inputPerSecond ?? 0, 1)
+            found += Self.time(status) + Self.input(status) + (isBehind ? Self.readingLimit(status) : [])
         }
         // A source that reports a problem may have records that the stream cannot see.
         return status.warning == nil && retries.isEmpty ? found : found.filter { !$0.isAboutSilence }
@@ -188,10 +191,9 @@ package struct StreamDiagnosis: Hashable, Sendable {
         return found
     }
 
-    /// Returns a note if the sources are behind although nothing holds them back, so that reading is the limit.
+    /// Returns a note if the sources are busy and nothing holds them back, so that reading is the limit.
     private static func readingLimit(_ status: StreamStatus) -> [Verdict] {
         guard let source = status.operators.first, let count = source.subtaskCount, let splits = status.splitCount,
-            status.lagRecords ?? 0 > self.lagSeconds * max(status.inputPerSecond ?? 0, 1),
             status.sourcePressure ?? 0 < self.pressureLimit, source.busiestPercent >= OperatorStatus.saturatedPercent
         else { return [] }
         let advice =
